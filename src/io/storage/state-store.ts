@@ -22,7 +22,7 @@ export interface StateStore {
   /**
    * Applies changes of any tables in order: after a crash all of them are there or none. They can be read at once. Throws, and changes
    * nothing: `too-large` above 16 MiB together, or if a full store would grow; `overloaded` while too much waits for the disk (see `ready`);
-   * `disk-full`; `disk-failed`. A full store takes changes that are `exempt`: their writer MUST limit them itself, by `size`.
+   * `disk-full`; `disk-failed`. A full store takes changes that are `exempt`: their writer MUST limit them itself, such as by `size`.
    * @defaultValue 'checked'
    */
   write(changes: readonly StateChange[], limit?: 'checked' | 'exempt'): void;

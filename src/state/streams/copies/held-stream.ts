@@ -237,11 +237,14 @@ export class HeldStream {
     throw new ClusterError('unavailable', `the files of stream ${this.#row.stream} have lost records: check the disk`);
   }
 
-  /** Stores a change of the row, together with other changes. */
+  /**
+   * Stores a change of the row, together with other changes. A full state store takes them, because a stream gets no home and no copy without
+   * that. The heap limits the number of rows, and the store of the home has accepted the consumers and positions.
+   */
   async save(change: Partial<HeldRow>, others: readonly StateChange[] = []): Promise<void> {
     const row = { ...this.#row, ...change };
     const { store } = this.#parts;
-    store.write([...others, { table: heldTable, key: row.stream, value: textToBytes(JSON.stringify(row)) }]);
+    store.write([...others, { table: heldTable, key: row.stream, value: textToBytes(JSON.stringify(row)) }], 'exempt');
     this.#row = row;
     await store.stored();
   }
