@@ -46,6 +46,8 @@ export class TopicTrie<T extends object, M> {
   /** Only used while a topic is matched. */
   readonly #found: Found<T> = [];
   #evictAt = 0;
+  /** The state of a generator of numbers that look random. */
+  #coin = 0;
   #wildcards = 0;
   #exacts = 0;
   #generation = 1;
@@ -281,11 +283,16 @@ export class TopicTrie<T extends object, M> {
     return values.size === 0 ? this.#none : this.#build([...values], topic);
   }
 
-  /** True when the topic was probably looked up before, according to a small table of hashes. */
+  /**
+   * True when the topic was probably looked up before, according to a small table of hashes. A used place is taken over only half of the time.
+   * Devices report in turn, so those that share a place would otherwise displace each other for ever.
+   */
   #isRepeated(hash: number): boolean {
     const at = hash & (doorkeeperSize - 1);
-    if (this.#seen[at] === hash) return true;
-    this.#seen[at] = hash;
+    const seen = this.#seen[at];
+    if (seen === hash) return true;
+    this.#coin = (Math.imul(this.#coin, 1_664_525) + 1_013_904_223) & coinMask;
+    if (seen === 0 || this.#coin > coinMask / 2) this.#seen[at] = hash;
     return false;
   }
 
@@ -337,6 +344,7 @@ interface Slot<T, M> extends Place<T> {
 
 /** Size of the table of recent topics: 64 KiB notice a topic that repeats within about ten thousand others. */
 const doorkeeperSize = 16_384;
+const coinMask = 0x3fff_ffff;
 
 function createSlot<T, M>(topic: string, match: M): Slot<T, M> {
   return { topic, match, generation: 0, cached: false, one: undefined, many: undefined };

@@ -133,6 +133,20 @@ describe('protocol/bus/topic-trie', () => {
     for (let index = 0; index < 100; index += 1) assert.equal(trie.find(`/t/${index}`).match.length, 2);
   });
 
+  it('caches nearly all topics when thousands of devices use theirs in turn', () => {
+    let builtCount = 0;
+    const trie = new TopicTrie<Wanted, readonly Wanted[]>((values) => {
+      builtCount += 1;
+      return values;
+    });
+    add(trie, '/**', 'all');
+    for (let round = 0; round < 8; round += 1) {
+      builtCount = 0;
+      for (let index = 0; index < 3000; index += 1) trie.find(`/device/d${index}/report`);
+    }
+    assert.ok(builtCount < 60, `${builtCount} matches were built in the last round`);
+  });
+
   it('makes the match of one value alone from it, where that does not depend on the topic', () => {
     const trie = new TopicTrie<Wanted, string>(
       (values, topic) => `${values.map(({ id }) => id).join(' ')} on ${topic ?? 'many'}`,
