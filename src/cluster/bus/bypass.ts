@@ -1,4 +1,5 @@
 import type { BusEvent, ConfirmOptions, ConfirmReport, EventHandler, PublishOptions, Receipt } from './api.js';
+import { headersBytesMax } from '../../core/limits.js';
 import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderTexts } from './event-options.js';
 import type { Draft } from './hooks.js';
@@ -55,6 +56,12 @@ export function leaveOut(
   const options = Object.assign({}, given, { exceptGroups });
   if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
-  checkHeaderTexts({ [bypassHeader]: mark, ...given.headers });
+  if (!fitsAlone(mark, given.headers)) checkHeaderTexts({ [bypassHeader]: mark, ...given.headers });
   return { options, mark, later, subscriptions };
+}
+
+/** Most reports have no headers, and then their mark needs no exact count. A character has at most three bytes. */
+function fitsAlone(mark: string, headers: PublishOptions['headers']): boolean {
+  if (headers !== undefined && Object.keys(headers).length > 0) return false;
+  return 3 * (bypassHeader.length + mark.length) <= headersBytesMax;
 }
