@@ -1,16 +1,19 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 
+/** Gets a name whose time has come. It may take others along, and then returns the number of all, at most `room`. */
+export type OnDue = (name: string, room: number) => number | void;
+
 /** Gives names back a fixed time after they were added, with one timer for all. */
 export class DelayedNames {
   readonly #clock: Clock;
   readonly #delayMs: number;
   readonly #gapMs: number;
-  readonly #onDue: (name: string) => void;
+  readonly #onDue: OnDue;
   readonly #dueAt = new Map<string, MonotonicMs>();
   #cancel: CancelTimer | undefined;
 
   /** At most `namesPerGap` names are given back in `gapMs`. */
-  constructor(clock: Clock, delayMs: number, gapMs: number, onDue: (name: string) => void) {
+  constructor(clock: Clock, delayMs: number, gapMs: number, onDue: OnDue) {
     this.#clock = clock;
     this.#delayMs = delayMs;
     this.#gapMs = gapMs;
@@ -29,8 +32,9 @@ export class DelayedNames {
     this.#cancel ??= this.#clock.setTimer(dueAt, () => this.#release());
   }
 
-  delete(name: string): void {
-    this.#dueAt.delete(name);
+  /** Says whether the name was waiting. */
+  delete(name: string): boolean {
+    return this.#dueAt.delete(name);
   }
 
   clear(): void {
@@ -47,9 +51,8 @@ export class DelayedNames {
         this.#cancel = this.#clock.setTimer(after(now, Math.max(this.#gapMs, dueAt - now)), () => this.#release());
         return;
       }
-      room -= 1;
       this.#dueAt.delete(name);
-      this.#onDue(name);
+      room -= this.#onDue(name, room) ?? 1;
     }
     this.#cancel = undefined;
   }

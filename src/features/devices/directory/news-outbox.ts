@@ -69,6 +69,8 @@ export class NewsOutbox {
   readonly #owners: Owners;
   readonly #handlers: OutboxHandlers;
   readonly #unsent = new SplitMap<string, Unsent>(hashText);
+  /** The names of `#unsent`, by slot. */
+  readonly #bySlot = new Map<number, Set<string>>();
   /** The names to send, for each slot that is being sent to. */
   readonly #due = new Map<number, Set<string>>();
   readonly #leaving: DelayedNames;
@@ -89,7 +91,9 @@ export class NewsOutbox {
     this.#owners = owners;
     this.#handlers = handlers;
     this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
-    this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name) => this.#send(name));
+    this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name, room) =>
+      this.#sendWithSlot(name, room),
+    );
     this.#deferred = new DeferredSlots(context.clock, {
       mayWait: () => this.backups?.hasBackup === true,
       send: (name) => this.#send(name),
@@ -180,7 +184,7 @@ export class NewsOutbox {
   forget(name: string): void {
     const unsent = this.#unsent.get(name);
     if (unsent !== undefined) this.#room.release(unsent);
-    this.#unsent.delete(name);
+    if (this.#unsent.delete(name)) this.#bySlot.get(this.#owners.slotOf(name))?.delete(name);
     this.backups?.release(name);
   }
 
@@ -251,6 +255,8 @@ export class NewsOutbox {
         hasNewLines: false,
       };
       this.#unsent.set(name, unsent);
+      const slot = this.#owners.slotOf(name);
+      if (this.#bySlot.get(slot)?.add(name) === undefined) this.#bySlot.set(slot, new Set([name]));
     }
     return unsent;
   }
@@ -260,8 +266,21 @@ export class NewsOutbox {
     unsent.isChanged = true;
   }
 
-  #send(name: string): void {
+  /** Other devices of the slot go along before their time, because a write costs more than a device in it. Returns the number of all. */
+  #sendWithSlot(name: string, room: number): number {
     const slot = this.#owners.slotOf(name);
+    let count = 1;
+    this.#send(name, slot);
+    for (const other of this.#bySlot.get(slot) ?? []) {
+      if (count === room) break;
+      if (!this.#active.delete(other)) continue;
+      this.#send(other, slot);
+      count += 1;
+    }
+    return count;
+  }
+
+  #send(name: string, slot = this.#owners.slotOf(name)): void {
     if (this.#due.get(slot)?.add(name) === undefined) void this.#sendSlot(slot, new Set([name]));
   }
 

@@ -35,3 +35,24 @@ describe('heavy latest values that wait for their records', () => {
     assert.deepEqual(told.slice(4).toSorted(), ['h1 1', 'h6 1', 'usual 2']);
   });
 });
+
+describe('the latest values of many devices without a backup', () => {
+  it('share the write of their slot, and wait no longer for that', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const calls: number[] = [];
+    const call = async (_slot: number, _method: string, news: readonly DeviceNews[]): Promise<[]> => {
+      calls.push(news.length);
+      return [];
+    };
+    const outbox = new NewsOutbox(
+      { clock, pacer: { take: async () => undefined } } as unknown as DirectoryContext,
+      { slotOf: (name: string) => Number(name) % 100, call } as unknown as Owners,
+      { evict: () => undefined, findSince: () => 0, reportDrop: () => assert.fail() },
+    );
+    for (let device = 0; device < 1000; device += 1) outbox.report(String(device), 1, { temperature: 20 });
+    await clock.runAsync(1010);
+    assert.equal(calls.length, 25);
+    await clock.runAsync(750);
+    assert.deepEqual([calls.length, new Set(calls), outbox.size], [100, new Set([10]), 0]);
+  });
+});
