@@ -6,6 +6,8 @@ export const devicesPerTurn = 32;
 /** Bytes that take as long to decode as the work on one device, if they are all small objects. */
 export const bytesPerDevice = 2000;
 
+const hasRoom = Promise.resolve();
+
 /** Spreads work on many devices over turns of the event loop, so that other work never waits long. */
 export class Pacer {
   readonly #clock: Clock;
@@ -19,6 +21,10 @@ export class Pacer {
 
   /** Resolves when there is room for the work on this many devices, in the order of the calls. */
   take(devices: number): Promise<void> {
+    if (this.#waiting.size === 0 && this.#used < devicesPerTurn) {
+      this.#used += devices;
+      return hasRoom;
+    }
     return new Promise((resolve) => {
       this.#waiting.add({ devices, resolve });
       this.#proceed();

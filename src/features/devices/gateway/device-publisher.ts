@@ -212,7 +212,11 @@ function withOwnBytes(value: unknown): unknown {
 
 function hasBytes(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null || depth === 0) return false;
-  return isBytes(value) || Object.values(value).some((part) => hasBytes(part, depth - 1));
+  if (ArrayBuffer.isView(value)) return isBytes(value);
+  if (Array.isArray(value)) {
+    for (const item of value) if (hasBytes(item, depth - 1)) return true;
+  } else for (const name in value) if (hasBytes(Reflect.get(value, name), depth - 1)) return true;
+  return false;
 }
 
 /** A taker whose node has died has a new one within this time. */

@@ -19,6 +19,8 @@ export class SessionTable implements Sessions {
   readonly #byClient = new SplitMap<DeviceClient, Set<DeviceSession>>(({ clientId }) => hashText(clientId));
   readonly #listeners = new Listeners<SessionEvent>();
   #lastEpoch = 0;
+  /** One message asks for its device several times, and each key is a new text. */
+  #lastFound: DeviceSession | undefined;
 
   constructor(options: SessionTableOptions = {}) {
     this.#sessionsMax = options.sessionsMax ?? 100_000;
@@ -54,7 +56,10 @@ export class SessionTable implements Sessions {
   }
 
   find(device: DeviceRef): DeviceSession | undefined {
-    return this.#byDevice.get(deviceKey(device));
+    const last = this.#lastFound;
+    if (last?.device.id === device.id && last.device.product === device.product) return last;
+    this.#lastFound = this.#byDevice.get(deviceKey(device));
+    return this.#lastFound;
   }
 
   close(session: DeviceSession): boolean {
@@ -79,6 +84,7 @@ export class SessionTable implements Sessions {
   }
 
   #detach(session: DeviceSession): void {
+    this.#lastFound = undefined;
     const carried = this.#byClient.get(session.client);
     carried?.delete(session);
     if (carried?.size === 0) this.#byClient.delete(session.client);
