@@ -158,8 +158,11 @@ export class IncomingMessages {
     }
     if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
     const published = entry.publish(message, packetId);
-    if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);
-    return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
+    if (typeof published !== 'number') {
+      return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
+    }
+    if (typeof decoded === 'string') return joinOutcomes(decoded, published, terms);
+    return decoded.then((outcome) => joinOutcomes(outcome, published, terms));
   }
 
   /** Subscribers get the message after the gateway has decided, and after the client's earlier messages. */
@@ -212,7 +215,8 @@ export class IncomingMessages {
     if (resolved === 'alias') violate(codes.topicAlias, 'a topic alias is not allowed');
     else if (resolved === 'unknown') violate(codes.protocolError, 'a message has no topic and no known alias');
     else if (resolved === 'full') this.#closeForHeap();
-    else return resolved.topic;
+    // The text of the last message has its hash already, and the new one can be collected young.
+    else return resolved.topic === this.#validTopic ? this.#validTopic : resolved.topic;
     return undefined;
   }
 
@@ -286,7 +290,8 @@ export class IncomingMessages {
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
     if (answer.qos === 0) this.#isHeld = true;
-    else (this.#pending ??= []).push(answer);
+    else if (this.#pending === undefined) this.#pending = [answer];
+    else this.#pending.push(answer);
     if (this.#awaited?.outcome === outcome) {
       this.#awaited.answers.push(answer);
       return;
@@ -309,6 +314,8 @@ export class IncomingMessages {
       pending.shift();
       this.#acknowledge(first.qos, first.packetId, first.code);
     }
+    // A list that lives until the next message of its client would reach the old heap.
+    if (pending.length === 0) this.#pending = undefined;
     this.#deps.proceed();
   }
 

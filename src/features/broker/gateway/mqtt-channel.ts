@@ -56,7 +56,8 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #flush = (): void => this.#share.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
   #stranger: Stranger | undefined;
-  #waiting: Uint8Array[] = [];
+  /** Made for each write. A list that waits for the next one would reach the old heap, and take its packets along. */
+  #waiting: Uint8Array[] | undefined;
   #waitingBytes = 0;
   #flushDue = false;
   #hasFirstByte = false;
@@ -146,7 +147,8 @@ export class MqttChannel implements ConnectionHandlers {
   /** Sends the bytes of a packet. The caller MUST NOT change them later. */
   send(bytes: Uint8Array): void {
     if (this.closed) return;
-    this.#waiting.push(bytes);
+    if (this.#waiting === undefined) this.#waiting = [bytes];
+    else this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
     this.#share.count(bytes.length);
     if (this.#flushDue) return;
@@ -245,9 +247,9 @@ export class MqttChannel implements ConnectionHandlers {
   #write(): void {
     this.#flushDue = false;
     const pieces = this.#waiting;
-    if (pieces.length === 0 || this.closed) return;
+    if (pieces === undefined || this.closed) return;
     const length = this.#waitingBytes;
-    this.#waiting = [];
+    this.#waiting = undefined;
     this.#waitingBytes = 0;
     writeJoined(this.#deps.connection, pieces, length);
   }
@@ -259,7 +261,7 @@ export class MqttChannel implements ConnectionHandlers {
       return;
     }
     this.#state = 'closed';
-    this.#waiting = [];
+    this.#waiting = undefined;
     this.#stranger?.leave();
     this.#cancelWatch?.();
     this.#owner?.onClosed();
