@@ -7,6 +7,8 @@ import { isFinal } from './taker-line.js';
 /** Joins the answers for one event. A passing failure counts more than a final one, because some taker still lacks the event. */
 export class Keeping {
   reached = 0;
+  /** Called when the outcome is known. */
+  onEnd: (() => void) | undefined;
   readonly #pending = new Pending<KeepOutcome>();
   #open = 1;
   #missing = 0;
@@ -25,9 +27,9 @@ export class Keeping {
   readonly done = (error?: ClusterError): void => {
     if (error !== undefined) this.#fail(isFinal(error) ? 'refused' : 'retry', error);
     this.#open -= 1;
-    if (this.#open === 0) {
-      this.#pending.resolve(this.#failure ?? { kind: 'kept', reached: this.reached, missing: this.#missing });
-    }
+    if (this.#open !== 0) return;
+    this.onEnd?.();
+    this.#pending.resolve(this.#failure ?? { kind: 'kept', reached: this.reached, missing: this.#missing });
   };
 
   /** The answer of the bus. It or `thrown` MUST come once, after the last `expect`. */

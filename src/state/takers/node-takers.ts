@@ -2,7 +2,7 @@ import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
 import type { Bypassed, ChooseBypassed } from '../../cluster/bus/bypass.js';
 import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
-import { outsideCalls } from '../../cluster/rpc/call-scope.js';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
@@ -10,7 +10,6 @@ import { Pending } from '../../core/pending.js';
 import { textToBytes } from '../../core/text.js';
 import { nextOnGrid, onGrid } from '../../core/time/grid.js';
 import { sleep } from '../../core/time/waiting.js';
-import { findTopicFault } from '../../core/topic.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -37,7 +36,7 @@ import { Beat } from './beat.js';
 import { Keeping } from './keeping.js';
 import { OwnTakers } from './own-takers.js';
 import { awaitedRoot, entryToPath, type TakerEntry, takerId } from './taker-entry.js';
-import { type Delivery, type Silence, TakerLine } from './taker-line.js';
+import { Delivery, type Silence, TakerLine } from './taker-line.js';
 import { leaseMs, TakerList } from './taker-list.js';
 import { TakerMemory } from './taker-memory.js';
 import { takersContract } from './takers-contract.js';
@@ -50,6 +49,8 @@ const keepMs = 20_000;
 /** Wait for another node. After it the group chooses again. */
 const takeMs = 3000;
 const unknownMaxMs = 10_000;
+const resolved = Promise.resolve();
+const noTakers: readonly never[] = [];
 
 interface Kept {
   readonly topic: string;
@@ -65,6 +66,8 @@ export class NodeTakers implements Takers, TakerDirectory {
   readonly #list: TakerList;
   readonly #own: OwnTakers;
   readonly #lines = new Map<string, TakerLine>();
+  /** Each report needs the ids of its takers, and a new text must be hashed again. */
+  readonly #ids = new WeakMap<TakerEntry, string>();
   readonly #beat: Beat;
   readonly #loaded = new Pending();
   readonly #ends: Unlisten[] = [];
@@ -130,7 +133,10 @@ export class NodeTakers implements Takers, TakerDirectory {
     this.#client = rpc.client(takersContract);
     rpc.register(
       takersContract,
-      { take: ({ taker, event }) => this.#takeHere(taker, event), refresh: () => this.#list.check() },
+      {
+        take: async ({ taker, event }) => void (await this.#takeHere(taker, event)),
+        refresh: () => this.#list.check(),
+      },
       { id: 'node' },
     );
     this.#remember();
@@ -160,9 +166,12 @@ export class NodeTakers implements Takers, TakerDirectory {
 
   isNeeded(topic: string): boolean {
     if (!this.#list.isFresh || this.#host.clusterParts.bus.bypass.mayChangeTopics) return true;
-    return (
-      this.#list.newest.size > 0 && (findTopicFault(topic) !== undefined || this.#list.find(topic).takers.length > 0)
-    );
+    try {
+      return this.#list.newest.size > 0 && this.#list.find(topic).takers.length > 0;
+    } catch {
+      // The topic is invalid, and `keep` says why.
+      return true;
+    }
   }
 
   keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
@@ -235,19 +244,24 @@ export class NodeTakers implements Takers, TakerDirectory {
   /** The bus comes first, so that the outputs of a rule do not overtake their event. */
   #publish(kept: Kept, keeping: Keeping): void {
     if (this.#isStopped) throw this.#stopped();
-    let deliveries: readonly (readonly [TakerEntry, Delivery])[] = [];
+    let takers: readonly TakerEntry[] = noTakers;
+    let deliveries: readonly (Delivery | undefined)[] = noTakers;
     let later: Bypassed['later'];
     const choose: ChooseBypassed = (draft) => {
       const found = this.#list.find(draft.topic);
-      deliveries = this.#toDeliveries(found.takers, draft, kept, keeping);
-      if (deliveries.length === 0) return found;
+      takers = found.takers;
+      deliveries = this.#toDeliveries(takers, draft, kept, keeping);
+      if (!deliveries.some(Boolean)) return found;
       later = this.#beat.begin() ? this.#beat.later : undefined;
-      void keeping.outcome.then(this.#beat.end);
+      keeping.onEnd = this.#beat.end;
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     };
     const { topic, value, options } = kept;
     const sent = this.#host.clusterParts.bus.bypass.publish(topic, value, options, choose);
-    for (const [taker, delivery] of deliveries) {
+    for (let at = 0; at < deliveries.length; at += 1) {
+      const taker = takers[at];
+      const delivery = deliveries[at];
+      if (taker === undefined || delivery === undefined) continue;
       keeping.expect();
       this.#lineOf(taker).add(delivery, later);
     }
@@ -258,21 +272,20 @@ export class NodeTakers implements Takers, TakerDirectory {
     );
   }
 
-  #toDeliveries(takers: readonly TakerEntry[], draft: Draft, kept: Kept, { done }: Keeping): [TakerEntry, Delivery][] {
+  /** One for each taker; `undefined` if it does not get the event. */
+  #toDeliveries(takers: readonly TakerEntry[], draft: Draft, kept: Kept, { done }: Keeping): (Delivery | undefined)[] {
     if (takers.length === 0) return [];
     const { name: source, clusterParts } = this.#host;
     const { headers = noHeaders, key, exceptGroups } = draft.options;
     const published = { topic: draft.topic, value: draft.value, headers, source, captures: noHeaders };
     const id = this.#createId(draft.topic, kept.id);
-    const deliveries: [TakerEntry, Delivery][] = [];
-    for (const taker of takers) {
-      if (taker.group !== undefined && exceptGroups?.includes(taker.group) === true) continue;
-      const seen = clusterParts.bus.bypass.viewOf(published, takerId(taker));
-      if (seen === undefined) continue;
+    return takers.map((taker) => {
+      if (taker.group !== undefined && exceptGroups?.includes(taker.group) === true) return undefined;
+      const seen = clusterParts.bus.bypass.viewOf(published, this.#idOf(taker));
+      if (seen === undefined) return undefined;
       const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
-      deliveries.push([taker, { event, key, untilMs: kept.untilMs, done }]);
-    }
-    return deliveries;
+      return new Delivery(event, key, kept.untilMs, done);
+    });
   }
 
   /** Bridges show the id to servers that other clusters use too, and these may have devices with the same names. */
@@ -282,10 +295,18 @@ export class NodeTakers implements Takers, TakerDirectory {
     return bytesToHex(this.#host.environment.secrets.hmac(salt, textToBytes(`${topic}\n${given}`)), 0, 12);
   }
 
+  #idOf(taker: TakerEntry): string {
+    let id = this.#ids.get(taker);
+    if (id === undefined) this.#ids.set(taker, (id = takerId(taker)));
+    return id;
+  }
+
   #lineOf(taker: TakerEntry): TakerLine {
-    const id = takerId(taker);
-    const known = this.#lines.get(id);
-    if (known !== undefined) return known;
+    const id = this.#idOf(taker);
+    return this.#lines.get(id) ?? this.#openLine(id, taker);
+  }
+
+  #openLine(id: string, taker: TakerEntry): TakerLine {
     const host = this.#host;
     const line = new TakerLine({
       id,
@@ -339,11 +360,13 @@ export class NodeTakers implements Takers, TakerDirectory {
     );
   }
 
-  async #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<void> {
+  #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<unknown> {
     const take = this.#own.find(id)?.take;
-    if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
-    // What the taker begins must not end with the call that brought the event.
-    await outsideCalls(async () => take(event, isOwn));
+    if (take === undefined) {
+      return Promise.reject(new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`));
+    }
+    // What the taker begins must not end with the call that brought the event. `outsideCalls` would make three more promises.
+    return resolved.then(() => beginOutsideCalls(() => take(event, isOwn)));
   }
 
   #remember(): void {

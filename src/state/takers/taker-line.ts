@@ -1,17 +1,30 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
+import { type Live, LiveList } from '../../core/collections/live-list.js';
 import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
-import { every } from '../../core/time/every.js';
+import { onGrid } from '../../core/time/grid.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent } from './api.js';
 
-/** One event for one taker. */
-export interface Delivery {
+/** Called once; without an error the taker has the event, or does not count any more. */
+export type OnDelivered = (error?: ClusterError) => void;
+
+/** One event for one taker. It is a class, because after one backlog V8 would make all later literals in the old heap. */
+export class Delivery implements Live<Delivery> {
   readonly event: KeptEvent;
   readonly key: string | undefined;
   /** On the monotonic clock. */
   readonly untilMs: number;
-  /** Called once; without an error the taker has the event, or does not count any more. */
-  readonly done: (error?: ClusterError) => void;
+  readonly done: OnDelivered;
+  liveNext: Delivery | undefined = undefined;
+  livePrevious: Delivery | undefined = undefined;
+  isLive = false;
+
+  constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
+    this.event = event;
+    this.key = key;
+    this.untilMs = untilMs;
+    this.done = done;
+  }
 }
 
 /** What is known of a taker that takes nothing. */
@@ -54,8 +67,7 @@ const deliveriesMax = 100_000;
 /** Brings events to one taker. After a failure they wait, and are sent again in their order. */
 export class TakerLine {
   readonly #deps: TakerLineDeps;
-  /** In the order of their arrival. */
-  readonly #open = new Set<Delivery>();
+  readonly #open = new LiveList<Delivery>();
   readonly #unsent = new Set<Delivery>();
   /** They wait for the next beat. */
   readonly #held: Delivery[] = [];
@@ -80,7 +92,7 @@ export class TakerLine {
       return;
     }
     this.#open.add(delivery);
-    this.#cancelTimer ??= every(clock, retryMs, () => this.#tick());
+    this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
     this.#held.push(delivery);
     if (later === undefined) this.#sendHeld();
     else later(this.#sendHeld);
@@ -90,12 +102,12 @@ export class TakerLine {
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
     this.#endTrouble();
-    for (const delivery of this.#open) this.#finish(delivery, error);
+    for (const delivery of this.#open.all()) this.#finish(delivery, error);
   }
 
   readonly #sendHeld = (): void => {
     for (const delivery of this.#held.splice(0)) {
-      if (!this.#open.has(delivery)) continue;
+      if (!delivery.isLive) continue;
       if (this.#unsent.size > 0 || !this.#send(delivery, true)) this.#unsent.add(delivery);
     }
   };
@@ -135,13 +147,15 @@ export class TakerLine {
       return true;
     }
     this.#lastError = error;
-    if (this.#open.has(delivery)) this.#unsent.add(delivery);
+    if (delivery.isLive) this.#unsent.add(delivery);
     return false;
   }
 
   #finish(delivery: Delivery, error: ClusterError | undefined): void {
     this.#unsent.delete(delivery);
-    if (this.#open.delete(delivery)) delivery.done(error);
+    if (!delivery.isLive) return;
+    this.#open.delete(delivery);
+    delivery.done(error);
   }
 
   #toCause({ cause }: Silence): string {
@@ -175,7 +189,7 @@ export class TakerLine {
     let late: ClusterError | undefined;
     let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;
-    for (const delivery of this.#open) {
+    for (const delivery of this.#open.all()) {
       if (nowMs >= delivery.untilMs) {
         late ??= new ClusterError(
           'deadline-exceeded',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
 import { Concerns } from '../../../src/host/concerns.js';
-import { TakerLine } from '../../../src/state/takers/taker-line.js';
+import { Delivery, TakerLine } from '../../../src/state/takers/taker-line.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the line to a taker', () => {
@@ -25,7 +25,7 @@ describe('the line to a taker', () => {
     });
     for (const id of ids) {
       const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
-      line.add({ event, key: undefined, untilMs: Infinity, done: () => undefined });
+      line.add(new Delivery(event, undefined, Infinity, () => undefined));
     }
     await clock.runAsync(1000);
     assert.ok(refusedCount <= 3 * ids.length, `${refusedCount} attempts`);
@@ -51,7 +51,7 @@ describe('the line to a taker', () => {
       });
       const add = (id: string): void => {
         const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
-        line.add({ event, key: undefined, untilMs: clock.now() + 20_000, done: () => undefined });
+        line.add(new Delivery(event, undefined, clock.now() + 20_000, () => undefined));
       };
       add('hangs');
       await clock.runAsync(21_000);
