@@ -22,6 +22,7 @@ import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 import { paceHandshakes } from '../io/transport/paced-handshakes.js';
+import { paceEnd } from '../io/transport/paced-ends.js';
 import { paceRequests } from '../io/transport/paced-requests.js';
 import { refuseLastFiles } from '../io/transport/socket-listening.js';
 import { countAcceptFailures } from '../io/transport/tcp-connections.js';
@@ -105,7 +106,8 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     sockets,
     createServer: async () => {
       const server = await createServer(options.tls, files);
-      if (options.tls !== undefined) paceHandshakes(server, clock);
+      if (options.tls === undefined) server.on('connection', (socket) => paceEnd(socket, clock));
+      else paceHandshakes(server, clock);
       paceRequests(server, clock, pipelinedMax);
       port.watch(server, connectionsMax + socketsMax);
       return withFileReserve(server, node);

@@ -7,6 +7,7 @@ import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
 import type { Metrics } from '../metrics/api.js';
+import { paceEnd } from './paced-ends.js';
 import { ReadingShare } from './reading-share.js';
 import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
@@ -66,6 +67,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const { clock, logger, metrics } = this.#options;
     const server = createServer({ noDelay: true }, (socket) => {
+      paceEnd(socket, clock);
       this.#onSocket(socket, remoteOf(socket) ?? `${local.host}#client`, accept);
     });
     const failures = { counter: countAcceptFailures(metrics), faults: new FaultLog(clock, logger) };

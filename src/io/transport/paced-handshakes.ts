@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { remoteToSource } from '../../core/ip-range.js';
+import { paceEnd } from './paced-ends.js';
 import { remoteOf } from './tcp-connections.js';
 
 /** One step of a handshake takes up to some milliseconds. */
@@ -12,7 +13,7 @@ const rotationMs = 2;
 /**
  * Lets only a few connections of a TLS server go on with their handshakes in one turn of the event loop. Node answers each hello while it reads, so
  * a thousand of them that come together would hold the loop for seconds. The addresses take turns, and so do the connections of each one.
- * So silent connections delay only the clients of their own address.
+ * So silent connections delay only the clients of their own address. After its handshake, the end of a connection waits for its turn too.
  *
  * @param findRemote - Names the client of a connection, where a proxy can be in between.
  */
@@ -64,7 +65,10 @@ export function paceHandshakes(server: EventEmitter, clock: Clock, findRemote: t
     else hold(socket);
     fill();
   });
-  server.prependListener('secureConnection', (secure) => leave(readField(secure, '_parent')));
+  server.prependListener('secureConnection', (secure: Socket) => {
+    leave(readField(secure, '_parent'));
+    paceEnd(secure, clock);
+  });
 }
 
 /** TLS takes its bytes from the handle and not from the stream, so `pause` would not stop it. A closed socket has no handle. */

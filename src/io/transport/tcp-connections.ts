@@ -8,6 +8,7 @@ import type { Connection, Connections, ConnectionServer, DialOptions } from './c
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import type { AwakeLoop } from './awake-loop.js';
+import { paceEnd } from './paced-ends.js';
 import { ReadingShare } from './reading-share.js';
 import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
@@ -71,7 +72,9 @@ export class TcpConnections implements Connections {
       // The port was closed while the connection waited for its batch.
       if (!server.listening) return void accepted.destroy();
       const intake = new Intake(this.#buffer);
-      return accept(this.#wrap(adopt(accepted, intake), intake, remote, this.#unread));
+      const socket = adopt(accepted, intake);
+      paceEnd(socket, this.#clock);
+      return accept(this.#wrap(socket, intake, remote, this.#unread));
     };
     const clock = this.#clock;
     // The clock has two rounds at the end of each turn.

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { readField } from '../../../src/core/errors.js';
+import { endsPerTurn, paceEnd } from '../../../src/io/transport/paced-ends.js';
+import { TurnClock } from './turn-clock.js';
+
+const toReset = (): Error => Object.assign(new Error('read ECONNRESET'), { syscall: 'read' });
+
+function resetMany(clock: TurnClock, length: number): Socket[] {
+  return Array.from({ length }, () => {
+    const socket = new Socket().on('error', () => undefined);
+    paceEnd(socket, clock);
+    return socket.destroy(toReset());
+  });
+}
+
+describe('sockets that the other side ends at once', () => {
+  it('are closed over several turns, and all of them', () => {
+    const clock = new TurnClock();
+    const sockets = resetMany(clock, 2 * endsPerTurn + 1);
+    const counts = new Set<number>();
+    do counts.add(sockets.filter(({ destroyed }) => destroyed).length);
+    while (clock.turn(1));
+    assert.deepEqual([...counts], [endsPerTurn, 2 * endsPerTurn, sockets.length]);
+  });
+
+  it('do not wait if this side destroys them', () => {
+    const clock = new TurnClock();
+    const last = resetMany(clock, endsPerTurn + 1).at(-1);
+    assert.equal(last?.destroy().destroyed, true);
+    clock.turnsUntilAsleep(1);
+    assert.equal(last.errored, null);
+  });
+
+  for (const [way, expected] of [
+    ['end', ['last', 'end']],
+    ['resetAndDestroy', ['last', 'ECONNRESET']],
+  ] as const) {
+    it(`report a real ${way} in their turn, behind the bytes`, async () => {
+      const [clock, server] = [new TurnClock(), createServer()];
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+      const [accepted] = (await once(server, 'connection')) as [Socket];
+      try {
+        const events: unknown[] = [];
+        paceEnd(accepted, clock);
+        resetMany(clock, endsPerTurn);
+        accepted.on('data', (bytes) => events.push(String(bytes))).on('end', () => events.push('end'));
+        accepted.on('error', (error) => events.push(readField(error, 'code')));
+        client.write('last');
+        await once(accepted, 'data');
+        client[way]();
+        // On loopback, the end is at the server when the call returns.
+        for (let turn = 0; turn < 5; turn += 1) await nextTurn();
+        assert.deepEqual(events, ['last']);
+        clock.turnsUntilAsleep(1);
+        await new Promise((resolve) => accepted.once('close', resolve));
+        assert.deepEqual(events, expected);
+      } finally {
+        for (const socket of [client, accepted]) socket.destroy();
+        server.close();
+      }
+    });
+  }
+});
