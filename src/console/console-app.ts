@@ -31,7 +31,7 @@ import {
   type PlainAnswer,
   readHeader,
 } from './http-message.js';
-import { pageAnswer, type PageFile } from './page-answer.js';
+import { pageAnswer, type ReadPage } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { SliceQueue } from '../core/time/slices.js';
 import { TurnBudget } from '../core/time/turn-budget.js';
@@ -59,8 +59,7 @@ export interface ConsoleParts extends GuardParts {
   readonly setPassword: PasswordParts['setPassword'];
   /** Also those without an address. */
   readonly operations: readonly Operation[];
-  /** The files of the page by name. */
-  readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
+  readonly page: ReadPage;
 }
 
 type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold'>;

@@ -5,7 +5,7 @@ import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.
 import { ConsoleApp } from './console-app.js';
 import { openLogins } from './open-logins.js';
 import { HttpListener } from './http-listener.js';
-import type { PageFile } from './page-answer.js';
+import { pacePage, type PageFile } from './page-answer.js';
 import { operations } from './operations.js';
 import { toRoutes } from './route.js';
 import { loadOperations } from '../node/all-operations.js';
@@ -79,7 +79,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     api: (feature) => hostOf(node).api({ name: feature.name }),
     schemas,
     readMetrics: () => readGroupMetrics(node),
-    page: () => (page ??= loadPage()),
+    page: pacePage(clock, () => (page ??= loadPage())),
   });
   const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
   const port = new ConsolePort(node.parts, proxiesToRanges(trustedProxies));

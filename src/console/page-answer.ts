@@ -1,3 +1,5 @@
+import type { Clock } from '../core/clock.js';
+import { TurnBudget } from '../core/time/turn-budget.js';
 import { refusal } from './error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from './http-message.js';
 
@@ -13,6 +15,24 @@ const types: Readonly<Record<string, string>> = {
   css: 'text/css',
   svg: 'image/svg+xml',
 };
+
+/** Gives the files of the page by name. */
+export type ReadPage = () => Promise<ReadonlyMap<string, PageFile>>;
+
+/** The code of the first answers is still slow, and the port parses further requests in the same turn. */
+const firstAnswersPerTurn = 8;
+
+/** Thousands of requests can arrive while the page loads. They go on over several turns, and later ones do not wait for them. */
+export function pacePage(clock: Clock, read: ReadPage): ReadPage {
+  const budget = new TurnBudget(clock, firstAnswersPerTurn);
+  let isLoaded = false;
+  return async () => {
+    if (isLoaded) return read();
+    await Promise.allSettled([read()]);
+    isLoaded = true;
+    return budget.take(1) ? read() : budget.runLater(1, read);
+  };
+}
 
 /** Answers with a file of the page. The files hold no data, so they need no login. */
 export function pageAnswer(files: ReadonlyMap<string, PageFile>, request: ConsoleRequest): PlainAnswer {
