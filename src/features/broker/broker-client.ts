@@ -8,7 +8,7 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { packetIdMax, type SessionLink } from './machine/session.js';
 import { OutgoingAliases } from '../../io/mqtt/machine/topic-aliases.js';
 import { pingresp, writeAcknowledgement, writeReason } from '../../io/mqtt/machine/write-packet.js';
-import { writePublish } from '../../io/mqtt/machine/write-publish.js';
+import { splitPublish, writePublish } from '../../io/mqtt/machine/write-publish.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
@@ -278,15 +278,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (mount?.has(message.topic) === false) return false;
     const own = terms.level === 5 ? this.#ownProperties(delivery) : undefined;
     const omitTopic = own?.topicAlias !== undefined && own.isAliasKnown;
-    const packet = writePublish(terms.level, mount === undefined ? message : mount.unmount(message), {
-      qos,
-      packetId,
-      dup,
-      retain,
-      own: own?.properties,
-      omitTopic,
-    });
-    if (packet.length > terms.packetBytesMax) {
+    const seen = mount === undefined ? message : mount.unmount(message);
+    const fields = { qos, packetId, dup, retain, own: own?.properties, omitTopic };
+    const parts = splitPublish(terms.level, seen, fields, message);
+    const packet = parts?.[0] ?? writePublish(terms.level, seen, fields);
+    const rest = parts?.[1];
+    if (packet.length + (rest?.length ?? 0) > terms.packetBytesMax) {
       if (own?.topicAlias !== undefined && !omitTopic) this.#aliases?.forget(message.topic);
       return false;
     }
@@ -294,6 +291,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     else context.counters.messagesOut += 1;
     context.traffic.payloadOut += message.payload.length;
     this.#send(packet);
+    if (rest !== undefined) this.#send(rest);
     return true;
   }
 

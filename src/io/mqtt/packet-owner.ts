@@ -29,7 +29,7 @@ export interface PacketConnection {
   proceed(): void;
   /** Silence does not count while the owner holds a packet back. Many clients time their next ping from its answer. */
   excuseSilence(isExcused: boolean): void;
-  /** Sends a whole packet. Its bytes MUST NOT be changed later. All packets of one turn of the event loop leave in one write. */
+  /** Sends a packet, or its next part. Its bytes MUST NOT be changed later. All packets of one turn of the event loop leave in one write. */
   send(packet: Uint8Array): void;
   /** Sends all packets, then closes the connection. */
   end(): void;

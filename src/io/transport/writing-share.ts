@@ -13,6 +13,8 @@ const messagesPerLook = 256;
 const madeBytesMax = 16 * 1024 * 1024;
 /** Programs and other nodes do not wait, and no limit for slow clients counts what waits here. Beyond this it is written in one step. */
 const waitingBytesMax = 64 * 1024 * 1024;
+/** A shorter chunk counts for each of its clients. */
+const sharedBytesMin = 1024;
 
 /** One message can go to MQTT clients, browsers and edges, so they have one share. */
 export const findWritingShare: (clock: Clock) => WritingShare = perClock((clock) => new WritingShare(clock));
@@ -29,6 +31,9 @@ export class WritingShare {
   #spentMs = 0;
   #isPlanned = false;
   #madeBytes = 0;
+  /** The part of `#madeBytes` that takes no memory, because an earlier client has got the same chunk. */
+  #repeatedBytes = 0;
+  #chunks = new WeakSet<Uint8Array>();
   #messagesToLook = messagesPerLook;
 
   constructor(clock: Clock) {
@@ -60,6 +65,14 @@ export class WritingShare {
     if (this.#madeBytes > madeBytesMax) this.#holdSenders();
   }
 
+  /** The same for bytes that other clients may get too. */
+  countChunk(chunk: Uint8Array): void {
+    this.count(chunk.length);
+    if (chunk.length < sharedBytesMin) return;
+    if (this.#chunks.has(chunk)) this.#repeatedBytes += chunk.length;
+    else this.#chunks.add(chunk);
+  }
+
   /** Says whether a sender must wait after a packet. It has been reading since `begunAt`. */
   mustWait(begunAt: MonotonicMs): boolean {
     if (this.#messagesToLook <= 0) {
@@ -80,6 +93,8 @@ export class WritingShare {
     const release = (): void => {
       this.#isBehind = false;
       this.#madeBytes = 0;
+      this.#repeatedBytes = 0;
+      this.#chunks = new WeakSet();
       // The first one goes on at once, so that new senders cannot always be faster.
       if (this.#serveSender()) this.#waiting.add(this.#serveSender);
     };
@@ -126,7 +141,7 @@ export class WritingShare {
   #runFirst(): void {
     for (const write of this.#waiting) {
       do {
-        if (this.#spentMs >= writingMsMax && this.#madeBytes <= waitingBytesMax) return;
+        if (this.#spentMs >= writingMsMax && this.#madeBytes - this.#repeatedBytes <= waitingBytesMax) return;
       } while (this.#run(write));
       this.#waiting.delete(write);
     }

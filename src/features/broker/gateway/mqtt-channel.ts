@@ -144,13 +144,13 @@ export class MqttChannel implements ConnectionHandlers {
     this.#settle(this.#framer.proceed(this.#take));
   }
 
-  /** Sends the bytes of a packet. The caller MUST NOT change them later. */
+  /** Sends a packet, or its next part. The caller MUST NOT change them later. */
   send(bytes: Uint8Array): void {
     if (this.closed) return;
     if (this.#waiting === undefined) this.#waiting = [bytes];
     else this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
-    this.#share.count(bytes.length);
+    this.#share.countChunk(bytes);
     if (this.#flushDue) return;
     this.#flushDue = true;
     this.#deps.clock.afterTurn(this.#flush);

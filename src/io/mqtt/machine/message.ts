@@ -29,7 +29,7 @@ export class Message {
   readonly expiresAt: MonotonicMs | undefined;
   readonly publisher: string;
   readonly retainer: string | undefined;
-  /** Packets for subscribers without wishes of their own, when there are several; see `write-publish.ts`. */
+  /** The bytes that its subscribers share, when there are several; see `write-publish.ts`. */
   templates: (Uint8Array | undefined)[] | undefined;
 
   constructor(fields: MessageFields) {

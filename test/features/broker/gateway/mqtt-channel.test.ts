@@ -44,6 +44,15 @@ describe('MQTT channels', () => {
     );
   });
 
+  it('do so also for one long message, which takes its memory only once', () => {
+    const [clock, log, packet] = [new SpentClock(), new Array<string>(), new Uint8Array(2 * 2 ** 20)];
+    for (let count = 0; count < 50; count += 1) open(clock, log).send(packet);
+    assert.deepEqual(
+      clock.countTurns(() => log.length),
+      [15, 15, 15, 5],
+    );
+  });
+
   for (const how of ['end', 'destroy'] as const) {
     it(`read on after ${how}, because a connection reports its end only behind its unread bytes`, () => {
       const [clock, log] = [new SpentClock(), new Array<string>()];
