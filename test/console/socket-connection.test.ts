@@ -285,6 +285,22 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([writings, events[1], events[3]], [1, events[0], events[2]]);
   });
 
+  it('writes a short event once for all subscriptions without captures, and again after a change', async () => {
+    const { bus, sent, say } = await subscribed();
+    await say({ type: 'subscribe', id: 2, topic: '/a' }, { type: 'subscribe', id: 3, topic: '/{name}' });
+    sent.length = 0;
+    let writings = 0;
+    const value = { toJSON: () => (writings += 1) };
+    bus.publish('/a', value);
+    bus.publish('/a', value);
+    deepEqual(
+      sent.map(
+        (message) => `${String(readField(message, 'id'))}:${String(readField(readField(message, 'value'), 'value'))}`,
+      ),
+      ['1:1', '2:1', '3:2', '1:3', '2:3', '3:4'],
+    );
+  });
+
   it('writes a long event of a client later too', async () => {
     const { bus, sent, clock } = await subscribed();
     const value = Array.from({ length: 50_000 }, (_, at) => at);

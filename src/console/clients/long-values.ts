@@ -11,6 +11,7 @@ import { findDecodedSize, noteDecodedSize } from '../../io/codec/sliced-reader.j
 import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
 import { joinInSlices } from '../../io/codec/text-bytes.js';
 import { WrittenValue } from '../written-value.js';
+import { ShortEvent } from './short-event.js';
 
 /** Each can take an eighth of the heap. */
 const valuesMax = 2;
@@ -56,6 +57,7 @@ interface Writing {
 /** Writes the long values of events as JSON in slices, once for all WebSocket clients. */
 export class LongValues {
   readonly written: WrittenValue = new WrittenValue();
+  readonly short: ShortEvent = new ShortEvent();
   readonly #queue: SliceQueue;
   readonly #writings: Writing[] = [];
   #furtherBytes = 0;

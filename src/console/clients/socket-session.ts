@@ -234,10 +234,13 @@ export class SocketSession {
 
   #sendEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues, hasRoom, dropped } = this.#parts;
+    const known = longValues.short.find(event, id);
+    if (known !== undefined) return send(known);
     const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasRoom);
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
+      longValues.short.keep(event, text);
       longValues.written.keep(event, reader, text, () => toEventEnds(id, event));
       return send(text);
     }
