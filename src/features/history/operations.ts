@@ -7,6 +7,7 @@ import { itemEvents, type Live, liveItems } from '../../host/operations/live.js'
 import type { OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
+import { finishSoon } from '../../io/codec/codec-queue.js';
 import type { HistoryCompleteness, HistoryPage, HistoryPoint, HistorySelection, HistoryWrittenPoint } from './api.js';
 import { infoToLine, printAnswer, printEntries, printPoints } from './commands/print-history.js';
 import { readingLimits } from './intake/reading-limits.js';
@@ -20,7 +21,7 @@ import {
   withAllowedKinds,
   withLongIntegers,
 } from './operation-inputs.js';
-import { answerToRows, type HistoryRow } from './query/answer-rows.js';
+import { type HistoryRow, listRowsInSlices } from './query/answer-rows.js';
 import {
   listOfTenant,
   removeOfTenant,
@@ -60,7 +61,8 @@ export const operations = [
     answer: async (input, request): Promise<HistoryCompleteness & { readonly rows: readonly HistoryRow[] }> => {
       const answer = await askInScope(request, wires.query, { ...toQuestion(input), valuesMax: rowValuesMax });
       const { completeUntilMs, notes } = answer;
-      return { rows: [...answerToRows(answer)], completeUntilMs, ...(notes && { notes }) };
+      const rows = await finishSoon(request.clock, listRowsInSlices(answer));
+      return { rows, completeUntilMs, ...(notes && { notes }) };
     },
     commands: ['readings query'],
   }),

@@ -1,5 +1,6 @@
 import { timeToDate } from '../../../core/date-text.js';
 import { ClusterError } from '../../../core/errors.js';
+import { finishNow, type Sliced } from '../../../core/time/slices.js';
 import { zoneToOffsets } from '../../../core/time/zone-offsets.js';
 import { historyLimits } from './query-cost.js';
 
@@ -25,14 +26,19 @@ export interface PeriodPlan {
 }
 
 /** The start of each period that overlaps the range, rising. The first may lie before the range. Throws `invalid-value` or `too-large`. */
-export function listPeriods({ fromMs, toMs, every, zone = 'UTC' }: PeriodPlan): number[] {
+export function listPeriods(plan: PeriodPlan): number[] {
+  return finishNow(listPeriodsInSlices(plan));
+}
+
+/** The same in slices, because the offsets of a zone take long. */
+export function* listPeriodsInSlices({ fromMs, toMs, every, zone = 'UTC' }: PeriodPlan): Sliced<number[]> {
   const offsetAt = openZone(zone);
   if (!(Math.abs(fromMs) <= timeMsMax && Math.abs(toMs) <= timeMsMax)) {
     throw new ClusterError('invalid-value', `from and to must be dates, but they are ${fromMs} and ${toMs}`);
   }
   if (fromMs >= toMs) return [];
   if (every === undefined) return [fromMs];
-  if (typeof every === 'string') return listCalendarPeriods(fromMs, toMs, every, offsetAt);
+  if (typeof every === 'string') return yield* listCalendarPeriods(fromMs, toMs, every, offsetAt);
   if (!Number.isSafeInteger(every) || every < 1) {
     throw new ClusterError('invalid-value', `every: give a whole number of milliseconds from 1 on, not ${every}`);
   }
@@ -80,10 +86,11 @@ function checkCount(count: number, countMax: number): void {
   );
 }
 
+const calendarPeriodsPerSlice = 128;
 const meanDays = { day: 1, week: 7, month: 30.436875 } as const;
 
 /** A day is the number of a local date since 1970. */
-function listCalendarPeriods(fromMs: number, toMs: number, unit: CalendarUnit, offsetAt: Offsets): number[] {
+function* listCalendarPeriods(fromMs: number, toMs: number, unit: CalendarUnit, offsetAt: Offsets): Sliced<number[]> {
   checkCount(Math.ceil((toMs - fromMs) / dayMs / meanDays[unit]), historyLimits.calendarPeriodsMax);
   const startsMs: number[] = [];
   let day = firstDayOf(unit, Math.floor((fromMs + offsetAt(fromMs)) / dayMs));
@@ -92,7 +99,7 @@ function listCalendarPeriods(fromMs: number, toMs: number, unit: CalendarUnit, o
     if (startMs >= toMs) return startsMs;
     // A zone can skip a whole day. And after midnight its clocks can go back to the day before, whose period has ended.
     if (startMs <= fromMs || startMs === startsMs.at(-1)) startsMs.pop();
-    startsMs.push(startMs);
+    if (startsMs.push(startMs) % calendarPeriodsPerSlice === 0) yield;
   }
 }
 

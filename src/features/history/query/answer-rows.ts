@@ -1,3 +1,4 @@
+import type { Sliced } from '../../../core/time/slices.js';
 import type { HistoryAggregate, HistoryAnswer, HistoryValue } from '../api.js';
 import { aggregateNames } from './questions.js';
 
@@ -20,4 +21,13 @@ export function* answerToRows({ timesMs, series }: HistoryAnswer): Generator<His
       yield row;
     }
   }
+}
+
+const rowsPerSlice = 4096;
+
+/** The same as a list. */
+export function* listRowsInSlices(answer: HistoryAnswer): Sliced<HistoryRow[]> {
+  const rows: HistoryRow[] = [];
+  for (const row of answerToRows(answer)) if (rows.push(row) % rowsPerSlice === 0) yield;
+  return rows;
 }

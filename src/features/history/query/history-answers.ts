@@ -5,6 +5,7 @@ import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { findTenant } from '../../../core/tenant-names.js';
+import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { within } from '../../../core/time/waiting.js';
 import { findLabel, toName } from '../../devices/api/device-names.js';
@@ -13,7 +14,7 @@ import type { HistoryStores, NamedStore } from '../history-store.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { AnswerBuilder } from '../machine/answer-builder.js';
 import { AnswerRoom } from '../machine/answer-room.js';
-import { listPeriods } from '../machine/periods.js';
+import { listPeriodsInSlices } from '../machine/periods.js';
 import { checkAnswerCost } from '../machine/query-cost.js';
 import type { WriteResult } from '../wires.js';
 import { checkAge, checkPoint, weighPoint } from './check-point.js';
@@ -84,7 +85,8 @@ export class HistoryAnswers {
     const { zone, by, fill, properties, valuesMax } = asked;
     const aggregates = [...new Set(asked.aggregates)];
     const wanted = readRange(asked, this.#deps.clock.wallMs());
-    const startsMs = listPeriods({ ...wanted, every: readEvery(asked.every, zone), zone });
+    const periods = listPeriodsInSlices({ ...wanted, every: readEvery(asked.every, zone), zone });
+    const startsMs = await finishWithPauses(periods, this.#yield);
     const label = by.startsWith('label:') ? by.slice('label:'.length) : undefined;
     const { asking, range, parts, labels, completeUntilMs } = await this.#begin(asked, cancel, {
       range: wanted,

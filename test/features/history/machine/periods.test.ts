@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { listPeriods, type PeriodPlan } from '../../../../src/features/history/machine/periods.js';
+import { listPeriods, listPeriodsInSlices, type PeriodPlan } from '../../../../src/features/history/machine/periods.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
 function starts(every: PeriodPlan['every'], zone: string, from: string, to: string): string[] {
@@ -13,6 +13,10 @@ describe('history: periods', () => {
     assert.deepEqual(listPeriods({ fromMs: -15, toMs: 20, every: 10 }), [-20, -10, 0, 10]);
     assert.deepEqual(listPeriods({ fromMs: 5, toMs: 20, every: undefined }), [5]);
     assert.deepEqual(listPeriods({ fromMs: 5, toMs: 5, every: 'day' }), []);
+  });
+
+  it('are listed in slices if they are many days', () => {
+    assert.equal([...listPeriodsInSlices({ fromMs: 0, toMs: 1000 * 86_400_000, every: 'day' })].length, 7);
   });
 
   it('have days of 23 and 25 hours', () => {
