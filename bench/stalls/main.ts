@@ -6,8 +6,11 @@ import assert from 'node:assert/strict';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
 import { converted } from './converted.js';
 import { crowds } from './crowds.js';
+import { ends } from './ends.js';
 import { expressions } from './expressions.js';
+import { fans } from './fans.js';
 import { applies, cancels, readers } from './heap.js';
+import { history } from './history.js';
 import { passed } from './passed.js';
 import { patterns, products, rules } from './resources.js';
 import { returned } from './returned.js';
@@ -19,6 +22,7 @@ const goalMs = 100;
 const withProgram = { readers, passed, returned, converted, expressions, cancels, applies, crowds };
 const groups = {
   ports,
+  ends,
   frames,
   logins,
   edge,
@@ -34,6 +38,8 @@ const groups = {
   api,
   browsers,
   filters: fullSlot,
+  fans,
+  history,
   ...withProgram,
 };
 const words = process.argv.slice(2);

@@ -24,6 +24,16 @@ export class NodeProcess {
     return (await once(this.#child, 'message', { signal }))[0];
   }
 
+  /** The process stands still during `run`, so it finds all that was sent in one turn. */
+  async freezeDuring(run: () => Promise<unknown>): Promise<void> {
+    this.#child.kill('SIGSTOP');
+    try {
+      await run();
+    } finally {
+      this.#child.kill('SIGCONT');
+    }
+  }
+
   async kill(): Promise<void> {
     if (this.#ended.signal.aborted) return;
     this.#child.kill('SIGKILL');

@@ -31,7 +31,8 @@ const idleProcesses: NodeProcess[] = [];
 export interface MeasuredNode {
   /** Its `address`, and the URLs `console`, `http`, `coap`, `tcp`, `udp` and `ws`. */
   find(name: string): string;
-  ask(order: BrokerStart | 'stop broker' | 'longest turn' | 'topics'): Promise<unknown>;
+  ask(order: BrokerStart | 'stop broker' | 'longest turn' | 'topics' | 'sockets'): Promise<unknown>;
+  readonly freezeDuring: NodeProcess['freezeDuring'];
 }
 
 /** Starts nodes, and notes their longest turn during each case. */
@@ -82,6 +83,7 @@ export class Rig {
     const node: MeasuredNode = {
       find: (part) => String(readField(addresses, part)),
       ask: (order) => child.ask(order),
+      freezeDuring: (run) => child.freezeDuring(run),
     };
     this.#nodes.push(node);
     return node;

@@ -38,6 +38,9 @@ export async function startSite(plan: SitePlan): Promise<Site> {
     async obey(order) {
       if (order === 'addresses') return addresses;
       if (order === 'topics') return { topics: [...topics] };
+      if (order === 'sockets') {
+        return { sockets: process.getActiveResourcesInfo().filter((kind) => kind === 'TCPSocketWrap').length };
+      }
       if (order === 'start broker' || order === 'start broker with one slot') {
         const slots = order === 'start broker' ? {} : { slots: 1 };
         const logins = [{ kind: 'accounts' } as const];

@@ -199,7 +199,7 @@ export async function logins(rig: Rig, node: MeasuredNode): Promise<void> {
 }
 
 /** The node may drop a stranger at any time, also before the connection is reported as open. */
-async function open({ hostname, port }: URL): Promise<Socket> {
+export async function open({ hostname, port }: URL): Promise<Socket> {
   const socket = createConnection(Number(port), hostname).resume();
   await new Promise((resolve, reject) => {
     socket.on('connect', resolve).on('close', resolve);
@@ -208,7 +208,7 @@ async function open({ hostname, port }: URL): Promise<Socket> {
   return socket;
 }
 
-async function sendAndClose(url: URL, data: Uint8Array | string): Promise<void> {
+export async function sendAndClose(url: URL, data: Uint8Array | string): Promise<void> {
   const socket = await open(url);
   if (!socket.closed) await new Promise((resolve) => socket.on('close', resolve).end(data));
 }
