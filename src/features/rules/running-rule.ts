@@ -2,6 +2,8 @@ import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { finishNow, finishWithPauses, type Sliced } from '../../core/time/slices.js';
+import { nextTurn } from '../../core/time/waiting.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
@@ -132,7 +134,8 @@ export class RunningRule {
       joins?.close();
       throw error;
     }
-    if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
+    // In one step, because the next version may raise the same alarms.
+    if (!stays || next.plan.alarm === undefined) finishNow(this.#clearAlarms(before));
     this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));
@@ -163,9 +166,10 @@ export class RunningRule {
     const { drainMs } = this.#options;
     this.unsubscribe(reason);
     await (this.#backlog ?? this.#gate)?.drain(isDeleted ? 0 : drainMs);
-    if (isDeleted) this.#clearAlarms(this.keyed);
+    const clearing = isDeleted ? finishWithPauses(this.#clearAlarms(this.keyed), () => nextTurn(clock)) : undefined;
     const roles = [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
-    await Promise.all(roles.map((role) => (isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed'))));
+    const ends = roles.map((role) => (isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed')));
+    await Promise.all([clearing, ...ends]);
     const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
     // This ends, because the bus rejects whatever still waits after the cancellation.
     await Promise.all(this.#running);
@@ -266,8 +270,8 @@ export class RunningRule {
     };
   }
 
-  #clearAlarms(keyed: KeyedRule | undefined): void {
-    if (keyed !== undefined) endAlarms(keyed, this.#deps, this.#removed, this.monitor);
+  *#clearAlarms(keyed: KeyedRule | undefined): Sliced<void> {
+    if (keyed !== undefined) yield* endAlarms(keyed, this.#deps, this.#removed, this.monitor);
   }
 
   #subscribe(): void {

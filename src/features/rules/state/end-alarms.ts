@@ -1,3 +1,4 @@
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
 import { alarmTopic } from './alarm-topic.js';
@@ -5,8 +6,19 @@ import type { KeyedRule } from './keyed-rule.js';
 import { noteAlarm } from './note-alarm.js';
 import type { RemovedDevices } from './removed-devices.js';
 
-/** Tells those who show the alarms of a changed or deleted rule that these are over. No action runs, because the cause may still be there. */
-export function endAlarms(keyed: KeyedRule, deps: RuleRunnerDeps, removed: RemovedDevices, monitor: RuleMonitor): void {
+/** Work is counted in bytes of records. A slice takes up to about ten milliseconds. */
+const [bytesPerSlice, alarmBytes] = [262_144, 1024];
+
+/**
+ * Tells those who show the alarms of a changed or deleted rule that these are over. No action runs, because the cause may still be there.
+ * The state of the rule may be erased after the first slice.
+ */
+export function* endAlarms(
+  keyed: KeyedRule,
+  deps: RuleRunnerDeps,
+  removed: RemovedDevices,
+  monitor: RuleMonitor,
+): Sliced<void> {
   const { bus, clock, host } = deps;
   const end = {
     change: 'cleared',
@@ -14,10 +26,13 @@ export function endAlarms(keyed: KeyedRule, deps: RuleRunnerDeps, removed: Remov
     atMs: Math.floor(clock.wallMs()),
     note: 'the rule was changed or deleted',
   } as const;
-  keyed.readAll();
-  for (const alarm of keyed.eachAlarm('', Infinity)) {
+  const isFull = countSteps(bytesPerSlice);
+  for (const key of keyed.freezeAlarms()) {
+    if (isFull(alarmBytes + key.bytes)) yield;
+    const { alarm, cause } = key.read() ?? {};
+    if (alarm === undefined) continue;
     if (host?.notes?.isOn === true) {
-      noteAlarm(host.notes, removed, { ...alarm, ...end }, keyed.findOwn(alarm.key)?.cause);
+      noteAlarm(host.notes, removed, { ...alarm, ...end }, key.isServed ? cause : undefined);
     }
     try {
       bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });

@@ -29,6 +29,13 @@ export interface KeyStoreDeps {
   readonly share?: TenantShare | undefined;
 }
 
+/** A key that is decoded only when it is read. */
+export interface FrozenKey {
+  /** Of its record. */
+  readonly bytes: number;
+  read(): KeyState | undefined;
+}
+
 /** A key remembers no value that takes more heap. */
 const keptBytesMax = valueBytesMax * decodedFactor;
 const blockBytes = 32_768;
@@ -88,6 +95,17 @@ export class KeyStore {
     this.#decodedBytes += record.length * decodedFactor;
     if (slot.usedMs.size > 0) state.usedMs = slot.usedMs.get(key) ?? state.usedMs;
     return state;
+  }
+
+  /** A key as it is now, also after its slot is gone. The slot MUST have no unread keys. */
+  freeze(slot: OwnedSlot, key: string): FrozenKey {
+    const changed = slot.changed.get(key);
+    const record = this.#deps.placed.read(key);
+    const read = (): KeyState | undefined => {
+      if (changed !== undefined) return changed.isStored ? changed : undefined;
+      return record && readKeyRecord(key, record, this.#deps.codec);
+    };
+    return { bytes: record?.length ?? 0, read };
   }
 
   /** True if the last use of a stored key need not be written. A merge needs that time, and so does the search for the alarms of removed devices. */

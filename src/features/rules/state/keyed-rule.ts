@@ -14,6 +14,7 @@ import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { ChangeQuestions } from './change-questions.js';
+import type { FrozenKey } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
 import { OwnedSlot } from './owned-slot.js';
@@ -103,11 +104,6 @@ export class KeyedRule {
   /** False while lists of alarms leave out slots whose keys are being read. */
   get isRead(): boolean {
     return this.#findReadSlots().length === this.#slots.size;
-  }
-
-  /** Reads the remaining keys in this turn. */
-  readAll(): void {
-    for (const index of this.#slots.keys()) this.state.wholeSlot(index);
   }
 
   /** True if this node owns a key, and may act for it now. */
@@ -205,7 +201,16 @@ export class KeyedRule {
     }
   }
 
-  /** The same for a list. With `size` it ends early if the values are large. */
+  /** All keys with an active alarm, also those that were not read yet. They stay readable after `erase`. */
+  freezeAlarms(): readonly (FrozenKey & { readonly isServed: boolean })[] {
+    for (const index of this.#slots.keys()) this.state.wholeSlot(index);
+    return this.findAlarmKeys('', Infinity).flatMap((key) => {
+      const slot = this.#slots.get(this.#role.placed.slotOf(key));
+      return slot === undefined ? [] : { ...this.state.store.freeze(slot, key), isServed: this.serves(key) };
+    });
+  }
+
+  /** The alarms of `eachAlarm` as a list. With `size` it ends early if the values are large. */
   ownAlarms(afterKey: string, limit: number, size?: PageSize): OwnAlarms {
     const { placed } = this.#role;
     const slots = this.#findReadSlots();

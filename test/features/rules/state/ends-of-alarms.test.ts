@@ -58,6 +58,23 @@ describe('an alarm on a window', () => {
   });
 });
 
+describe('the large alarms of a deleted rule', () => {
+  it('end over several turns, each once and with its value', async () => {
+    const rule = await LocalRule.start(`${head}alarm: { raise: 'true' }`, { turnMs: 1 });
+    const [value, keys] = ['x'.repeat(10_000), Array.from({ length: 60 }, (_, at) => `d${at}`).toSorted()];
+    for (const key of keys) rule.send(key, value);
+    assert.equal((await rule.changes(1000)).length, keys.length);
+    const [turns, ended] = [new Set<number>(), new Array<unknown>()];
+    rule.bus.subscribe('/alarm/*/*', (event) => {
+      const alarm = event.value as Alarm;
+      turns.add(rule.simulator.now());
+      ended.push([alarm.key, alarm.active, alarm.value === value]);
+    });
+    await Promise.all([rule.runner.stop('deleted'), rule.simulator.runAsync(1000)]);
+    assert.deepEqual([turns.size > 2, ended], [true, keys.map((key) => [key, false, true])]);
+  });
+});
+
 describe('a device whose clock is reset', () => {
   const hot = `${head}time: value[0]\nalarm: { raise: 'value[1] > 80' }`;
 
