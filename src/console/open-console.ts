@@ -11,6 +11,7 @@ import { toRoutes } from './route.js';
 import { loadOperations } from '../node/all-operations.js';
 import { base64ToBytes } from '../core/base64.js';
 import { ClusterError } from '../core/errors.js';
+import type { Clock } from '../core/clock.js';
 import { FaultLog } from '../core/fault-log.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import type { ClusterNode } from '../node/cluster-node.js';
@@ -106,9 +107,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     sockets,
     createServer: async () => {
       const server = await createServer(options.tls, files);
-      if (options.tls === undefined) server.on('connection', (socket) => paceEnd(socket, clock));
-      else paceHandshakes(server, clock);
-      paceRequests(server, clock, pipelinedMax);
+      paceServer(server, clock, options.tls !== undefined);
       port.watch(server, connectionsMax + socketsMax);
       return withFileReserve(server, node);
     },
@@ -121,6 +120,12 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
       sockets.stop();
     },
   };
+}
+
+function paceServer(server: Server, clock: Clock, hasTls: boolean): void {
+  if (hasTls) paceHandshakes(server, clock);
+  else server.on('connection', (socket) => paceEnd(socket, clock));
+  paceRequests(server, clock, pipelinedMax);
 }
 
 function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: ClusterNode): Server {

@@ -281,16 +281,21 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const seen = mount === undefined ? message : mount.unmount(message);
     const fields = { qos, packetId, dup, retain, own: own?.properties, omitTopic };
     const parts = splitPublish(terms.level, seen, fields, message);
-    const packet = parts?.[0] ?? writePublish(terms.level, seen, fields);
-    const rest = parts?.[1];
-    if (packet.length + (rest?.length ?? 0) > terms.packetBytesMax) {
+    const isSent =
+      parts === undefined ? this.#sendIfItFits(writePublish(terms.level, seen, fields)) : this.#sendIfItFits(...parts);
+    if (!isSent) {
       if (own?.topicAlias !== undefined && !omitTopic) this.#aliases?.forget(message.topic);
       return false;
     }
     if (dup) context.counters.repeated += 1;
     else context.counters.messagesOut += 1;
     context.traffic.payloadOut += message.payload.length;
-    this.#send(packet);
+    return true;
+  }
+
+  #sendIfItFits(first: Uint8Array, rest?: Uint8Array): boolean {
+    if (first.length + (rest?.length ?? 0) > this.#deps.terms.packetBytesMax) return false;
+    this.#send(first);
     if (rest !== undefined) this.#send(rest);
     return true;
   }

@@ -27,8 +27,8 @@ function createPacer(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
     },
     destroy(this: Socket, ...given: [error?: Error]): Socket {
       const [error] = given;
-      if (readField(error, 'syscall') !== 'read' || budget.take(1))
-        return findInherited(this).destroy.apply(this, given);
+      const isReset = readField(error, 'syscall') === 'read';
+      if (!isReset || budget.take(1)) return findInherited(this).destroy.apply(this, given);
       waitForTurn(budget, this, error);
       return this;
     },
@@ -38,10 +38,11 @@ function createPacer(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
 function waitForTurn(budget: TurnBudget, socket: Socket, error: Error | undefined): void {
   void budget.runLater(1, () => {
     if (socket.destroyed) return;
-    if (error !== undefined) return void findInherited(socket).destroy.call(socket, error);
-    findInherited(socket).push.call(socket, null);
-    // A stream that is not flowing reports its end only after a read.
-    socket.read(0);
+    if (error === undefined) {
+      findInherited(socket).push.call(socket, null);
+      // A stream that is not flowing reports its end only after a read.
+      socket.read(0);
+    } else findInherited(socket).destroy.call(socket, error);
   });
 }
 
