@@ -27,6 +27,7 @@ async function sendValues(rig: Rig, hub: MeasuredNode, receiver: MeasuredNode): 
     'a Map of 300,000 entries': () => new Map(rig.list(300_000, (at) => [`key${at}`, at])),
     '150,000 dates': () => rig.list(150_000, (at) => new Date(at)),
     'a text of 17 MB': () => rig.list(8500, () => 'ä'.repeat(1000)).join(''),
+    '2,000,000 fractions and a text': () => [...rig.list(2_000_000, (at) => at + 0.5), 'end'],
   };
   try {
     await awaitTopic(receiver, '/hall/first', () => hall.bus.publish('/hall/first', 1));

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
+import { configured } from './configured.js';
 import { converted } from './converted.js';
 import { crowds } from './crowds.js';
 import { ends } from './ends.js';
@@ -40,6 +41,7 @@ const groups = {
   filters: fullSlot,
   fans,
   history,
+  configured,
   ...withProgram,
 };
 const words = process.argv.slice(2);

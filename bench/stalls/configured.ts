@@ -1,0 +1,88 @@
+/** Heavy values of an edge in work that the operator has set up, and that has parts which cannot pause. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { setTimeout as pause } from 'node:timers/promises';
+import { readField } from '../../src/core/errors.js';
+import type { ClusterNode } from '../../src/index.js';
+import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
+
+const copy = `'value.map(r, {"t": r.at, "v": r.value})'`;
+
+export async function configured(rig: Rig, hub: MeasuredNode): Promise<void> {
+  const hall = await rig.startEdge(hub);
+  try {
+    await awaitTopic(hub, '/hall/first', () => hall.bus.publish('/hall/first', 1));
+    await endAlarms(rig, hub, hall);
+    await storeOutput(rig, hub, hall);
+    await convertInBridges(rig, hub, hall);
+  } finally {
+    await hall.stop();
+  }
+}
+
+async function applyRule(hub: MeasuredNode, name: string, fields: string): Promise<void> {
+  await askApi(hub, 'resources/apply?timeoutMs=60000', { text: `{ kind: rule, name: ${name}, ${fields} }` });
+  while (!(await askApi(hub, 'rules')).includes(`"${name}"`)) await pause(30);
+}
+
+async function readCounter(hub: MeasuredNode, rule: string, name: string): Promise<number> {
+  return Number(readField(readField(JSON.parse(await askApi(hub, `rules/info?name=${rule}`)), 'counters'), name));
+}
+
+async function endAlarms(rig: Rig, hub: MeasuredNode, hall: ClusterNode): Promise<void> {
+  await applyRule(hub, 'hot', "from: /hall/hot, each: value.key, alarm: { raise: 'true' }");
+  const parts = Array.from({ length: 500 }, (_, at) => ({ at, id: 'boiler-1' }));
+  await rig.measure('raise 5,000 alarms of 10 kB', async () => {
+    for (const first of rig.list(100, (round) => round * 50)) {
+      for (let at = first; at < first + 50; at += 1) hall.bus.publish('/hall/hot', { key: `k${at}`, parts });
+      while ((await readCounter(hub, 'hot', 'in')) < first + 50) await pause(5);
+    }
+  });
+  assert.equal(await readCounter(hub, 'hot', 'failed'), 0);
+  await rig.awaitQuiet();
+  await rig.measure('delete a rule with 5,000 alarms of 10 kB', async () => {
+    await askApi(hub, 'resources/delete?timeoutMs=60000', { ids: ['rule/hot'] });
+    while ((await askApi(hub, 'rules')).includes('"hot"')) await pause(30);
+  });
+}
+
+async function storeOutput(rig: Rig, hub: MeasuredNode, hall: ClusterNode): Promise<void> {
+  await defineStream(hub, 'made', '/made');
+  await applyRule(hub, 'make', `from: /hall/make, select: ${copy}, to: /made`);
+  await rig.measure('130,000 objects of a rule for a stream', async () => {
+    hall.bus.publish('/hall/make', listReadings(rig));
+    while ((await readCounter(hub, 'make', 'published')) === 0) await pause(50);
+  });
+}
+
+async function convertInBridges(rig: Rig, hub: MeasuredNode, hall: ClusterNode): Promise<void> {
+  const server = createServer((request, response) => {
+    request.resume().on('end', () => response.end(() => server.emit('posted')));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${String(readField(server.address(), 'port'))}/`;
+  const cases = [
+    ['map', copy, listReadings(rig)],
+    ['json', 'json(value)', JSON.stringify(listReadings(rig))],
+  ] as const;
+  try {
+    for (const [name, expression, value] of cases) {
+      const forward = `{ from: /hall/${name}, value: ${expression} }`;
+      const text = `{ kind: bridge, name: ${name}, server: '${url}', forwards: [${forward}] }`;
+      await askApi(hub, 'resources/apply?timeoutMs=60000', { text });
+      while (!(await askApi(hub, 'bridges')).includes(`"${name}"`)) await pause(30);
+      await rig.awaitQuiet();
+      await rig.measure(`${name} of 130,000 readings in a bridge`, () => {
+        hall.bus.publish(`/hall/${name}`, value);
+        return once(server, 'posted');
+      });
+    }
+  } finally {
+    server.close();
+  }
+}
+
+function listReadings(rig: Rig): readonly object[] {
+  return rig.list(130_000, (at) => ({ at, id: 'b1', value: 1.5 }));
+}
