@@ -1,4 +1,6 @@
-import { countSteps, type Sliced } from '../../../core/time/slices.js';
+import type { Clock } from '../../../core/clock.js';
+import { countSteps, finishWithPauses, type Sliced } from '../../../core/time/slices.js';
+import { nextTurn } from '../../../core/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
 import { alarmTopic } from './alarm-topic.js';
@@ -40,4 +42,9 @@ export function* endAlarms(
       monitor.outputFailed(error);
     }
   }
+}
+
+/** Runs the first slice of `endAlarms` now, and each further one in a turn of its own. */
+export function finishInTurns(clock: Clock, ending: Sliced<void>): Promise<void> {
+  return finishWithPauses(ending, () => nextTurn(clock));
 }
