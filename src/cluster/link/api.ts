@@ -109,9 +109,11 @@ export interface Stream {
   readonly link: Link;
   /** Items that may be sent now: as many as the peer requested, or 0 while too many bytes wait on the link. */
   readonly credit: number;
+  /** Optional. True if `open` has copied the request, so that the link keeps no reference to its bytes. */
+  readonly isRequestCopied?: boolean;
   /** Sends one item; only with `credit` above 0 (a `response` has credit 1). */
   next(metadata: Uint8Array, data: Uint8Array): void;
-  /** Optional. Sends one item without metadata and keeps no reference to `data`, so that the caller can reuse its buffer. */
+  /** Optional. Like `next` without metadata, but keeps no reference to `data`, so that the caller can reuse its buffer. */
   nextLent?(data: Uint8Array): void;
   /** Optional. Sends `head` and `rest` as one item without metadata, and copies neither. They MUST NOT change later. */
   nextJoined?(head: Uint8Array, rest: Uint8Array): void;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, channel, defineService, oneWay, stream } from '../../cluster/rpc/contract.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { sameBytes } from '../../core/bytes.js';
 import { mayHaveRun } from '../../core/errors.js';
 import { payloadBytesMax } from '../../core/limits.js';
 import { collect, rejected, type RpcFixture } from './rpc-fixture.js';
@@ -28,6 +29,11 @@ const bounds = defineService('conformance.bounds', {
   },
 });
 
+const lending = defineService('conformance.lending', {
+  version: '1.0.0',
+  methods: { echo: call<Uint8Array, Uint8Array>({ raw: true }) },
+});
+
 const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = {
   'refuses what no link carries where it is, before any of it is sent': async (fixture) => {
     const { client, runs } = await serve(fixture);
@@ -47,6 +53,21 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
     await refused(items.next(), true);
     await refused(collect(client.mirror([nothing, noLinkCarries])), true);
     assert.equal((await fixture.settle(client.size(Uint8Array.of(7)))).length, 1, 'the link goes on');
+  },
+
+  'sends raw bytes as they were, when caller and handler use their buffers again at once': async (fixture) => {
+    const { one, two, settle } = fixture;
+    const [input, answer] = [new Uint8Array(20_000), new Uint8Array(20_000)];
+    two.register(lending, { echo: (bytes) => answer.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
+    await settle(one.whenAvailable(lending));
+    const client = one.client(lending);
+    let fill = 0;
+    const check = async (length: number): Promise<void> => {
+      const wanted = new Uint8Array(length).fill((fill += 1));
+      assert.ok(sameBytes(await client.echo(input.fill(fill).subarray(0, length)), wanted), `${length} bytes`);
+    };
+    const lengths = [0, 100, 100, 2000, 2001, 16_384, 20_000, 20_000];
+    for (let round = 0; round < 2; round += 1) await settle(Promise.all(lengths.map(check)));
   },
 
   'takes as many bytes of headers as it says, and no more': async (fixture) => {

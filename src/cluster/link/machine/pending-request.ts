@@ -30,6 +30,10 @@ export class PendingRequest implements Stream {
     return 0;
   }
 
+  get isRequestCopied(): boolean {
+    return true;
+  }
+
   next(): void {
     // A requester sends nothing after its request.
   }

@@ -99,7 +99,7 @@ export class RsocketStream implements Stream, IncomingStream {
   }
 
   nextLent(data: Uint8Array): void {
-    this.#send(flagNext, emptyBytes, this.#host.keeps(this, data) ? new Uint8Array(data) : data);
+    this.next(emptyBytes, this.#host.keeps(this, data) ? new Uint8Array(data) : data);
   }
 
   nextJoined(head: Uint8Array, rest: Uint8Array): void {

@@ -17,7 +17,7 @@ import type { CallPlan, ClientMethod } from './calling-context.js';
 import { cancelledError } from './calling-context.js';
 import { LinkCodec } from '../link-values.js';
 import { findSizeFault } from '../payload-size.js';
-import { decodeData } from '../raw-codec.js';
+import { decodeData, releaseData } from '../raw-codec.js';
 import { readError, readFault, writeError } from '../remote-error.js';
 import type { AnswerPort, ServedCall } from '../serving/served-call.js';
 import type { Target } from './target.js';
@@ -100,7 +100,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     const codec = this.#codec ?? this.#method.codec;
     if (isLongValue(payload) && codec instanceof LinkCodec) return this.#readLong(payload, codec);
     try {
-      this.#succeed(decodeData(codec, payload));
+      const value = decodeData(codec, payload);
+      this.#releaseInput(codec);
+      this.#succeed(value);
     } catch (error) {
       this.#failed(ClusterError.from(error, 'protocol'), false, false);
     }
@@ -274,6 +276,13 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
       },
     };
     new LongValueLine(this.#method.shared.clock, codec, taker).add(payload);
+  }
+
+  /** The link of an earlier attempt may still send the input. */
+  #releaseInput(codec: Codec): void {
+    const current = this.#current;
+    const isCopied = current !== undefined && 'isRequestCopied' in current && current.isRequestCopied;
+    if (isCopied && this.#past === undefined) releaseData(codec, this.data);
   }
 
   #succeed(value: unknown): void {

@@ -7,7 +7,7 @@ import type { Codec } from '../../../io/codec/api.js';
 import { encodeLater } from '../../../io/codec/codec-queue.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
 import { checkItemSize } from '../payload-size.js';
-import { decodeData, encodeToSend } from '../raw-codec.js';
+import { decodeData, isRawValue } from '../raw-codec.js';
 import { readError, writeError } from '../remote-error.js';
 import { beyondCredit } from './account-sink.js';
 import type { AccountCall } from './link-accounts.js';
@@ -69,9 +69,15 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   answer(value: unknown): void {
-    const data = value instanceof Encoded ? value.data : encodeToSend(this.#codec, value);
-    checkItemSize(this.#stream, 'the answer', data);
-    this.#stream.nextAndComplete(emptyBytes, data);
+    const stream = this.#stream;
+    if (stream.nextLent !== undefined && isRawValue(this.#codec, value)) {
+      checkItemSize(stream, 'the answer', value);
+      stream.nextLent(value);
+    } else {
+      const data = value instanceof Encoded ? value.data : this.#codec.encode(value);
+      checkItemSize(stream, 'the answer', data);
+      stream.nextAndComplete(emptyBytes, data);
+    }
     this.#counted?.end();
   }
 

@@ -1,0 +1,55 @@
+import { ByteBlock, sharedBytesMax } from './byte-block.js';
+
+/** A link sends longer inputs by reference, so they do not come back. */
+const reusedBytesMax = 16_384;
+/** When the unused copies take more memory than this, all of them are left to the garbage collector. */
+const spareBytesMax = 2_097_152;
+/** About the heap of one `Uint8Array`. */
+const viewBytes = 100;
+
+/** Makes copies of bytes that are sent, and uses them again. New memory for each call costs much more than the copying. */
+export class InputCopies {
+  readonly #block = new ByteBlock();
+  /** The unused copies by their room. */
+  readonly #spare = new Map<number, Uint8Array[]>();
+  #spareBytes = 0;
+
+  copy(bytes: Uint8Array): Uint8Array {
+    const { length } = bytes;
+    // Not `slice`: that of a Buffer is no copy.
+    if (length > reusedBytesMax) return new Uint8Array(bytes);
+    const copy = this.#take(length);
+    copy.set(bytes);
+    return copy;
+  }
+
+  /** Takes a result of `copy` back, at most once. Nothing may read it afterwards. */
+  release(copy: Uint8Array): void {
+    if (copy.length > reusedBytesMax) return;
+    if (this.#spareBytes > spareBytesMax) {
+      this.#spare.clear();
+      this.#spareBytes = 0;
+    }
+    const roomBytes = toRoomBytes(copy.length);
+    const spare = this.#spare.get(roomBytes);
+    if (spare === undefined) this.#spare.set(roomBytes, [copy]);
+    else spare.push(copy);
+    this.#spareBytes += roomBytes + viewBytes;
+  }
+
+  #take(length: number): Uint8Array {
+    const roomBytes = toRoomBytes(length);
+    const spare = this.#spare.get(roomBytes)?.pop();
+    if (spare !== undefined) {
+      this.#spareBytes -= roomBytes + viewBytes;
+      return spare.length === length ? spare : new Uint8Array(spare.buffer, 0, length);
+    }
+    if (length > sharedBytesMax) return new Uint8Array(new ArrayBuffer(roomBytes), 0, length);
+    return this.#block.view(this.#block.reserve(length), length);
+  }
+}
+
+/** A short copy only serves its own length, because another view of its memory costs as much as a new copy. */
+function toRoomBytes(length: number): number {
+  return length <= sharedBytesMax ? length : Math.ceil(length / sharedBytesMax) * sharedBytesMax;
+}
