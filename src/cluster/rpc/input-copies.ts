@@ -12,6 +12,9 @@ export class InputCopies {
   readonly #block = new ByteBlock();
   /** The unused copies by their room. */
   readonly #spare = new Map<number, Uint8Array[]>();
+  /** The list that was used last. Most programs send many inputs of one length. */
+  #last: Uint8Array[] = [];
+  #lastRoomBytes = -1;
   #spareBytes = 0;
 
   copy(bytes: Uint8Array): Uint8Array {
@@ -28,24 +31,31 @@ export class InputCopies {
     if (copy.length > reusedBytesMax) return;
     if (this.#spareBytes > spareBytesMax) {
       this.#spare.clear();
+      this.#lastRoomBytes = -1;
       this.#spareBytes = 0;
     }
     const roomBytes = toRoomBytes(copy.length);
-    const spare = this.#spare.get(roomBytes);
-    if (spare === undefined) this.#spare.set(roomBytes, [copy]);
-    else spare.push(copy);
+    this.#listOf(roomBytes).push(copy);
     this.#spareBytes += roomBytes + viewBytes;
   }
 
   #take(length: number): Uint8Array {
     const roomBytes = toRoomBytes(length);
-    const spare = this.#spare.get(roomBytes)?.pop();
+    const spare = this.#listOf(roomBytes).pop();
     if (spare !== undefined) {
       this.#spareBytes -= roomBytes + viewBytes;
       return spare.length === length ? spare : new Uint8Array(spare.buffer, 0, length);
     }
     if (length > sharedBytesMax) return new Uint8Array(new ArrayBuffer(roomBytes), 0, length);
     return this.#block.view(this.#block.reserve(length), length);
+  }
+
+  #listOf(roomBytes: number): Uint8Array[] {
+    if (roomBytes === this.#lastRoomBytes) return this.#last;
+    let list = this.#spare.get(roomBytes);
+    if (list === undefined) this.#spare.set(roomBytes, (list = []));
+    this.#lastRoomBytes = roomBytes;
+    return (this.#last = list);
   }
 }
 
