@@ -1,7 +1,7 @@
 import { ByteReader, type ByteWriter } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { KeyState, type OpenWindow } from './key-state.js';
+import { KeyState, OpenWindow } from './key-state.js';
 
 /** The first byte of every record of a rule. */
 export const recordVersion = 1;
@@ -116,9 +116,11 @@ function readWindow(reader: ByteReader, usedMs: number): OpenWindow {
   const startMs = readNumber(reader, usedMs) ?? 0;
   const endMs = readNumber(reader, usedMs) ?? 0;
   const count = readNumber(reader, 0) ?? 0;
-  const numbers: number[] = [];
-  for (let left = reader.u8(); left > 0; left -= 1) numbers.push(readNumber(reader, 0) ?? 0);
-  return { startMs, endMs, count, numbers, values: undefined };
+  const window = new OpenWindow(startMs, endMs, reader.u8());
+  const { numbers } = window;
+  window.count = count;
+  for (let index = 0; index < numbers.length; index += 1) numbers[index] = readNumber(reader, 0) ?? 0;
+  return window;
 }
 
 const double = new DataView(new ArrayBuffer(8));

@@ -2,15 +2,30 @@ import { dataDepthMax, isData, toOwnData, isMap, isSet } from '../../../core/dat
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 
+/**
+ * Decoded keys are made without literals. They live until the next write, so a collection of young objects can find nearly all of them
+ * alive. V8 then puts every later object of such a literal into the old space, where it stays long after that write.
+ */
+const noWindows: readonly OpenWindow[] = [];
+/** It begins with NaN, so that V8 stores doubles in it and in its parts. */
+const zeros: readonly number[] = Array.from({ length: 255 }, () => Number.NaN).fill(0);
+
 /** A window that still takes events. */
-export interface OpenWindow {
+export class OpenWindow {
   startMs: number;
   endMs: number;
-  count: number;
+  count: number = 0;
   /** Two for each aggregate. */
   readonly numbers: number[];
   /** One for each aggregate, if one of them keeps values. */
-  values: unknown[] | undefined;
+  values: unknown[] | undefined = undefined;
+
+  /** `numberCount` is at most 255. */
+  constructor(startMs: number, endMs: number, numberCount: number) {
+    this.startMs = startMs;
+    this.endMs = endMs;
+    this.numbers = zeros.slice(0, numberCount);
+  }
 }
 
 /** An event that waits for older ones before it goes into its windows. */
@@ -49,7 +64,7 @@ export class KeyState {
   /** Counts the outputs whose time does not make their id unique. */
   serial: number | undefined = undefined;
   /** In the order of their ends. */
-  windows: OpenWindow[] = [];
+  windows: OpenWindow[] = noWindows.slice();
   /** In the order of their times, and never empty. */
   held: HeldEvent[] | undefined = undefined;
   /** The sum of their bytes. */

@@ -1,5 +1,5 @@
 import { addInputs } from './aggregates.js';
-import type { KeyState, OpenWindow } from './key-state.js';
+import { type KeyState, OpenWindow } from './key-state.js';
 import { toIncreases } from './meters.js';
 import type { WindowPlan } from './rule-plan.js';
 
@@ -49,7 +49,5 @@ function extendWindow(plan: WindowPlan, windows: OpenWindow[], timeMs: number): 
 
 /** A window without events. */
 export function createWindow({ aggregates }: WindowPlan, startMs: number, endMs: number): OpenWindow {
-  const numbers: number[] = [];
-  while (numbers.length < 2 * aggregates.length) numbers.push(0);
-  return { startMs, endMs, count: 0, numbers, values: undefined };
+  return new OpenWindow(startMs, endMs, 2 * aggregates.length);
 }

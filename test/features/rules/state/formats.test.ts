@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { ByteWriter } from '../../../../src/core/bytes.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
-import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
+import { KeyState, OpenWindow } from '../../../../src/features/rules/machine/key-state.js';
 import { WakeList } from '../../../../src/features/rules/machine/wake-list.js';
 import { createLocalRole } from '../../../../src/features/rules/state/rule-role.js';
 import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
@@ -26,7 +26,7 @@ describe('the records of rules', () => {
         skewMs: draw(),
       });
       state.windows = [
-        { startMs: draw(), endMs: draw(), count: round, numbers: [draw(), draw() / 7], values: undefined },
+        Object.assign(new OpenWindow(draw(), draw(), 2), { count: round, numbers: [draw(), draw() / 7] }),
       ];
       const writer = new ByteWriter();
       writeKeyRecord(writer, { shape: 1, clock: 2 }, state, codec);
