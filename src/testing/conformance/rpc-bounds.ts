@@ -56,10 +56,10 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
   },
 
   'sends raw bytes as they were, when caller and handler use their buffers again at once': async (fixture) => {
-    const { one, two, settle } = fixture;
+    const { one, two } = fixture;
     const [input, answer] = [new Uint8Array(20_000), new Uint8Array(20_000)];
     two.register(lending, { echo: (bytes) => answer.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
-    await settle(one.whenAvailable(lending));
+    await fixture.settle(one.whenAvailable(lending));
     const client = one.client(lending);
     let fill = 0;
     const check = async (length: number): Promise<void> => {
@@ -67,7 +67,7 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
       assert.ok(sameBytes(await client.echo(input.fill(fill).subarray(0, length)), wanted), `${length} bytes`);
     };
     const lengths = [0, 100, 100, 2000, 2001, 16_384, 20_000, 20_000];
-    for (let round = 0; round < 2; round += 1) await settle(Promise.all(lengths.map(check)));
+    for (let round = 0; round < 2; round += 1) await fixture.settle(Promise.all(lengths.map(check)));
   },
 
   'takes as many bytes of headers as it says, and no more': async (fixture) => {
