@@ -4,9 +4,18 @@
  */
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { build } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
 import { bundleOnce } from '../../scripts/package/bundle-once.js';
 import { buildDir, compiledPath, packageEntry, rootDir } from './paths.js';
+
+/** In a clone the console builds its page with the test loader. The compiled console takes the page of the package. */
+const pageOfPackage: Plugin = {
+  name: 'page of the package',
+  setup: (compiler) =>
+    compiler.onLoad({ filter: /packed-page\.ts$/ }, () => ({
+      contents: `export const readPackedPage = async () => (await import('../../package/chunks/page.cjs')).default;`,
+    })),
+};
 
 /** Compiles what changed and removes what has no source any more. Returns how many files it wrote. */
 export async function compile(): Promise<number> {
@@ -34,6 +43,7 @@ export async function compile(): Promise<number> {
     platform: 'node',
     target: 'es2023',
     logLevel: 'warning',
+    plugins: [pageOfPackage],
   });
   return stale.length;
 }

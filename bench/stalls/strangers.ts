@@ -31,9 +31,13 @@ export async function ports(rig: Rig, node: MeasuredNode): Promise<void> {
     new URL(node.find('udp')),
   ];
   const post = (path: string): unknown => fetch(new URL(path, node.find('http')), { method: 'POST', body: '{"a":1}' });
+  const askConsole = async (): Promise<void> => {
+    await askApi(node, 'clients');
+    assert.match(await (await fetch(node.find('console'))).text(), /<html/, 'the console serves its page');
+  };
   const streams = [
     ['cluster', cluster, join],
-    ['console', new URL(node.find('console')), () => askApi(node, 'clients')],
+    ['console', new URL(node.find('console')), askConsole],
     ['MQTT', new URL(`tcp://${host}:${port}`), async () => (await connect()).endAsync()],
     ['HTTP devices', new URL(node.find('http')), () => awaitReport(post)],
     ['TCP devices', tcp, () => awaitReport((path) => sendAndClose(tcp, `${path} {"a":1}\n`))],
