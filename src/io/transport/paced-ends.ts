@@ -8,6 +8,8 @@ import { TurnBudget } from '../../core/time/turn-budget.js';
 export const endsPerTurn = 128;
 
 const findPacer = perClock((clock) => createPacer(new TurnBudget(clock, endsPerTurn)));
+/** The sockets whose orderly end was read, and had to wait. */
+const endedSockets = new WeakSet<Socket>();
 
 /**
  * Makes an accepted socket wait for its turn when the other side ends or resets it. Node.js alone closes all such sockets in the turn in which it
@@ -22,13 +24,16 @@ function createPacer(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
   return {
     push(this: Socket, chunk: unknown, encoding?: BufferEncoding): boolean {
       if (chunk !== null || budget.take(1)) return findInherited(this).push.call(this, chunk, encoding);
+      endedSockets.add(this);
       waitForTurn(budget, this, undefined);
       return false;
     },
     destroy(this: Socket, ...given: [error?: Error]): Socket {
       const [error] = given;
-      const isReset = readField(error, 'syscall') === 'read';
-      if (!isReset || budget.take(1)) return findInherited(this).destroy.apply(this, given);
+      const syscall = readField(error, 'syscall');
+      // The owner writes only because it does not know of the end yet. After an error it would drop the bytes that came before the end.
+      if (syscall === 'write' && endedSockets.has(this)) return findInherited(this).destroy.call(this);
+      if (syscall !== 'read' || budget.take(1)) return findInherited(this).destroy.apply(this, given);
       waitForTurn(budget, this, error);
       return this;
     },

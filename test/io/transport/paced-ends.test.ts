@@ -3,7 +3,10 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readField } from '../../../src/core/errors.js';
+import { Pending } from '../../../src/core/pending.js';
 import { endsPerTurn, paceEnd } from '../../../src/io/transport/paced-ends.js';
+import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
 import { TurnClock } from './turn-clock.js';
 
 const toReset = (): Error => Object.assign(new Error('read ECONNRESET'), { syscall: 'read' });
@@ -14,6 +17,23 @@ function resetMany(clock: TurnClock, length: number): Socket[] {
     paceEnd(socket, clock);
     return socket.destroy(toReset());
   });
+}
+
+function toConnection(socket: Socket, clock: TurnClock, writesAtOnce: boolean): SocketConnection {
+  const connection = new SocketConnection({
+    socket,
+    clock,
+    lingerMs: 1000,
+    reading: new ReadingShare(clock, 1000),
+    heldBytesMax: 1000,
+    awake: undefined,
+    remote: 'client',
+    certificate: undefined,
+    writesAtOnce,
+    reset: () => socket.destroy(),
+  });
+  socket.on('data', (bytes: Buffer) => connection.take(new Uint8Array(bytes)));
+  return connection;
 }
 
 describe('sockets that the other side ends at once', () => {
@@ -58,6 +78,47 @@ describe('sockets that the other side ends at once', () => {
         clock.turnsUntilAsleep(1);
         await new Promise((resolve) => accepted.once('close', resolve));
         assert.deepEqual(events, expected);
+      } finally {
+        for (const socket of [client, accepted]) socket.destroy();
+        server.close();
+      }
+    });
+  }
+
+  for (const writesAtOnce of [false, true]) {
+    it(`keep their last bytes if a ${writesAtOnce ? 'direct ' : ''}write fails while the end waits`, async () => {
+      const [clock, server] = [new TurnClock(), createServer()];
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+      const [accepted] = (await once(server, 'connection')) as [Socket];
+      try {
+        const events: string[] = [];
+        paceEnd(accepted, clock);
+        resetMany(clock, endsPerTurn);
+        const push = accepted.push.bind(accepted);
+        const endRead = new Pending();
+        accepted.push = (chunk: unknown): boolean => {
+          if (chunk === null) endRead.resolve();
+          return push(chunk);
+        };
+        const connection = toConnection(accepted, clock, writesAtOnce);
+        connection.pause();
+        connection.listen({
+          onBytes: (bytes) => void events.push(Buffer.from(bytes).toString()),
+          onDrain: () => undefined,
+          onClosed: (reason) => void events.push(reason),
+        });
+        client.write('last', () => client.destroy());
+        await endRead.promise;
+        const closed = new Promise((resolve) => accepted.once('close', resolve));
+        do {
+          connection.write(Uint8Array.of(1));
+          await nextTurn();
+        } while (!accepted.destroyed);
+        await closed;
+        connection.resume();
+        clock.turnsUntilAsleep(1);
+        assert.deepEqual(events, ['last', 'ended']);
       } finally {
         for (const socket of [client, accepted]) socket.destroy();
         server.close();
