@@ -65,7 +65,7 @@ export class GuestLinks implements Links {
    * Dials `host:port` and resolves with the link, which is up. Rejects with `unavailable` when no node answers there, `unauthorized`,
    * `incompatible`, or `rejected` with the node's reason. A lost link is not dialed again by itself.
    */
-  dial(address: string, timeoutMs: number = this.#options.dialTimeoutMs): Promise<Link> {
+  dial(address: string, timeoutMs: number = this.#options.dialTimeoutMs): Promise<RsocketLink> {
     if (this.#isStopped) return Promise.reject(stoppedError());
     return new Promise((resolve, reject) => {
       const stop = (): void => {

@@ -53,6 +53,8 @@ export const edgeContract = defineService('scalebus.edge', {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
     /** Whether this node of the hub has lost its registry: now, and after each change. Fails with `stopped` when the node begins to stop. */
     cutOff: stream<void, boolean>(),
+    /** Whether this node of the hub counts the named one as alive. */
+    isAlive: call<string, boolean>({ idempotent: true }),
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),
     devices: channel<unknown, true>(),

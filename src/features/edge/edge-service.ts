@@ -78,10 +78,6 @@ export function edgeHandlers(
       admit(context);
       return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
     },
-    cutOff: (_, context) => {
-      admit(context);
-      return watchCutOff(host.api(registry), host.stopAsked, context.signal);
-    },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) =>
       serveLive(
         messages,
@@ -118,7 +114,25 @@ export function edgeHandlers(
       rooms.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },
+    ...choiceHandlers(host),
     ...followHandlers(access, streams, paths, positions),
+  };
+}
+
+/** The methods by which an edge chooses its node of the hub. */
+function choiceHandlers(
+  host: FeatureHost<{ readonly access: Access }>,
+): Pick<ServiceHandlers<EdgeMethods>, 'cutOff' | 'isAlive'> {
+  const { access } = host.options;
+  return {
+    cutOff: (_, context) => {
+      admitEdge(access, context);
+      return watchCutOff(host.api(registry), host.stopAsked, context.signal);
+    },
+    isAlive: (node, context) => {
+      admitEdge(access, context);
+      return host.clusterParts.membership.findMember(node)?.status === 'alive';
+    },
   };
 }
 

@@ -1,8 +1,8 @@
-import type { Link } from '../../cluster/link/api.js';
 import { GuestLinks } from '../../cluster/link/guest-links.js';
 import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
 import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
 import { resolveLinkOptions } from '../../cluster/link/link-options.js';
+import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
 import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
@@ -11,6 +11,7 @@ import type { LaneCodec } from '../../io/codec/api.js';
 import { GuestContext } from '../../cluster/rpc/guest-context.js';
 import { edgeContract, type EdgeMethods } from './edge-contract.js';
 import type { ResolvedEdgeOptions } from './options.js';
+import type { Pulse } from './watch-silence.js';
 
 /** A link of an edge to one node of its hub. Nothing crosses it by itself. */
 export interface HubLink {
@@ -18,6 +19,7 @@ export interface HubLink {
   /** The name of the hub's node. */
   readonly hub: string;
   readonly client: ServiceClient<EdgeMethods>;
+  readonly pulse: Pulse;
   close(): Promise<void>;
 }
 
@@ -53,13 +55,14 @@ export async function openHubLink(
     await rpc.stop();
     await links.stop(0);
   };
-  return { address, hub: link.peer.name, client: rpc.client(edgeContract), close };
+  const pulse = { countBytes: () => link.receivedBytes, ask: () => link.engine.keepAlive() };
+  return { address, hub: link.peer.name, client: rpc.client(edgeContract), pulse, close };
 }
 
 async function dialFirst(
   links: GuestLinks,
   addresses: readonly string[],
-): Promise<{ readonly address: string; readonly link: Link }> {
+): Promise<{ readonly address: string; readonly link: RsocketLink }> {
   let cause: unknown;
   for (const address of addresses) {
     try {

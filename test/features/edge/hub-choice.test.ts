@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { EventStream } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { absences, echoOf } from '../../node/outages.js';
 
 const key = 'the key of the edge';
 const hubs = ['a', 'b', 'c'];
@@ -9,7 +10,7 @@ const addresses = hubs.map((name) => `${name}:7700`);
 /** A hub of three nodes with copies, and an edge that is connected with `a`. */
 async function start(): Promise<{ readonly cluster: SimCluster; readonly readings: EventStream }> {
   const cluster = new SimCluster(1, [...hubs, 'edge']);
-  const accounts = { edge: { key, subscribe: ['/news'] } };
+  const accounts = { edge: { key, subscribe: ['/news'], call: ['echo-a'] } };
   const options = { data: 'data', copies: 3, registry: { voters: addresses }, accounts } as const;
   await cluster.settle(Promise.all(hubs.map((name) => cluster.start(name, options))));
   await cluster.settle(cluster.node('a').streams.define('all', { sources: [{ edge: '*', stream: 'readings' }] }));
@@ -29,6 +30,34 @@ describe('an edge with several addresses of its hub', () => {
     await cluster.pass(10_000);
     const { upstream } = await cluster.settle(readings.info());
     assert.equal(upstream?.[0]?.waiting, 0);
+  });
+
+  for (const absence of ['pause', 'cut'] as const) {
+    it(`sends again within 10 s each time that its node of the hub falls silent (${absence}) @slow`, async () => {
+      const { cluster, readings } = await start();
+      for (const name of ['a', 'b', 'a']) {
+        absences[absence](cluster, name, 12_000);
+        await cluster.settle(readings.append(name));
+        await cluster.pass(10_000);
+        const { upstream } = await cluster.settle(readings.info());
+        assert.equal(upstream?.[0]?.waiting, 0, `while ${name} is silent`);
+        cluster.network.faults.heal();
+        await cluster.pass(12_000);
+      }
+    });
+  }
+
+  it('keeps its calls while only its own way to the node is held up @slow', async () => {
+    const { cluster } = await start();
+    cluster.node('a').rpc.register(echoOf('a'), { say: (text) => text });
+    await cluster.pass(3000);
+    const client = cluster.node('edge').rpc.client(echoOf('a'));
+    assert.equal(await cluster.settle(client.say('first')), 'first');
+    cluster.network.faults.cut('edge', 'a');
+    const answer = client.say('second', { timeoutMs: 60_000 });
+    await cluster.pass(8000);
+    cluster.network.faults.heal();
+    assert.equal(await cluster.settle(answer), 'second');
   });
 
   it('stays with its node while no node has the registry, so that live events go on @slow', async () => {
