@@ -10,6 +10,7 @@ import type { Secrets } from '../../core/secrets.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
 import { Exchanger } from './exchanger.js';
+import type { HelloIntent } from './hello-dialer.js';
 import { StreamDrain } from './stream-drain.js';
 import { LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
@@ -63,9 +64,14 @@ export class GuestLinks implements Links {
 
   /**
    * Dials `host:port` and resolves with the link, which is up. Rejects with `unavailable` when no node answers there, `unauthorized`,
-   * `incompatible`, or `rejected` with the node's reason. A lost link is not dialed again by itself.
+   * `incompatible`, or `rejected` with the node's reason. A lost link is not dialed again by itself. At the node, a `link` replaces an
+   * earlier one of the same guest, and an `exchange` does not.
    */
-  dial(address: string, timeoutMs: number = this.#options.dialTimeoutMs): Promise<RsocketLink> {
+  dial(
+    address: string,
+    timeoutMs: number = this.#options.dialTimeoutMs,
+    purpose: HelloIntent['purpose'] = 'link',
+  ): Promise<RsocketLink> {
     if (this.#isStopped) return Promise.reject(stoppedError());
     return new Promise((resolve, reject) => {
       const stop = (): void => {
@@ -73,7 +79,7 @@ export class GuestLinks implements Links {
         reject(stoppedError());
       };
       this.#dials.add(stop);
-      const dial = new Dial(this.#dialDeps, { purpose: 'link', insists: true, wanted: '' }, (outcome) => {
+      const dial = new Dial(this.#dialDeps, { purpose, insists: true, wanted: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
           const old = this.#hub.findLink(outcome.peer.name);

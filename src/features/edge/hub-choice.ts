@@ -5,12 +5,12 @@ import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import { waitFor, within } from '../../core/time/waiting.js';
-import { dialMs, type HubLink } from './hub-link.js';
+import { dialMs, type HubLink, type HubPurpose } from './hub-link.js';
 import { watchSilence } from './watch-silence.js';
 
 /** What the choice needs. */
 export interface HubChoiceDeps {
-  readonly open: (addresses: readonly string[]) => Promise<HubLink>;
+  readonly open: (addresses: readonly string[], purpose: HubPurpose) => Promise<HubLink>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -18,14 +18,28 @@ export interface HubChoiceDeps {
 
 /** An election of the registry ends within the first pause, so the edges of a hub do not all move for it. */
 const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
+/** The other nodes miss a silent one at about the same time as its edges. */
+const silentPauses: Backoff = { ...searchPauses, backoffMs: 1000 };
 
 /** Why an edge leaves its node of the hub, and what it logs then. */
 const moves = {
-  'cut-off': { level: 'warn', text: 'the node of the hub is cut off from its cluster, so this edge moves on' },
-  silent: { level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
-  stopping: { level: 'info', text: 'the node of the hub stops, so this edge moves on' },
+  'cut-off': {
+    pauses: searchPauses,
+    level: 'warn',
+    text: 'the node of the hub is cut off from its cluster, so this edge moves on',
+  },
+  silent: { pauses: silentPauses, level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
+  stopping: { pauses: searchPauses, level: 'info', text: 'the node of the hub stops, so this edge moves on' },
 } as const;
 type Reason = keyof typeof moves;
+
+/** A search for a better node than `hub`. `leave` aborts `signal`. */
+interface Search {
+  readonly hub: string;
+  readonly reason: Reason;
+  readonly signal: AbortSignal;
+  readonly leave: () => void;
+}
 
 /**
  * Chooses the node of the hub that an edge talks to. A node that is cut off from its cluster still answers the edge, but stores nothing in a
@@ -46,15 +60,17 @@ export class HubChoice {
   open(): Promise<HubLink> {
     const next = this.#next;
     this.#next = undefined;
-    return this.#deps.open(next === undefined ? this.#addresses : [next, ...this.#othersThan(next)]);
+    return this.#deps.open(next === undefined ? this.#addresses : [next, ...this.#othersThan(next)], 'link');
   }
 
   /** Calls `leave` when the node of this link is cut off, stops or has failed, and another one works. `ended` MUST abort when the link is closed. */
-  async watch(link: HubLink, ended: AbortSignal, leave: () => void): Promise<void> {
+  async watch({ client, address, hub, pulse }: HubLink, ended: AbortSignal, leave: () => void): Promise<void> {
     const { logger, clock } = this.#deps;
-    const { client, address, hub, pulse } = link;
-    if (this.#othersThan(address).length === 0) return;
-    const search = (reason: Reason, signal: AbortSignal): void => void this.#search(link, reason, signal, leave);
+    const others = this.#othersThan(address);
+    if (others.length === 0) return;
+    const search = (reason: Reason, signal: AbortSignal): void => {
+      for (const other of others) void this.#search(other, { hub, reason, signal, leave });
+    };
     const onSilent = createSwitch(ended, (signal) => search('silent', signal));
     onAbort(ended, watchSilence(clock, pulse, onSilent));
     const onCutOff = createSwitch(ended, (signal) => search('cut-off', signal));
@@ -69,31 +85,30 @@ export class HubChoice {
     onCutOff(false);
   }
 
-  async #search({ address, hub }: HubLink, reason: Reason, signal: AbortSignal, leave: () => void): Promise<void> {
+  /** Asks one other node again and again. Each has a search of its own, so that a silent one holds up no other. */
+  async #search(address: string, { hub, reason, signal, leave }: Search): Promise<void> {
     const { clock, random, logger } = this.#deps;
-    const { level, text } = moves[reason];
+    const { level, text, pauses } = moves[reason];
     const isOver = (): boolean => signal.aborted;
     for (let round = reason === 'cut-off' ? 0 : -1; ; round += 1) {
-      if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
-      for (const other of this.#othersThan(address)) {
-        if (isOver()) return;
-        if (!(await this.#isBetter(other, reason === 'silent' ? hub : undefined)) || isOver()) continue;
-        logger[level](text, { hub, address: other });
-        this.#next = other;
-        return leave();
-      }
+      if (round >= 0) await waitFor(clock, retryDelayMs(pauses, round, random), (wake) => onAbort(signal, wake));
+      if (isOver()) return;
+      if ((await this.#isBetter(address, hub, reason)) && !isOver()) break;
     }
+    logger[level](text, { hub, address });
+    this.#next = address;
+    leave();
   }
 
-  /** With `silentNode`, the other node must miss that one too. On a slow way, an edge that moved for each silence would never finish a large part. */
-  async #isBetter(address: string, silentNode: string | undefined): Promise<boolean> {
+  async #isBetter(address: string, hub: string, reason: Reason): Promise<boolean> {
     const { open, clock, logger } = this.#deps;
     try {
-      const link = await open([address]);
+      // The address may lead to the node that has the working link.
+      const link = await open([address], 'exchange');
       try {
-        const { client } = link;
-        if (silentNode !== undefined && (await within(clock, dialMs, client.isAlive(silentNode)))) return false;
-        const first = client.cutOff()[Symbol.asyncIterator]().next();
+        // The other node must miss it too. On a slow way, an edge that moved for each silence would never finish a large part.
+        if (reason === 'silent') return !(await within(clock, dialMs, link.client.isAlive(hub)));
+        const first = link.client.cutOff()[Symbol.asyncIterator]().next();
         return (await within(clock, dialMs, first)).value === false;
       } finally {
         await link.close();

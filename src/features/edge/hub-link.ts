@@ -1,5 +1,6 @@
 import { GuestLinks } from '../../cluster/link/guest-links.js';
 import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
+import type { HelloIntent } from '../../cluster/link/hello-dialer.js';
 import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
 import { resolveLinkOptions } from '../../cluster/link/link-options.js';
 import type { RsocketLink } from '../../cluster/link/rsocket-link.js';
@@ -23,6 +24,9 @@ export interface HubLink {
   close(): Promise<void>;
 }
 
+/** Only a `link` replaces the present one of this edge at a node. */
+export type HubPurpose = HelloIntent['purpose'];
+
 /** Time that one address of a hub has to answer. */
 export const dialMs = 5000;
 
@@ -31,6 +35,7 @@ export async function openHubLink(
   host: FeatureHost,
   { hub, name, key }: Pick<ResolvedEdgeOptions, 'hub' | 'name' | 'key'>,
   codec: LaneCodec,
+  purpose: HubPurpose,
 ): Promise<HubLink> {
   const { clock, random, secrets, connections, logger, metrics } = host.environment;
   const self = { name, epoch: clock.wallMs() };
@@ -42,7 +47,7 @@ export async function openHubLink(
       capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), accountNodeCapability + host.name],
     }),
   );
-  const { address, link } = await dialFirst(links, hub);
+  const { address, link } = await dialFirst(links, hub, purpose);
   const context = new GuestContext(self, link.peer);
   context.serves(edgeContract, 'node');
   const { membership, tables } = context;
@@ -62,11 +67,12 @@ export async function openHubLink(
 async function dialFirst(
   links: GuestLinks,
   addresses: readonly string[],
+  purpose: HubPurpose,
 ): Promise<{ readonly address: string; readonly link: RsocketLink }> {
   let cause: unknown;
   for (const address of addresses) {
     try {
-      return { address, link: await links.dial(address, dialMs) };
+      return { address, link: await links.dial(address, dialMs, purpose) };
     } catch (error) {
       cause = error;
     }

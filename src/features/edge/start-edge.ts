@@ -44,7 +44,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
   const { bytesPerSecond } = options;
   const pace = bytesPerSecond === undefined ? undefined : new Pace(bytesPerSecond, clock);
   const choice = new HubChoice(options.hub, {
-    open: (hub) => openHubLink(host, { ...options, hub }, deps.codec),
+    open: (hub, purpose) => openHubLink(host, { ...options, hub }, deps.codec, purpose),
     clock,
     random: random.fork('hub choice'),
     logger,
