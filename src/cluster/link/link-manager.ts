@@ -148,6 +148,11 @@ export class LinkManager implements Links {
     return this.#hub.streamCount(kinds);
   }
 
+  /** Closes every connection of an account. `links` would miss those that were opened as an exchange, and replaced ones that finish their calls. */
+  closeAccount(account: string): void {
+    for (const link of this.#hub.connections) if (link.peer.account === account) link.close('closed');
+  }
+
   links(): readonly Link[] {
     return this.#hub.links();
   }

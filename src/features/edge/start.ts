@@ -76,7 +76,7 @@ function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHo
   access.revocations.listen((account) => {
     if (!isServing) serve();
     isServing = true;
-    for (const link of links.links()) if (link.peer.account === account) link.close('closed');
+    links.closeAccount(account);
   });
 }
 
