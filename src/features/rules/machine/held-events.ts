@@ -1,4 +1,4 @@
-import { type HeldEvent, KeyState, type OpenWindow, weigh } from './key-state.js';
+import { type HeldEvent, KeyState, OpenWindow, weigh } from './key-state.js';
 import { addToWindows } from './open-windows.js';
 import type { WindowPlan } from './rule-plan.js';
 
@@ -41,7 +41,8 @@ export function previewWindows(plan: WindowPlan, state: KeyState): readonly Open
   const copy = Object.assign(new KeyState(key), { eventMs, skewMs, readings: readings && [...readings] });
   for (const window of windows) {
     const values = window.values?.map((value) => (Array.isArray(value) ? value.slice() : value));
-    copy.windows.push({ ...window, numbers: [...window.numbers], values });
+    const own = new OpenWindow(window.startMs, window.endMs, 0);
+    copy.windows.push(Object.assign(own, { count: window.count, numbers: [...window.numbers], values }));
   }
   for (const [timeMs, , inputs] of held) if (inputs !== undefined) addToWindows(plan, copy, timeMs, [...inputs]);
   return copy.windows;

@@ -206,7 +206,8 @@ export class KeyedRule {
     for (const index of this.#slots.keys()) this.state.wholeSlot(index);
     return this.findAlarmKeys('', Infinity).flatMap((key) => {
       const slot = this.#slots.get(this.#role.placed.slotOf(key));
-      return slot === undefined ? [] : { ...this.state.store.freeze(slot, key), isServed: this.serves(key) };
+      if (slot === undefined) return [];
+      return Object.assign(this.state.store.freeze(slot, key), { isServed: this.serves(key) });
     });
   }
 
