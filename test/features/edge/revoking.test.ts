@@ -24,8 +24,9 @@ describe('an edge whose account loses a right', () => {
       const { client } = await cluster.settle(openHubLink(host, options, createMsgpackCodec(), purpose));
       const seen: unknown[] = [];
       const listen = async (): Promise<void> => {
-        for await (const message of client.live(new PushQueue()))
+        for await (const message of client.live(new PushQueue())) {
           if (message.kind === 'event') seen.push(message.value);
+        }
       };
       listen().catch(() => seen.push('ended'));
       await cluster.pass(1000);
