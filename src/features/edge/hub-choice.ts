@@ -18,7 +18,7 @@ export interface HubChoiceDeps {
 
 /** An election of the registry ends within the first pause, so the edges of a hub do not all move for it. */
 const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
-/** The other nodes miss a silent one at about the same time as its edges. */
+/** The other nodes notice a silent one at about the same time as its edges, so the next question comes soon. */
 const silentPauses: Backoff = { ...searchPauses, backoffMs: 1000 };
 
 /** Why an edge leaves its node of the hub, and what it logs then. */
@@ -106,7 +106,7 @@ export class HubChoice {
       // The address may lead to the node that has the working link.
       const link = await open([address], 'exchange');
       try {
-        // The other node must miss it too. On a slow way, an edge that moved for each silence would never finish a large part.
+        // Silence alone is no reason to move. On a slow way, an edge that moved each time would never finish a large part.
         if (reason === 'silent') return !(await within(clock, dialMs, link.client.isAlive(hub)));
         const first = link.client.cutOff()[Symbol.asyncIterator]().next();
         return (await within(clock, dialMs, first)).value === false;

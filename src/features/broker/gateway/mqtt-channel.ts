@@ -144,7 +144,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#settle(this.#framer.proceed(this.#take));
   }
 
-  /** Sends a packet, or its next part. The caller MUST NOT change them later. */
+  /** Sends a packet, or its next part. The caller MUST NOT change the bytes later. */
   send(bytes: Uint8Array): void {
     if (this.closed) return;
     if (this.#waiting === undefined) this.#waiting = [bytes];
