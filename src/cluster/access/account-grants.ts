@@ -34,6 +34,7 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     view: findNameGrant([...rights.view, ...rights.manage]),
     manage: findNameGrant(rights.manage),
     edge: mayBeEdge(rights) ? always : undefined,
+    'edge-publish': mayBeEdge(rights) ? publish : undefined,
     record: mayBeEdge(rights) ? always : undefined,
     ...deviceGrants(spoken && (({ product, id }) => spoken.has(`${product}/${id}`)), mqttPublish),
     'mqtt-session': usesMqtt ? always : undefined,

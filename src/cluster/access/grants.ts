@@ -20,6 +20,8 @@ export interface Subjects {
   readonly manage: string;
   /** To act as the edge of this name. */
   readonly edge: string;
+  /** To publish over the link of an edge. Unlike `publish`, it includes the reports of the edge's own nodes. */
+  readonly 'edge-publish': string;
   /** To store a record in a stream that collects from it. `isAskedFor`: a source of that stream names the topic by more than wildcards. Only an alarm needs its `value`. */
   readonly record: { readonly topic: string; readonly isAskedFor: boolean; readonly value?: unknown };
   /** To send the messages of a device. */

@@ -115,7 +115,7 @@ const none = Object.freeze({});
 
 /** For each action: the subject as the rights of the principal name it, or `undefined` if no right can allow it. */
 const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined } = {
-  publish: findWritable,
+  publish: (topic, principal) => (isReportTopic(topic) ? undefined : findWritable(topic, principal)),
   request: (topic, { scope }) => (!isSystemTopic(topic) && hasTopic(scope, topic) ? topic : undefined),
   answer: findWritable,
   subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
@@ -126,6 +126,7 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   view: (area) => area,
   manage: (area) => area,
   edge: (name) => name,
+  'edge-publish': findWritable,
   // A hub may collect the audit logs of its edges. A record is not published, so no node acts on it.
   record: (record, { scope }) => {
     const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
@@ -159,6 +160,7 @@ const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: str
   call: () => undefined,
   serve: () => undefined,
   edge: () => undefined,
+  'edge-publish': () => undefined,
   record: () => undefined,
   view: (area) => (tenantAreas.has(area) ? area : undefined),
   manage: (area) => (tenantAreas.has(area) ? area : undefined),
@@ -187,11 +189,9 @@ function findTenantTopic(topic: string, tenant: string): string | undefined {
 }
 
 /** The topic gets the prefix of the principal after this check. */
-function findWritable(topic: string, principal: Principal): string | undefined {
-  const { scope, name } = principal;
+function findWritable(topic: string, { scope }: Principal): string | undefined {
   const whole = scope.prefix === undefined ? topic : scope.prefix + topic;
-  if (isSystemTopic(whole) || (isReportTopic(whole) && !principal.allows('edge', name))) return undefined;
-  return hasTopic(scope, topic) ? topic : undefined;
+  return !isSystemTopic(whole) && hasTopic(scope, topic) ? topic : undefined;
 }
 
 function findProgramService(service: string): string | undefined {

@@ -1,4 +1,5 @@
 import { normalizeTopic } from '../../core/topic.js';
+import type { BusEvent } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
 import type { Payer } from './machine/quotas.js';
 import type { Scope } from './scope.js';
@@ -10,9 +11,23 @@ export function isSystemTopic(topic: string): boolean {
   );
 }
 
-/** Says whether nodes report on a topic what they have seen. An edge may pass on the reports of its own nodes. */
+/**
+ * Says whether nodes report on a topic what has happened to a device or an MQTT client, also in a tenant. Other nodes act on these events, so no login
+ * publishes them. Only the link of an edge passes on those of another cluster, and marks them.
+ */
 export function isReportTopic(topic: string): boolean {
-  return /^\/(?:mqtt-client|device-state)\//.test(topic);
+  return reportTopics.test(topic);
+}
+
+const reportTopics =
+  /^(?:\/\$tenant\/[^/]+)?\/(?:mqtt-client\/|device-state\/|device\/[^/]+\/[^/]+\/(?:online|offline|(?:un)?registered|command-result)$)/;
+
+/** Names the links that an event crossed, so that none is crossed twice. */
+export const viaHeader = 'via';
+
+/** Says whether an event has crossed the link of an edge. It then tells of another cluster, and its `source` is only the node of the link. */
+export function isOfOtherCluster({ headers }: Pick<BusEvent, 'headers'>): boolean {
+  return headers[viaHeader] !== undefined;
 }
 
 /** Says whether only the broker may publish on an MQTT topic. */

@@ -3,25 +3,21 @@ import { busRootOf } from '../../core/tenant-names.js';
 import { measurePattern, normalizeTopic } from '../../core/topic.js';
 import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
+import { isReportTopic } from './system-names.js';
 
 /** A topic of a tenant on the bus. Throws `invalid-topic`. */
 export function toClusterTopic(tenant: string, topic: string): string {
   return busRootOf(tenant) + normalizeTopic(topic);
 }
 
-/** Like `toClusterTopic`, for an event. Throws `unauthorized` for the events by which gateways order the connections of all devices, and for the notes of a history. */
+/** Like `toClusterTopic`, for an event. Throws `unauthorized` for the reports of nodes, and for the notes of a history. */
 export function toPublishedTopic(tenant: string, topic: string): string {
   const normal = normalizeTopic(topic);
   if (isNoteTopic(normal)) {
     throw new ClusterError('unauthorized', 'only nodes write commands and alarms into a history', { ran: false });
   }
-  if (!isOnlineTopic(normal)) return toClusterTopic(tenant, topic);
-  throw new ClusterError('unauthorized', 'only a gateway says that a device is online', { ran: false });
-}
-
-/** Says whether a topic, with its first slash, is one that only gateways publish on. */
-export function isOnlineTopic(topic: string): boolean {
-  return /^\/device\/[^/]+\/[^/]+\/online$/.test(topic);
+  if (!isReportTopic(normal)) return toClusterTopic(tenant, topic);
+  throw new ClusterError('unauthorized', 'only nodes say what has happened to a device or a client', { ran: false });
 }
 
 /** Patterns of a tenant on the bus. They match no topic of anybody else. Throws `invalid-topic`. */

@@ -1,3 +1,4 @@
+import { isOfOtherCluster, viaHeader } from '../../cluster/access/system-names.js';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
@@ -83,7 +84,7 @@ export class WaitingEvents {
     if (refusal !== undefined) return refusal;
     const kind = isLong(event) ? 'long' : 'ready';
     const bytesMax = kind === 'long' ? readHeapLimit() / 4 : readyBytesMax;
-    if (!isOfEdge(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
+    if (!isOfOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
     const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWait));
     this.#refusals.set(event, refused);
     return refused;
@@ -171,18 +172,16 @@ export class WaitingEvents {
 const tooManyBytes = 'an object of an edge has too many bytes for JSON: publish the bytes themselves';
 const tooManyWait = 'too many messages of edges wait for the JSON of long values: publish texts or bytes';
 
-function isOfEdge({ headers }: BusEvent): boolean {
-  return headers['via'] !== undefined;
-}
-
 function isLong(event: BusEvent): boolean {
   const { value } = event;
-  return typeof value === 'object' && !(value instanceof Uint8Array) && isOfEdge(event) && isLongToStringify(value);
+  return (
+    typeof value === 'object' && !(value instanceof Uint8Array) && isOfOtherCluster(event) && isLongToStringify(value)
+  );
 }
 
 /** The edge that has given the event to this cluster, or else its node. */
 function publisherOf({ headers, source }: BusEvent): string {
-  const via = headers['via'];
+  const via = headers[viaHeader];
   return via === undefined ? source : ` ${via.slice(via.lastIndexOf(' ') + 1)}`;
 }
 

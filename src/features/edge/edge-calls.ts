@@ -10,7 +10,7 @@ import { CallLink } from './call-link.js';
 import type { CallMessage } from './call-message.js';
 import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
 import type { EdgeMethods } from './edge-contract.js';
-import { viaHeader } from './live-link.js';
+import { viaHeader } from '../../cluster/access/system-names.js';
 import type { EdgeCall, MadeCalls } from './made-calls.js';
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';

@@ -6,7 +6,7 @@ import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
 import type { Principal } from '../../cluster/access/principal.js';
-import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { signEvent, signRequest, viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
 import { SharedEvent } from '../../cluster/bus/event.js';
@@ -65,9 +65,6 @@ export interface LiveLinkParts {
   /** False while the other side is slow: events are dropped then, and counted. */
   readonly hasRoom: () => boolean;
 }
-
-/** Names the links that an event crossed, so that none is crossed twice. */
-export const viaHeader = 'via';
 
 /** The longest time that the other side waits for an answer. The deadline of the requester usually comes first. */
 const requestMs = 60_000;
@@ -160,7 +157,8 @@ export class LiveLink {
     const { bus, logger, principal } = this.#parts;
     try {
       const own = normalizeTopic(topic);
-      principal?.require('publish', own);
+      // The refusal names the right that the account lacks.
+      if (principal?.allows('edge-publish', own) === false) principal.require('publish', own);
       this.#parts.quotas?.takeMessage(value);
       const passed = this.#withVia(headers);
       const options: PackedPublishOptions = {

@@ -4,9 +4,8 @@ import type { RpcApi } from '../../cluster/rpc/api.js';
 import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
 import type { CallMessage, CallRequest } from './call-message.js';
 import { errorToRefusal } from './refusal.js';
-import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
-import { viaHeader } from './live-link.js';
 
 /** Calls that are served for one link at the same time. More are refused as `overloaded`. */
 const servedMax = 1000;

@@ -50,8 +50,8 @@ describe('the documents of a login', function suite() {
       'http: { url: "https://a.example", headers: { a: { file: x } } }': /no variable or file of a node/,
       'http: { url: "https://a.example/${RULE_X}" }': /no variable or file of a node/,
       'http: { url: "https://a.example", headers: { Host: b.example } }': /no header host/,
-      'to: /device/boiler/b1/online': /only a gateway/,
-      'to: /device/boiler/{value.id}/online': /only a gateway/,
+      'to: /device/boiler/b1/online': /only nodes/,
+      'to: /device/boiler/{value.id}/online': /only nodes/,
     };
     for (const [fields, reason] of Object.entries(refused)) {
       await assertRefused('admin@web', 'resources/apply', rule(fields), reason);

@@ -192,6 +192,8 @@ export const edgeWay: Way = defineWay({
     edge: (_visitor, site) => tryEach([{}, { view: ['metrics'] }], (given) => isCollected(site, given)),
     record: ({ name, edge }, site) => tryRecords(site, name, edge),
     publish: ({ name, edge }, site) => tryInOrder(topicsOf(name), send(edge.bus), site.published),
+    'edge-publish': ({ name, edge }, site) =>
+      tryInOrder([`/device/boiler/${name}/online`, `/device/pump/${name}/online`], send(edge.bus), site.published),
     receive: ({ name, got }, { node }) => tryInOrder(topicsOf(name), send(node.bus), got),
     request: ({ edge }) => tryRequests(edge.bus, '/ask'),
     answer: async ({ name, edge }, site) => {

@@ -53,6 +53,7 @@ const actions: Record<Action, true> = {
   view: true,
   manage: true,
   edge: true,
+  'edge-publish': true,
   record: true,
   speak: true,
   'take-over': true,

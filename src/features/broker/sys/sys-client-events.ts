@@ -1,4 +1,5 @@
-import type { BusApi, BusSubscription } from '../../../cluster/bus/api.js';
+import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
+import type { BusApi, BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { Clock } from '../../../core/clock.js';
 import { readField } from '../../../core/errors.js';
 import { remoteToHost } from '../../../core/ip-range.js';
@@ -44,7 +45,7 @@ export class SysClientEvents {
     else {
       this.#subscription ??= this.#deps.bus.subscribe(
         ['/mqtt-client/*/online', '/mqtt-client/*/offline'],
-        ({ topic, value }) => this.#deps.publishHere(this.#toMessage(topic.endsWith('/online'), value)),
+        (event) => this.#onEvent(event),
         { id: 'mqtt-sys' },
       );
     }
@@ -58,6 +59,10 @@ export class SysClientEvents {
   stop(): void {
     this.#subscription?.stop();
     this.#subscription = undefined;
+  }
+
+  #onEvent(event: BusEvent): void {
+    if (!isOfOtherCluster(event)) this.#deps.publishHere(this.#toMessage(event.topic.endsWith('/online'), event.value));
   }
 
   #toMessage(isOnline: boolean, value: unknown): Message {

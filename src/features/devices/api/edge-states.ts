@@ -1,6 +1,7 @@
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
+import { findTenant } from '../../../core/tenant-names.js';
 import { usageOf } from '../../../host/node-usage.js';
 import type { DeviceRef } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -34,7 +35,7 @@ export async function tellHub(
   while ((await answers.next()).done !== true);
 }
 
-/** The hub's side. An edge may tell the state of a device if it may publish its `online`. The answer only says that the hub listens. */
+/** The hub's side. The answer only says that the hub listens. */
 export function takeEdgeStates(
   node: HostNode,
 ): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true> {
@@ -51,7 +52,7 @@ export function takeEdgeStates(
         devices ??= (await loadDevices(node)).openEdge({
           name,
           prefix: edge.scope.prefix ?? '',
-          mayTell: (device) => edge.allows('publish', onlineTopic(device)) && admits(device),
+          mayTell: (device) => mayTell(edge, device) && admits(device),
           quota: edge.quotas.devicesMax === undefined ? undefined : holding,
           mayCommand: (topic) => edge.allows('answer', topic),
         });
@@ -63,6 +64,11 @@ export function takeEdgeStates(
       await devices?.end(() => newest.has(name));
     }
   };
+}
+
+/** An edge may tell the state of a device if it may publish its `online`. The tenants of an edge are not those of its hub. */
+function mayTell(edge: Principal, device: DeviceRef): boolean {
+  return findTenant(device.product) === undefined && edge.allows('edge-publish', onlineTopic(device));
 }
 
 /** What this node keeps of a device for as long as the edge is connected. Its record in the directory stays longer. */

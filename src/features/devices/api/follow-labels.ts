@@ -7,6 +7,7 @@ import { every } from '../../../core/time/every.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { eachPage } from '../../../host/operations/paging.js';
+import { findStateName } from '../directory/device-name.js';
 import { devicesContract } from '../operations.js';
 import { loadDevices } from './directory.js';
 
@@ -39,8 +40,8 @@ class LabelFollower {
   readonly #byAccount = new Map<string, readonly string[]>();
   #selectors: readonly string[] = [];
   #stops: Unlisten[] = [];
-  /** The devices with an event since the newest reading began. */
-  #newer = new Set<string>();
+  /** While a reading runs: the devices with an event since it began. */
+  #newer: Set<string> | undefined;
 
   constructor(node: HostNode) {
     const { access } = node.parts;
@@ -69,7 +70,7 @@ class LabelFollower {
     const { bus, rpc } = hostOf(this.#node).clusterParts;
     for (const stop of this.#stops.splice(0)) stop();
     this.#selectors = selectors;
-    this.#newer = new Set();
+    this.#newer = undefined;
     this.isRead = selectors.length === 0;
     if (selectors.length === 0) return;
     const read = (): void => {
@@ -85,22 +86,30 @@ class LabelFollower {
     read();
   }
 
-  #onEvent({ value, headers }: BusEvent): void {
-    const device = readField(value, 'device');
-    if (typeof device !== 'string' || headers['via'] !== undefined) return;
-    const given = Object.entries(readField(value, 'labels') ?? {});
+  #onEvent(event: BusEvent): void {
+    const device = findStateName(event);
+    if (device === undefined) return;
+    const given = Object.entries(readField(event.value, 'labels') ?? {});
     const labels: Labels = Object.fromEntries(given.map(([name, text]) => [name, String(text)]));
     const known = this.#node.parts.access.labels;
     if (this.#selectors.some((selector) => selects(selector, device, labels))) known.set(device, labels);
     else known.delete(device);
-    this.#newer.add(device);
+    this.#newer?.add(device);
   }
 
   async #read(): Promise<void> {
-    const { parts } = this.#node;
-    const { rpc } = hostOf(this.#node).clusterParts;
     const newer = new Set<string>();
     this.#newer = newer;
+    try {
+      await this.#readExcept(newer);
+    } finally {
+      if (this.#newer === newer) this.#newer = undefined;
+    }
+  }
+
+  async #readExcept(newer: ReadonlySet<string>): Promise<void> {
+    const { parts } = this.#node;
+    const { rpc } = hostOf(this.#node).clusterParts;
     if (rpc.instances(devicesContract).length === 0) return;
     const client = rpc.client(devicesContract);
     const found = new Map<string, Labels>();

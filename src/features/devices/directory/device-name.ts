@@ -1,7 +1,10 @@
+import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { isWellFormed, utf8Length } from '../../../core/text.js';
-import { topicSegment } from '../../../core/topic.js';
+import { segmentToText, topicSegment } from '../../../core/topic.js';
 import type { DeviceRef } from '../api/device.js';
 
 /** The name of a device, which is also the key of its record. The first slash ends the product, so the product is escaped. */
@@ -45,4 +48,21 @@ function isPart(part: unknown): part is string {
 /** Where the owner of a device's record publishes each change of its state. */
 export function stateTopic({ product, id }: DeviceRef): string {
   return `/device-state/${topicSegment(product)}/${topicSegment(id)}`;
+}
+
+/** The device of an event on a `stateTopic`. `undefined` for an event of another cluster, and if its value names another device, because rights are given for topics. */
+export function findStateName(event: BusEvent): string | undefined {
+  const name = readField(event.value, 'device');
+  if (typeof name !== 'string' || isOfOtherCluster(event)) return undefined;
+  return findName(name) === name && stateTopic(nameToRef(name)) === event.topic ? name : undefined;
+}
+
+/** The device that the segments of a topic name. A topic outside of a tenant names none of its devices, or a right for `/device/**` would reach them. */
+export function findCapturedName({
+  tenant,
+  product = '',
+  device = '',
+}: Readonly<Record<string, string | undefined>>): string | undefined {
+  const name = toClusterName(tenant, refToName({ product: segmentToText(product), id: segmentToText(device) }));
+  return findTenant(name) === tenant ? name : undefined;
 }

@@ -4,6 +4,7 @@ import { topicSegment } from '../../../core/topic.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceState, DeviceStatus } from '../api.js';
 import { matches, type ScopedFilter, type StateEvent } from './device-info.js';
+import { findStateName } from './device-name.js';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
 import { forEachAtOnce } from './pacer.js';
@@ -53,7 +54,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     const onLoss = (): void => this.compareSoon();
     this.#subscription = context.bus.subscribe(
       pattern,
-      ({ value, headers }) => headers['via'] ?? this.#onEvent(value),
+      (event) => (findStateName(event) === undefined ? undefined : this.#onEvent(event.value)),
       { onGap: onLoss, onDropped: onLoss },
     );
     const slots =

@@ -1,4 +1,5 @@
 import { commandTopic } from '../api/device-topic.js';
+import { viaHeader } from '../../../cluster/access/system-names.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
@@ -6,9 +7,8 @@ import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
 import { findGoodValues } from './good-values.js';
-import { findName, nameToRef } from './device-name.js';
+import { findCapturedName, findName, nameToRef } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
-import { capturedName } from './gateway-host.js';
 import type { HeldDevices } from './held-devices.js';
 
 /** An edge that is connected to this node. */
@@ -155,9 +155,10 @@ export class EdgeDevices {
 
   #onReport(event: BusEvent): void {
     const properties = readField(event.value, 'properties');
-    if (event.headers['via']?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
+    if (event.headers[viaHeader]?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
     // The first report arrives before the state.
-    const name = findName(this.#atHub(capturedName(event)));
+    const own = findCapturedName(event.captures);
+    const name = own === undefined ? undefined : findName(this.#atHub(own));
     if (name === undefined) return;
     const good = findGoodValues(event.value);
     if (good === undefined) return this.#held.reportDrop(name, 'a report with quality is too large for latest values');

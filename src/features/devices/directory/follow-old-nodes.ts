@@ -1,7 +1,8 @@
+import { isOfOtherCluster } from '../../../cluster/access/system-names.js';
 import { readField } from '../../../core/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { findCapturedName } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
-import { capturedName } from './gateway-host.js';
 import type { HeldDevices } from './held-devices.js';
 
 /** Nodes of the first release only publish `online` and `offline`, without a version. One newer node makes a claim of each such event. */
@@ -10,7 +11,8 @@ export function followOldNodes({ bus, members, clock }: DirectoryContext, held: 
     const { value, source: node, topic } = event;
     const epoch = members.get(node);
     if (readField(value, 'version') !== undefined || readField(value, 'node') !== node || epoch === undefined) return;
-    const name = capturedName(event);
+    const name = findCapturedName(event.captures);
+    if (name === undefined || isOfOtherCluster(event)) return;
     const text = (field: string): string => String(readField(value, field)).slice(0, 200);
     const facts = { node, epoch, isOld: true, clientId: text('clientId') };
     if (topic.endsWith('/offline')) held.release(name, { ...facts, state: 'offline', reason: text('reason') }, true);

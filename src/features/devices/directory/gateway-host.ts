@@ -19,7 +19,7 @@ import type {
 import { failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { traceCommand } from './command-spans.js';
 import { DeviceLogins, type Register } from './device-logins.js';
-import { findName, refToName } from './device-name.js';
+import { findCapturedName, findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
 import type { Removal } from './holders.js';
@@ -28,9 +28,9 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { DeviceVisits, type VisitPeers } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { beginNote, notedHeader } from './note-command.js';
-import { userHeader } from '../../../cluster/access/system-names.js';
+import { isOfOtherCluster, userHeader } from '../../../cluster/access/system-names.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
-import { busRootOf, findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { busRootOf } from '../../../core/tenant-names.js';
 
 /** What a host asks other nodes. */
 export interface HostPeers extends VisitPeers {
@@ -200,7 +200,7 @@ export class GatewayHost {
     const segments = topicToSegments(topic);
     const tenant = segments[0] === 'device' ? undefined : segments.splice(0, 2)[1];
     const [, product = '', device = ''] = segments;
-    const name = findNamed({ tenant, product, device });
+    const name = findCapturedName({ tenant, product, device });
     const held = name === undefined ? undefined : this.held.find(name);
     return held?.edge === undefined ? held : undefined;
   }
@@ -224,31 +224,15 @@ export class GatewayHost {
   }
 
   #onOnline(event: BusEvent): void {
-    const { value, source, headers } = event;
-    // The header marks events from the other side of an edge link.
-    if (source === this.#context.self.name || headers['via'] !== undefined) return;
-    const name = findNamed(event.captures);
+    const { value, source } = event;
+    if (source === this.#context.self.name || isOfOtherCluster(event)) return;
+    const name = findCapturedName(event.captures);
     if (name === undefined) return;
     const version = readField(value, 'version');
     const session = readField(value, 'session') ?? version;
     if (typeof version === 'number') this.held.versions.see(version);
     this.held.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
   }
-}
-
-/** The name of the device in the topic of an event. */
-export function capturedName({ captures: { product = '', device = '' } }: Pick<BusEvent, 'captures'>): string {
-  return refToName({ product: segmentToText(product), id: segmentToText(device) });
-}
-
-/** Like `capturedName`, also for a tenant. A topic outside of a tenant names none of its devices, or a right for `/device/**` would reach them. */
-function findNamed({
-  tenant,
-  product = '',
-  device = '',
-}: Readonly<Record<string, string | undefined>>): string | undefined {
-  const name = toClusterName(tenant, capturedName({ captures: { product, device } }));
-  return findTenant(name) === tenant ? name : undefined;
 }
 
 function noAnswers(): AsyncIterable<never> {

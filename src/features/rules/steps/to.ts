@@ -1,4 +1,4 @@
-import { isOnlineTopic } from '../../../cluster/access/tenant-bus.js';
+import { isReportTopic } from '../../../cluster/access/system-names.js';
 import type { RuleStep, RuleValue } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { textOf } from '../fields/yaml-nodes.js';
@@ -13,8 +13,8 @@ import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
 export const to: RuleStep<RuleValue<string>> = {
   read: (field: FileField) => {
     const topic = textOf(field.node);
-    if (field.scope.secrets.reach !== undefined && isOnlineTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
-      field.refuse('another topic, because only a gateway says that a device is online', topic);
+    if (field.scope.secrets.reach !== undefined && isReportTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
+      field.refuse('another topic, because only nodes say what has happened to a device or a client', topic);
     }
     return field.read(actionFields.to);
   },
