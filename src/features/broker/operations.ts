@@ -2,7 +2,6 @@ import { call, stream } from '../../cluster/rpc/contract.js';
 import { textToTime, timeFromNow } from '../../core/date-text.js';
 import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
-import { topicSegment } from '../../core/topic.js';
 import { follow } from '../../host/operations/ask-nodes.js';
 import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having } from '../../config/kinds.js';
@@ -11,6 +10,7 @@ import { anyText, flag, optional, required, toggle, unchecked, whole } from '../
 import { defineOperation } from '../../host/operations/operation.js';
 import { page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import type { ChangedAccount } from './access/changed-accounts.js';
 import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.js';
 import type { DenyReport, ShownClient, ShownRetained } from './admin-rows.js';
@@ -231,9 +231,8 @@ function listOptions({ options }: OperationRequest): ReturnType<typeof options> 
 async function* hidePayloads(messages: AsyncIterable<ShownRetained>, caller: RightHolder): AsyncIterable<RetainedRow> {
   for await (const message of messages) {
     const { topic, qos } = message;
-    yield caller.allows('subscribe', `/mqtt/${topic.split('/').map(topicSegment).join('/')}`)
-      ? message
-      : { topic, qos };
+    const busTopic = findBusTopic(topic);
+    yield busTopic !== undefined && caller.allows('subscribe', busTopic) ? message : { topic, qos };
   }
 }
 

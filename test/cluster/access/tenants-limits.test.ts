@@ -92,6 +92,26 @@ describe('the share of a tenant', () => {
     );
   });
 
+  it('shows its retained payloads only to accounts that may subscribe to its topics', async () => {
+    const rights = `key: ${key}, view: [clients]`;
+    await site.plant.apply(
+      `{ kind: account, name: plain, ${rights}, subscribe: ['/mqtt/**'] }`,
+      `{ kind: account, name: support, ${rights}, subscribe: ['/$tenant/zeta/mqtt/**'] }`,
+    );
+    await site.read('admin@zeta', 'publish', { topic: '/mqtt/door', value: 'open', headers: { 'mqtt-retain': '1' } });
+    await site.plant.pass(500);
+    const list = async (user: string, filter: string): Promise<unknown> =>
+      (await site.read(user, `retained?filter=${filter}`)).match(/door|payload/g)?.toSorted();
+    assert.deepEqual(
+      [
+        await list('plain', '$tenant/zeta/door'),
+        await list('support', '$tenant/zeta/door'),
+        await list('admin@zeta', 'door'),
+      ],
+      [['door'], ['door', 'payload'], ['door', 'payload']],
+    );
+  });
+
   for (const tenant of [undefined, 'acme']) {
     for (const way of ['http', 'command'] as const) {
       it(`counts what an account of ${tenant ?? 'no tenant'} retains by ${way} for that account`, async () => {
