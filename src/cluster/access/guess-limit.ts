@@ -18,8 +18,12 @@ export interface LoginTry {
   readonly remote: string;
   /** Empty if the secret belongs to no name, as the cluster key. */
   readonly account: string;
+  /** The name of the account may be a token, so no log gets it. */
+  readonly hidesAccount?: boolean | undefined;
   /** What tells apart the clients of one account, such as a client id. */
   readonly client?: string | undefined;
+  /** The secret may belong to `client`, whatever the account is called. Then `client` has the limits of an account too. */
+  readonly isClientName?: boolean;
   /** With it, the same wrong secret counts once. Only a short hash of a wrong one is kept. */
   readonly secret?: Uint8Array | undefined;
 }
@@ -72,6 +76,8 @@ interface Keys {
   readonly client: string | undefined;
   /** The secret is an expired JWT. Those of a whole fleet can expire together, so they have counts of their own, which hold back no other secret. */
   readonly isExpired: boolean;
+  /** The client without its account: alone, and with the address. Small numbers, because each login leaves one. */
+  readonly id: { readonly name: number; readonly pair: number } | undefined;
 }
 
 /** Limits wrong secrets at all ways into one node. No count of an address or an account alone locks out somebody who has logged in before. */
@@ -81,14 +87,19 @@ export class GuessLimit {
   readonly #log: FaultLog;
   readonly #listeners = new Listeners<RefusedLogin>();
   /** Apart, so that many names do not push out the count of the address that tries them. */
-  readonly #pairs = new MinuteCounts();
-  readonly #addresses = new MinuteCounts();
-  readonly #accounts = new MinuteCounts();
+  readonly #pairs = new MinuteCounts<string>();
+  readonly #addresses = new MinuteCounts<string>();
+  readonly #accounts = new MinuteCounts<string>();
   /** With the time of their last entry in the audit log. They do not expire, or twenty devices with old secrets would close their address each minute. */
   readonly #wrongSecrets = new BoundedMap<string, number>(countersMax);
   readonly #clients = new BoundedMap<string, RateLimit>(countersMax);
   /** Pairs and clients that have logged in. */
   readonly #known = new BoundedMap<string, true>(knownMax);
+  /** The same counts and lists for `Keys.id`. */
+  readonly #ids = new MinuteCounts<number>();
+  readonly #idPairs = new MinuteCounts<number>();
+  readonly #wrongIdSecrets = new BoundedMap<string, true>(countersMax);
+  readonly #knownIdPairs = new BoundedMap<number, true>(knownMax);
   readonly #audited = new WindowLimit(auditPerMinuteMax, minuteMs);
   readonly #auditedWaits = new KeyLimit(minuteMs, countersMax);
 
@@ -104,16 +115,17 @@ export class GuessLimit {
   }
 
   #allows(login: LoginTry, keys: Keys): boolean {
-    if (this.#hasRoom(keys) || this.#isRepeated(login, keys)) return true;
+    const held = this.#findHeld(login, keys);
+    if (held === undefined) return true;
     const { way } = login;
     if (keys.isExpired) {
       this.#count(way, 'wrong');
-      if (this.#auditedWaits.take(keys.pair, this.#parts.clock.now())) this.#audit(login, 'unauthorized');
+      if (this.#auditedWaits.take(held, this.#parts.clock.now())) this.#audit(login, 'unauthorized');
       return false;
     }
     this.#count(way, 'held');
-    this.#log.warn(heldText, way, { way, address: keys.address, user: login.account.slice(0, 100) });
-    if (this.#auditedWaits.take(keys.pair, this.#parts.clock.now())) this.#audit(login, 'overloaded');
+    this.#log.warn(heldText, way, { way, address: keys.address, user: toShownUser(login).slice(0, 100) });
+    if (this.#auditedWaits.take(held, this.#parts.clock.now())) this.#audit(login, 'overloaded');
     return false;
   }
 
@@ -123,15 +135,17 @@ export class GuessLimit {
   }
 
   #note(login: LoginTry, keys: Keys, isRight: boolean): void {
-    const { address, account, pair, client } = keys;
+    const { address, account, pair, client, id } = keys;
     if (isRight) {
       this.#known.set(pair, true);
       if (client !== undefined) this.#known.set(client, true);
+      if (id !== undefined) this.#knownIdPairs.set(id.pair, true);
       return;
     }
     this.#count(login.way, 'wrong');
     const now = this.#parts.clock.now();
     const secretKey = login.secret && this.#secretKey(login, keys);
+    if (id !== undefined) this.#countForId(id, secretKey, now);
     const auditedAt = secretKey === undefined ? undefined : this.#wrongSecrets.get(secretKey);
     if (auditedAt !== undefined && now < auditedAt + minuteMs) return;
     this.#audit(login, 'unauthorized');
@@ -144,6 +158,17 @@ export class GuessLimit {
     const rate = this.#clients.get(client) ?? new RateLimit(clientPerSecond, clientBurst);
     rate.spend(1, now);
     this.#clients.set(client, rate);
+  }
+
+  /** A secret that was wrong for another client is a new guess for this one. */
+  #countForId({ name, pair }: NonNullable<Keys['id']>, secretKey: string | undefined, nowMs: number): void {
+    if (secretKey !== undefined) {
+      const key = `${pair} ${secretKey}`;
+      if (this.#wrongIdSecrets.has(key)) return;
+      this.#wrongIdSecrets.set(key, true);
+    }
+    this.#idPairs.add(pair, nowMs);
+    this.#ids.add(name, nowMs);
   }
 
   /** Runs a check within the limits. */
@@ -166,6 +191,25 @@ export class GuessLimit {
     return this.#listeners.add(listener);
   }
 
+  /** The key of the pair that must wait. */
+  #findHeld(login: LoginTry, keys: Keys): string | undefined {
+    if (!this.#hasRoom(keys) && !this.#isRepeated(login, keys)) return keys.pair;
+    const { id } = keys;
+    if (id === undefined || this.#hasRoomForId(id, keys)) return undefined;
+    const isRepeated =
+      login.secret !== undefined && this.#wrongIdSecrets.has(`${id.pair} ${this.#secretKey(login, keys)}`);
+    return isRepeated ? undefined : String(id.pair);
+  }
+
+  /** Two users can have the same client id, as in two tenants. One that has logged in before does not wait for the other. */
+  #hasRoomForId({ name, pair }: NonNullable<Keys['id']>, { address, client }: Keys): boolean {
+    if (client !== undefined && this.#known.has(client)) return true;
+    const now = this.#parts.clock.now();
+    const wrong = this.#idPairs.get(pair, now);
+    if (this.#knownIdPairs.has(pair)) return wrong < pairMax.usual;
+    return hasRoomForNewPair(wrong, this.#ids.get(name, now), this.#addresses.get(address, now));
+  }
+
   #hasRoom({ address, account, pair, client }: Keys): boolean {
     const now = this.#parts.clock.now();
     const wrong = this.#pairs.get(pair, now);
@@ -175,8 +219,7 @@ export class GuessLimit {
     }
     if (this.#known.has(pair)) return wrong < pairMax.usual;
     const ofAccount = account === undefined ? 0 : this.#accounts.get(account, now);
-    const isAttacked = ofAccount >= accountAttacked || this.#addresses.get(address, now) >= addressAttacked;
-    return ofAccount < accountMax && wrong < (isAttacked ? pairMax.attacked : pairMax.usual);
+    return hasRoomForNewPair(wrong, ofAccount, this.#addresses.get(address, now));
   }
 
   /** A secret that was wrong before is no new guess. It is still checked, because the operator may have made it right. */
@@ -188,12 +231,12 @@ export class GuessLimit {
     return `${pair} ${hashBytes(secret, hashText(account, this.#seed))}`;
   }
 
-  #toKeys({ way, remote, account: name, client, secret }: LoginTry): Keys {
+  #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginTry): Keys {
     const isExpired = secret !== undefined && findTokenEndMs(secret) <= this.#parts.clock.wallMs();
     const mark = isExpired ? ' expired' : '';
     const address = remoteToSource(remote) + mark;
-    // A database may take other spellings of a name as the same one.
-    const account = name === '' ? undefined : hashText(name.trim().toLowerCase(), this.#seed) + mark;
+    const account = name === '' ? undefined : this.#hashName(name) + mark;
+    const id = isClientName === true && client !== undefined ? hashText(mark, this.#hashName(client)) : undefined;
     const pair = `${address} ${account ?? way}`;
     return {
       address,
@@ -201,7 +244,13 @@ export class GuessLimit {
       pair,
       client: client === undefined ? client : `${pair} ${hashText(client, this.#seed)}`,
       isExpired,
+      id: id === undefined ? id : { name: id >>> 2, pair: hashText(address, id) >>> 2 },
     };
+  }
+
+  /** A database may take other spellings of a name as the same one. */
+  #hashName(name: string): number {
+    return hashText(name.trim().toLowerCase(), this.#seed);
   }
 
   #count(way: string, result: 'wrong' | 'held'): void {
@@ -209,22 +258,32 @@ export class GuessLimit {
     this.#parts.metrics.counter('scalebus_logins_refused_total', help, { way, result }).add();
   }
 
-  #audit({ way, account, remote }: LoginTry, result: RefusedLogin['result']): void {
+  #audit(login: LoginTry, result: RefusedLogin['result']): void {
     if (!this.#audited.take(this.#parts.clock.now())) return;
-    this.#listeners.tell({ way, user: account, from: remoteToHost(remote), result });
+    this.#listeners.tell({ way: login.way, user: toShownUser(login), from: remoteToHost(login.remote), result });
   }
 }
 
-/** Counts by key. The minute of a key begins with its first count. */
-class MinuteCounts {
-  readonly #counts = new BoundedMap<string, { readonly untilMs: number; count: number }>(countersMax);
+function toShownUser({ account, hidesAccount }: LoginTry): string {
+  return hidesAccount === true ? '' : account;
+}
 
-  get(key: string, nowMs: number): number {
+/** Decides by the wrong secrets of this minute for a pair that has never logged in. */
+function hasRoomForNewPair(ofPair: number, ofAccount: number, ofAddress: number): boolean {
+  const isAttacked = ofAccount >= accountAttacked || ofAddress >= addressAttacked;
+  return ofAccount < accountMax && ofPair < (isAttacked ? pairMax.attacked : pairMax.usual);
+}
+
+/** Counts by key. The minute of a key begins with its first count. */
+class MinuteCounts<Key> {
+  readonly #counts = new BoundedMap<Key, { readonly untilMs: number; count: number }>(countersMax);
+
+  get(key: Key, nowMs: number): number {
     const found = this.#counts.get(key);
     return found !== undefined && nowMs < found.untilMs ? found.count : 0;
   }
 
-  add(key: string, nowMs: number): void {
+  add(key: Key, nowMs: number): void {
     const found = this.#counts.get(key);
     const counter = found !== undefined && nowMs < found.untilMs ? found : { untilMs: nowMs + minuteMs, count: 0 };
     counter.count += 1;

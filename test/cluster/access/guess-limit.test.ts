@@ -103,6 +103,48 @@ describe('the limit for wrong secrets', () => {
     assert.deepEqual([logIn('right'), logIn('right', { remote: '10.0.0.2:1' })], ['in', 'held']);
   });
 
+  describe('where the client id may say whose secret it is', () => {
+    const anyUser = (index: number): Partial<LoginTry> => ({
+      account: `id|${index}`,
+      client: 'l1',
+      isClientName: true,
+    });
+
+    it('checks 20 guesses with any user names and spellings, and audits the wait once', () => {
+      const { guess, audit } = create();
+      const checked = guess(300, (index) => ({ ...anyUser(index), client: index % 2 === 0 ? 'l1' : 'L1 ' }));
+      assert.deepEqual([checked, audit.length], [20, 21]);
+    });
+
+    it('counts a guess that was tried with another client id before', () => {
+      const { guess } = create();
+      guess(100, (index) => ({ ...anyUser(index), client: `other${index}` }));
+      assert.equal(guess(100, anyUser), 20);
+    });
+
+    it('closes a client id that many addresses guess at, except for addresses that have logged in', () => {
+      const { logIn, guess } = create();
+      logIn('right', anyUser(-1));
+      const checked = guess(1500, (index) => ({ ...anyUser(index), remote: `10.1.${index >> 8}.${index % 256}:1` }));
+      const elsewhere = { ...anyUser(-3), remote: '10.0.0.2:1' };
+      assert.deepEqual([checked, logIn('right', anyUser(-2)), logIn('right', elsewhere)], [1000, 'in', 'held']);
+    });
+
+    it('lets other clients at the address in, and a known user with the same client id', () => {
+      const { logIn, guess } = create();
+      const known = { ...anyUser(0), account: 'anna@acme' };
+      logIn('right', known);
+      guess(1000, anyUser);
+      assert.deepEqual([logIn('right', { ...anyUser(0), client: 'l2' }), logIn('right', known)], ['in', 'in']);
+    });
+
+    it('counts an old password once', () => {
+      const { logIn } = create();
+      for (let count = 0; count < 100; count += 1) assert.equal(logIn('old', anyUser(0)), 'wrong');
+      assert.equal(logIn('right', anyUser(0)), 'in');
+    });
+  });
+
   it('counts a token like a password, and one that has expired apart from the others', async () => {
     const { clock, limit, logIn, guess, audit } = create();
     const tokens = (endMs: number) => (index: number) => {

@@ -33,6 +33,8 @@ export interface ClientGateDeps {
   readonly counters: BrokerCounters;
   /** Without it, wrong secrets have no limit. */
   readonly guesses?: GuessLimit;
+  /** Says whether a user name may be a token, which no log may show. */
+  readonly mayBeToken?: ((user: string) => boolean) | undefined;
   /** Asked in order. Without logins and methods every client is admitted. */
   readonly logins?: readonly Login[];
   /** Those of the logins that are code of the program. */
@@ -140,8 +142,10 @@ export class ClientGate {
   }
 
   #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
-    const { guesses } = this.#deps;
-    return guesses === undefined ? check() : guardLogin(guesses, 'mqtt', attempt, check);
+    const { guesses, mayBeToken } = this.#deps;
+    if (guesses === undefined) return check();
+    const isHidden = mayBeToken?.(attempt.user ?? '') === true;
+    return guardLogin(guesses, 'mqtt', isHidden ? { ...attempt, hidesAccount: true } : attempt, check);
   }
 
   async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {

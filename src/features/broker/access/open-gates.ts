@@ -1,3 +1,4 @@
+import type { Access } from '../../../cluster/access/api.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import type { Logger } from '../../../core/logger.js';
 import { guessesOf } from '../../../host/node-guesses.js';
@@ -11,7 +12,7 @@ import type { ResolvedLogin } from '../logins/login-options.js';
 import { openLogin } from '../logins/open-login.js';
 import type { Login } from './admitted.js';
 import type { Authorizer } from './asked-rights.js';
-import { ClientGate } from './client-gate.js';
+import { ClientGate, type ClientGateDeps } from './client-gate.js';
 import { openHttpAuthorizer } from './http-authorizer.js';
 import type { WatchedAcls } from './watched-acls.js';
 
@@ -32,12 +33,14 @@ export async function openGates(
   const { connectsPerMinuteMax, clientIds, sharedGroups, devices } = settings.options;
   const protocol = typeof devices === 'object' ? devices.protocol : undefined;
   const revocations = new Revocations();
+  const { addUsers, mayBeToken } = createTokenTest(settings.listeners, parts.access);
   const deps: LoginDeps = {
     node,
     parts,
     files,
     protocol,
     onStop,
+    addUsers,
     revoke: (user, why) => revocations.revoke(user, why),
   };
   const shared = { clock, logger, counters, revocations, connectsPerMinuteMax, clientIds, sharedGroups };
@@ -59,6 +62,7 @@ export async function openGates(
       ...shared,
       isTenant: (name) => parts.access.findTenant(name) !== undefined,
       guesses: guessesOf(node),
+      mayBeToken,
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),
       hooks: new Set(access.logins.filter((login) => isHook(node, login))),
@@ -71,6 +75,17 @@ export async function openGates(
   }
   warnOfLoginsWithoutRules(settings.listeners, logger);
   return [...gates.keys()];
+}
+
+/** A device of ThingsBoard gives its token as its user name, also with a password or at the wrong listener. So only the names of known users are no secrets. */
+function createTokenTest(
+  listeners: BrokerSettings['listeners'],
+  access: Pick<Access, 'accounts'>,
+): Pick<LoginDeps, 'addUsers'> & Pick<ClientGateDeps, 'mayBeToken'> {
+  const logins = listeners.flatMap((listener) => listener.access.logins);
+  if (!logins.some((login) => typeof login !== 'function' && login.kind === 'thingsboard')) return {};
+  const lists = [(user: string): boolean => access.accounts.has(user)];
+  return { addUsers: (has) => void lists.push(has), mayBeToken: (user) => !lists.some((has) => has(user)) };
 }
 
 function warnOfLoginsWithoutRules(listeners: BrokerSettings['listeners'], logger: Logger): void {

@@ -15,6 +15,8 @@ export interface LoginDeps {
   readonly protocol?: DeviceProtocol | undefined;
   /** Ends the clients and sessions of a user whose password or rights have changed. */
   readonly revoke: (user: string, revocation: Revocation) => void;
+  /** Takes a test for the names that a login has a list of. Such a name is no token. */
+  readonly addUsers?: ((has: (user: string) => boolean) => void) | undefined;
   /** Registers what ends with the broker. */
   readonly onStop: (stop: () => void | Promise<void>) => void;
 }

@@ -61,8 +61,9 @@ const byCertificate: BrokerAuthenticate = ({ certificate }) => {
   return user === undefined ? nextLogin : { kind: 'admitted', user };
 };
 
-async function openPasswordFile(path: string, { files, revoke }: LoginDeps): Promise<BrokerAuthenticate> {
+async function openPasswordFile(path: string, { files, revoke, addUsers }: LoginDeps): Promise<BrokerAuthenticate> {
   let hashes: ReadonlyMap<string, string> = new Map();
+  addUsers?.((user) => hashes.has(user));
   const changed = new Set<string>();
   const why = 'its account has changed';
   const read = (text: string): void => {

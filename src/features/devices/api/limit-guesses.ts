@@ -12,12 +12,13 @@ export interface Held {
 export function guardLogin<Answer>(
   guesses: GuessLimit,
   way: LoginTry['way'],
-  { remote, user = '', clientId, password }: ConnectAttempt,
+  { remote, user = '', clientId, password, hidesAccount }: ConnectAttempt & Pick<LoginTry, 'hidesAccount'>,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
   // A transport without client ids gives the user or the address in their place.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
-  const login = { way, remote, account: user, client, secret: password };
+  // A login may find the secret by the client id, and take any user name.
+  const login = { way, remote, account: user, hidesAccount, client, isClientName: true, secret: password };
   return guesses.guard<Answer | Held>(login, check, {
     isRight,
     held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
