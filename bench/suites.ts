@@ -39,7 +39,7 @@ function program(name: string, minutes: readonly [number, number?], main = `benc
 }
 
 export const suites: readonly Suite[] = [
-  suite('plant', [30, 6.5], (options) =>
+  suite('plant', [36, 7], (options) =>
     runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
   ),
   suite('copies', [2.5, 2.5]),

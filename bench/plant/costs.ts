@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { pause, until } from '../harness/clock.js';
 import type { Load, Waits } from './fleet.js';
+import type { Sent } from './reports.js';
 import type { System } from './systems.js';
 
 /** All but the wait and the memory are for one report. */
@@ -20,6 +21,7 @@ const heldMs = 1000;
 /** Time for the last batch of a system that acknowledges before it stores. */
 const lastBatchMs = 100;
 const pollMs = 50;
+const checkRate = 1000;
 
 /**
  * The cost includes the time until the last report is stored. A question of the bench costs the system CPU time, so none lies between the two
@@ -70,8 +72,20 @@ export async function findLag(system: System, load: Load): Promise<string | unde
 }
 
 /** Rejects unless the system has every report and every alarm. */
-export async function check(system: System, devices: number): Promise<void> {
-  await system.keepers[0].ask('check', { count: await system.fleet.ask('sent'), devices }, 600_000);
+export async function check({ fleet, keepers }: System, devices: number, firstHot = 0): Promise<void> {
+  const sent: Sent = { count: await fleet.ask('sent'), devices, firstHot };
+  await keepers[0].ask('check', sent, 600_000);
+}
+
+/**
+ * Checks the system, lets the hot devices cool down and others become hot, and checks it again. The first check alone would pass a rule that has
+ * done nothing since the warm-up.
+ */
+export async function checkWithNewAlarms(system: System, devices: number): Promise<void> {
+  await check(system, devices);
+  await report(system, { rate: checkRate, seconds: devices / checkRate, firstHot: 1 });
+  await untilStored(system);
+  await check(system, devices, 1);
 }
 
 function report({ fleet }: System, load: Load): Promise<Waits> {

@@ -10,6 +10,8 @@ import { toPayload, toTopic } from './reports.js';
 export interface Load {
   readonly rate: number;
   readonly seconds: number;
+  /** See `toPayload`. */
+  readonly firstHot?: number;
 }
 
 /** What the devices saw of a load. */
@@ -51,23 +53,23 @@ class Fleet {
   }
 
   /** A wait counts from the time at which its report was due, so a late sender hides nothing. */
-  async report({ rate, seconds }: Load): Promise<Waits> {
+  async report({ rate, seconds, firstHot }: Load): Promise<Waits> {
     const count = Math.round(rate * seconds);
     const startMs = performance.now();
     this.#waitsMs = [];
     for (let done = 0; done < count; await pause(1)) {
       const due = Math.min(count, ((performance.now() - startMs) * rate) / 1000);
-      for (; done < due; done += 1) this.#send(startMs + (done * 1000) / rate);
+      for (; done < due; done += 1) this.#send(startMs + (done * 1000) / rate, firstHot);
     }
     await until('the acknowledgements', () => this.#waitsMs.length === count || this.#closed > 0, 60_000);
     if (this.#closed > 0) throw new Error(`the broker has closed ${this.#closed} connections`);
     return { count, p99Ms: Float64Array.from(this.#waitsMs).toSorted()[Math.floor(count * 0.99)] ?? 0 };
   }
 
-  #send(dueMs: number): void {
+  #send(dueMs: number, firstHot: number | undefined): void {
     const index = this.sent % this.#devices.length;
     const device = this.#devices[index];
-    const [topic, payload] = [toTopic(index), toPayload(this.sent, index)];
+    const [topic, payload] = [toTopic(index), toPayload(this.sent, index, firstHot)];
     const id = (Math.floor(this.sent / this.#devices.length) % 0xffff) + 1;
     const head = String.fromCodePoint(0x32, topic.length + payload.length + 4, 0, topic.length);
     device?.socket.write(head + topic + String.fromCodePoint(id >> 8, id & 0xff) + payload, 'latin1');

@@ -6,20 +6,18 @@ import { median } from '../harness/stats.js';
 import { alignRows, tableText } from '../harness/table.js';
 import { judge, verdictRows } from '../harness/verdicts.js';
 import { type BenchOptions, describeMethod, isKept } from '../options.js';
-import { check, type Costs, findLag, holds, measureIdle, measureLoad } from './costs.js';
-import { findMissing, type System, type SystemName, withSystem } from './systems.js';
+import { check, checkWithNewAlarms, type Costs, findLag, holds, measureIdle, measureLoad } from './costs.js';
+import { findMissing, isOurs, type Setup, type System, type SystemName, withSystem } from './systems.js';
 
 type Figures = Partial<Costs> & { readonly idlePercent?: number; readonly rateMax?: number };
 
 /** One case, for which a system starts new. A text says how it fell behind a rate. */
-interface Part {
-  readonly devices: number;
+interface Part extends Setup {
   readonly title: string;
   measure(system: System): Promise<Figures | string>;
 }
 
-interface Case {
-  readonly devices: number;
+interface Case extends Setup {
   readonly rate: number;
 }
 
@@ -29,14 +27,17 @@ const cases: readonly Case[] = [
   { devices: 3000, rate: 12_000 },
   { devices: 1500, rate: 3000 },
   { devices: 15_000, rate: 3000 },
+  { devices: 3000, rate: 500, hasHistory: true },
+  { devices: 3000, rate: 3000, hasHistory: true },
 ];
-const smokeCase: Case = { devices: 100, rate: 500 };
+const smokeCase: Case = { devices: 100, rate: 500, hasHistory: true };
 const highestCase = 'highest rate of 3000 devices';
 const lowRate = 500;
 /** Each system and size gets the same warm-up, in which each device of the largest fleet reports once. */
 const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;
 const restSeconds = 20;
 const rateStep = 1.25;
+const rateMin = 100;
 const peers: Readonly<Record<SystemName, string>> = {
   'three nodes': 'scalebus-three-nodes',
   'one node': 'scalebus-one-node',
@@ -69,7 +70,7 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
       if ('why' in result) {
         console.error(`${name}: ${result.kind}: ${result.why}`);
         sheet.addAbsent(result.kind, title, peers[name], result.why);
-        isFailed ||= result.kind === 'failed' && peers[name].startsWith('scalebus');
+        isFailed ||= result.kind === 'failed' && isOurs(name);
         continue;
       }
       const { figures } = result;
@@ -101,8 +102,8 @@ async function runPart(
   }
 }
 
-function titleOf({ devices, rate }: Case): string {
-  return toPlantCase(rate, devices);
+function titleOf({ devices, rate, hasHistory = false }: Case): string {
+  return `${toPlantCase(rate, devices)}${hasHistory ? ', with history' : ''}`;
 }
 
 function listSystems({ ours, peers: names, smoke, nodes }: BenchOptions): readonly SystemName[] {
@@ -117,9 +118,11 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
   const { only = '', smoke, short } = options;
   const isChosen = (title: string): boolean =>
     !smoke && title.includes(only) && (!short || listNeeded('plant', title).includes(peers[name]));
-  const chosen = smoke ? [smokeCase] : cases.filter((one) => isChosen(titleOf(one)));
+  const possible = cases.filter(({ hasHistory = false }) => !hasHistory || isOurs(name));
+  const chosen = smoke ? [smokeCase] : possible.filter((one) => isChosen(titleOf(one)));
   const parts = chosen.map((one): Part => ({
     devices: one.devices,
+    hasHistory: one.hasHistory ?? false,
     title: titleOf(one),
     measure: (system) => measureCase(system, one, options),
   }));
@@ -143,7 +146,7 @@ async function measureCase(
   const samples: Costs[] = [];
   while (samples.length < rounds) samples.push(await measureLoad(system, { rate, seconds }));
   // Not before the rounds: the garbage of the check would be collected in them, and a pause lets the system catch up on later writes.
-  await check(system, devices);
+  await checkWithNewAlarms(system, devices);
   const middle = (name: keyof Costs): [string, number] => [name, median(samples.map((sample) => sample[name]))];
   return Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(middle));
 }
@@ -164,12 +167,12 @@ async function measureRest(system: System): Promise<Figures> {
 }
 
 /** Climbs in short steps until one fails, and then descends until a rate holds for a minute. */
-async function findHighestRate(system: System): Promise<Figures> {
+async function findHighestRate(system: System): Promise<Figures | string> {
   let rate = lowRate;
   while (await holds(system, { rate: rate * rateStep, seconds: 5 })) rate *= rateStep;
-  while (rate > 100 && !(await holds(system, { rate, seconds: 60 }))) rate /= rateStep;
-  await check(system, 3000);
-  return { rateMax: Math.round(rate) };
+  while (rate >= rateMin && !(await holds(system, { rate, seconds: 60 }))) rate /= rateStep;
+  await checkWithNewAlarms(system, 3000);
+  return rate >= rateMin ? { rateMax: Math.round(rate) } : `it holds no rate of ${rateMin} a second or more`;
 }
 
 function withHeadings(figures: Figures): Record<string, number> {

@@ -2,8 +2,9 @@
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
+import { until } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
-import { checkKept, type Sent, temperatureMax } from './reports.js';
+import { checkKept, checkNumbers, type Sent, temperatureMax } from './reports.js';
 
 /** The place of one node. */
 export interface NodeSetup {
@@ -12,6 +13,7 @@ export interface NodeSetup {
   readonly ports: readonly number[];
   readonly mqttPort: number;
   readonly data: string;
+  readonly hasHistory: boolean;
 }
 
 const plant = `
@@ -34,11 +36,18 @@ topics: [/device/*/*/message/property/report]
 `;
 
 export const roles: Roles = {
-  node: async ({ index, ports, mqttPort, data }: NodeSetup): Promise<Actor> => {
+  node: async ({ index, ports, mqttPort, data, hasHistory }: NodeSetup): Promise<Actor> => {
     const scalebus = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
     const cluster = ports.length === 1 ? { registry: true } : { registry: { voters: seeds }, copies: 3 as const };
-    const node = scalebus.createNode({ name: `n${index}`, port: ports[index] ?? 0, seeds, data, ...cluster });
+    const node = scalebus.createNode({
+      name: `n${index}`,
+      port: ports[index] ?? 0,
+      seeds,
+      data,
+      history: hasHistory,
+      ...cluster,
+    });
     await node.start();
     await scalebus.createMqttBroker(node, { listen: `127.0.0.1:${mqttPort}`, devices: true }).start();
     await node.startup.whenReady();
@@ -50,8 +59,10 @@ export const roles: Roles = {
       syncs: () => Number(/^scalebus_log_syncs_total\S* (\d+)/m.exec(node.metricsText())?.[1]),
       isSettled: () => !/^scalebus_placement_incomplete\S* [1-9]/m.test(node.metricsText()),
       stored: async () => ((await (await node.streams.open('reports')).info()).next ?? 1) - 1,
-      check: async (sent: Sent) =>
-        checkKept({ numbers: await readNumbers(node), alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent),
+      check: async (sent: Sent) => {
+        checkKept({ numbers: await readNumbers(node), alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent);
+        if (hasHistory) checkNumbers(await readHistory(node), sent.count, 'in the history');
+      },
     };
     return { verbs, countsNoBytes: true, stop: () => undefined };
   },
@@ -74,6 +85,18 @@ async function readNumbers({ streams }: Scalebus.ClusterNode): Promise<readonly 
   for await (const { value } of (await streams.open('reports')).read({ untilNow: true })) {
     numbers.push((value as { properties: { n: number } }).properties.n);
   }
+  return numbers;
+}
+
+async function readHistory({ history }: Scalebus.ClusterNode): Promise<readonly number[]> {
+  const nowMs = Date.now();
+  // The second report of a device in one millisecond gets a later time.
+  const all = { product: 'boiler', properties: ['n'], from: '1d', to: nowMs + 60_000 };
+  const isComplete = async (): Promise<boolean> =>
+    (await history.points({ ...all, limit: 1 })).completeUntilMs >= nowMs;
+  await until('the history', isComplete, 120_000, 250);
+  const numbers: number[] = [];
+  for await (const { properties } of history.read(all)) numbers.push(Number(properties.n));
   return numbers;
 }
 

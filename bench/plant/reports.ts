@@ -9,9 +9,9 @@ export function toTopic(device: number): string {
   return `boiler/b${device}/report`;
 }
 
-/** The report has its number, so that the store can be checked. */
-export function toPayload(n: number, device: number): string {
-  const temperature = (device % hotEvery === 0 ? 90 : 20) + (n % 47) / 10;
+/** The report has its number, so that the store can be checked. Each fiftieth device is hot, beginning with `firstHot`. */
+export function toPayload(n: number, device: number, firstHot = 0): string {
+  const temperature = (device % hotEvery === firstHot ? 90 : 20) + (n % 47) / 10;
   return `{"temperature":${temperature},"pressure":1003,"n":${n}}`;
 }
 
@@ -27,16 +27,25 @@ export interface Kept {
 export interface Sent {
   readonly count: number;
   readonly devices: number;
+  /** As in the last report of each device. */
+  readonly firstHot: number;
 }
 
 /** Throws unless each report is there, and exactly the hot devices have an alarm. */
-export function checkKept({ numbers, alarms }: Kept, { count, devices }: Sent): void {
+export function checkKept({ numbers, alarms }: Kept, { count, devices, firstHot }: Sent): void {
+  checkNumbers(numbers, count, 'stored');
+  const length = Math.ceil((Math.min(count, devices) - firstHot) / hotEvery);
+  const hot = Array.from({ length }, (_, at) => `b${firstHot + at * hotEvery}`);
+  if (alarms.toSorted().join() !== hot.toSorted().join()) {
+    const examples = hot.slice(0, 2).join(', ');
+    throw new Error(`${alarms.length} devices have an alarm, but these ${hot.length} are hot: ${examples}, …`);
+  }
+}
+
+/** Throws unless each number below `count` is there. `place` ends the sentence "the reports are not …". */
+export function checkNumbers(numbers: Iterable<number>, count: number, place: string): void {
   const found = new Uint8Array(count);
   for (const n of numbers) found[n] = 1;
   const missing = found.reduce((sum, one) => sum + 1 - one, 0);
-  if (missing > 0) throw new Error(`${missing} of ${count} reports are not stored, first number ${found.indexOf(0)}`);
-  const hot = Array.from({ length: Math.ceil(Math.min(count, devices) / hotEvery) }, (_, at) => `b${at * hotEvery}`);
-  if (alarms.toSorted().join() !== hot.toSorted().join()) {
-    throw new Error(`${alarms.length} devices have an alarm, but these ${hot.length} are hot: b0, b${hotEvery}, …`);
-  }
+  if (missing > 0) throw new Error(`${missing} of ${count} reports are not ${place}, first number ${found.indexOf(0)}`);
 }

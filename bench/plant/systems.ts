@@ -26,10 +26,13 @@ export interface System {
   readonly restartHome: () => Promise<string>;
 }
 
-/** The devices of a soak reconnect. */
-export interface Devices {
+/** What a system is started for. */
+export interface Setup {
   readonly devices: number;
+  /** The devices of a soak reconnect. */
   readonly isSoak?: boolean;
+  /** Nodes also keep each report in their embedded history. */
+  readonly hasHistory?: boolean;
 }
 
 interface Started extends Pick<System, 'pids' | 'keepers' | 'restartHome'> {
@@ -48,9 +51,14 @@ const settlePollMs = 250;
 /** The time for all devices to connect grows with their number. */
 const connectMsPerDevice = 20;
 
+/** Says whether the system is scalebus. */
+export function isOurs(name: SystemName): name is 'three nodes' | 'one node' {
+  return name === 'three nodes' || name === 'one node';
+}
+
 /** Says what to install; `undefined` if it can run. */
 export function findMissing(name: SystemName): string | undefined {
-  if (name !== 'mosquitto' && name !== 'stack') return undefined;
+  if (isOurs(name)) return undefined;
   if (!hasProgram('mosquitto')) return 'mosquitto is not installed (apt install mosquitto)';
   return name === 'stack' ? findMissingStore('postgresql') : undefined;
 }
@@ -58,15 +66,14 @@ export function findMissing(name: SystemName): string | undefined {
 /** Runs the work with a new system, and removes all of it afterwards. */
 export async function withSystem<Result>(
   name: SystemName,
-  { devices, isSoak = false }: Devices,
+  { devices, isSoak = false, hasHistory = false }: Setup,
   work: (system: System) => Promise<Result>,
 ): Promise<Result> {
   const place: Place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'bench-plant-')), ends: [] };
   const { crew, folder, ends } = place;
   try {
-    const isOurs = name === 'three nodes' || name === 'one node';
-    const { ports, ...started } = await (isOurs
-      ? startNodes(name === 'one node' ? 1 : 3, place)
+    const { ports, ...started } = await (isOurs(name)
+      ? startNodes(name === 'one node' ? 1 : 3, hasHistory, place)
       : startPeer(name, place));
     const module = isSoak ? 'bench/plant/roaming-fleet.ts' : 'bench/plant/fleet.ts';
     const spec = { name: 'devices', module, role: 'fleet', options: { ports, devices } };
@@ -80,12 +87,12 @@ export async function withSystem<Result>(
   }
 }
 
-async function startNodes(count: number, { crew, folder }: Place): Promise<Started> {
+async function startNodes(count: number, hasHistory: boolean, { crew, folder }: Place): Promise<Started> {
   const draw = (): Promise<number[]> => Promise.all(Array.from({ length: count }, freePort));
   const [ports, mqttPorts] = [await draw(), await draw()];
   const add = async (index: number): Promise<Agent> => {
     const name = `n${index}`;
-    const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name) };
+    const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name), hasHistory };
     const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
     return (await crew.add(spec)).agent;
   };
