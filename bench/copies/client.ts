@@ -2,6 +2,7 @@
  * The fourth process of the bench `copies`. A program in another language first reads the line `BYTES IN_FLIGHT` and answers `ready`.
  * Then it answers `write MILLISECONDS` and `read 0` with a `Work` as JSON. Record number `n` has the byte `n + i` at index `i`, and `n` in its first four bytes.
  */
+import type { Agent } from '../harness/agents.js';
 import type { LineProcess } from '../harness/line-process.js';
 
 /** The size of each record. */
@@ -19,6 +20,8 @@ export interface Work {
 export interface StreamClient {
   /** The servers and the client. */
   readonly pids: readonly number[];
+  /** Those among them that `--profile` can reach. */
+  readonly agents?: readonly Agent[];
   write(seconds: number): Promise<Work>;
   /** Reads all that was written. Rejects if a record is missing, wrong or out of order. */
   read(): Promise<Work>;

@@ -44,10 +44,12 @@ async function startNodes({ crew, folder }: Place): Promise<OpenStream> {
     (await crew.add({ name: `node ${options.port}`, module: 'bench/copies/nodes.ts', role: 'node', options })).agent;
   const holders = await Promise.all(ports.map((port) => add({ port, voters, data: join(folder, String(port)) })));
   const client = await add({ port: await freePort(), voters });
+  const agents = [...holders, client];
   return async (name) => {
     await holders[0]?.ask('define', name);
     return {
-      pids: [...holders, client].map(({ pid }) => pid),
+      pids: agents.map(({ pid }) => pid),
+      agents,
       write: (seconds) => client.ask('write', { name, seconds }),
       read: () => client.ask('read', name),
     };

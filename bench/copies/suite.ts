@@ -59,7 +59,12 @@ async function measureCluster(entry: Entry, cases: readonly CopiesCase[], { opti
       const seconds = options.smoke ? 0 : (warmSeconds[entry.name] ?? 0) / (rounds.size === 0 ? 1 : 2);
       await client.write(Math.max(seconds, options.warmSeconds));
       const own = cases.filter((one) => one.sync === sync);
-      for (const one of own) rounds.set(one.name, await measureRounds(client, one, options));
+      const profiled = options.profileDir === undefined ? [] : (client.agents ?? []);
+      for (const one of own) {
+        await place.crew.begin(profiled);
+        rounds.set(one.name, await measureRounds(client, one, options));
+        await place.crew.end(profiled);
+      }
       if (!own.some(({ isRead }) => isRead)) await client.read();
     }
     return rounds;
