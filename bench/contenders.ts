@@ -60,7 +60,14 @@ const roomyItself: Entry = {
   family: 'scalebus-heap',
   does: ['rpc', 'bus'],
   byName: true,
-  joins: ['rpc 16 KiB x64', 'rpc 1 MiB x4', 'rpc 1 MiB x1', 'rpc 15 MiB x1', 'rpc 100 B x8 beside 15 MiB'],
+  joins: [
+    'rpc 4 KiB x64',
+    'rpc 16 KiB x64',
+    'rpc 1 MiB x4',
+    'rpc 1 MiB x1',
+    'rpc 15 MiB x1',
+    'rpc 100 B x8 beside 15 MiB',
+  ],
   nodeFlags: ['--initial-old-space-size=64'],
   settings: 'defaults, in processes started with --initial-old-space-size=64, as its guide advises for large payloads',
 };

@@ -23,6 +23,7 @@ const cases: readonly (readonly [Payload, number])[] = [
   ['iot', 1024],
   [16, 64],
   [kiB, 64],
+  [4 * kiB, 64],
   [16 * kiB, 64],
   [miB, 4],
   [miB, 1],
