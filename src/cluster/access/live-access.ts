@@ -18,6 +18,8 @@ export class LiveAccess implements Access {
   readonly labels: Map<string, Labels> = new Map();
   hasHistory = mayHaveHistory;
   readonly #names: Set<string>;
+  /** They stay when their account goes, because its events may still be on their way. */
+  readonly #edgePrefixes = new Set<string>();
   readonly #added = new Map<string, FixedAccess>();
   readonly #principals = new Map<string, Principal>();
   readonly #roles = new Map<string, Role>();
@@ -29,6 +31,7 @@ export class LiveAccess implements Access {
   constructor(fixed: FixedAccess) {
     this.fixed = fixed;
     this.#names = new Set(fixed.accounts);
+    for (const account of this.#names) this.#addPrefix(account);
   }
 
   get accounts(): ReadonlySet<string> {
@@ -42,6 +45,7 @@ export class LiveAccess implements Access {
     );
     this.#added.set(account, source);
     this.#names.add(account);
+    this.#addPrefix(account);
     if (revocation !== undefined) this.#onChange(account, revocation);
   }
 
@@ -130,7 +134,9 @@ export class LiveAccess implements Access {
   #toPrincipal(name: string, rights: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
     const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
-    const scope = { tenant, prefix, devices, hasHistory: (): boolean => this.hasHistory() };
+    // A tenant and an edge have their own topics, where these prefixes mean nothing.
+    const edgePrefixes = tenant === undefined && prefix === undefined ? this.#edgePrefixes : undefined;
+    const scope = { tenant, prefix, devices, edgePrefixes, hasHistory: (): boolean => this.hasHistory() };
     return new Principal({
       name,
       grants: rightsToGrants(rights, labelsOf),
@@ -138,6 +144,11 @@ export class LiveAccess implements Access {
       quotas: rights.quotas,
       revoked,
     });
+  }
+
+  #addPrefix(account: string): void {
+    const prefix = this.prefixOf(account);
+    if (prefix !== undefined && readLoginName(account).tenant === undefined) this.#edgePrefixes.add(prefix);
   }
 
   #onChange(account: string, revocation: Revocation): void {

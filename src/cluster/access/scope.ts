@@ -14,6 +14,8 @@ export interface Scope {
   readonly devices?: DeviceSet | undefined;
   /** While it is false, the topics below `/history` are those of programs, and belong to no device. @defaultValue true */
   readonly hasHistory?: (() => boolean) | undefined;
+  /** The prefixes of edges. The topics below them belong to devices too. */
+  readonly edgePrefixes?: ReadonlySet<string> | undefined;
 }
 
 /** Some devices. */
@@ -58,8 +60,24 @@ const labelSelector = /^([^/=]+)=(.*)$/s;
 
 /** False if a topic of the bus belongs to a device or an alarm outside of the scope. `value` is that of an event on it. */
 export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean {
-  const { devices, hasHistory } = scope;
+  const { devices, edgePrefixes } = scope;
   if (devices === undefined) return true;
+  if (!hasOwnTopic(scope, devices, topic, value)) return false;
+  if (edgePrefixes === undefined || edgePrefixes.size === 0) return true;
+  for (let end = topic.indexOf('/', 1); end > 0; end = topic.indexOf('/', end + 1)) {
+    const prefix = topic.slice(0, end);
+    if (edgePrefixes.has(prefix) && !hasOwnTopic(scope, ofEdge(devices, prefix), topic.slice(end), value)) return false;
+  }
+  return true;
+}
+
+/** The devices as the edge with this prefix names them: its `boiler/b1` is `boiler/hall1/b1` at the hub. */
+function ofEdge(devices: DeviceSet, prefix: string): DeviceSet {
+  return { selectors: devices.selectors, has: (device) => devices.has(device.replace('/', `${prefix}/`)) };
+}
+
+function hasOwnTopic(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
+  const { hasHistory } = scope;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
   if (root === '$tenant') return false;
   if (root === 'mqtt') return hasMqttLevels(devices, rest);

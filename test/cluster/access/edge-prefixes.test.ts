@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { LiveAccess } from '../../../src/cluster/access/live-access.js';
+import { type Account, resolveAccess } from '../../../src/cluster/access/options.js';
+
+const key = new Uint8Array(32);
+const everything = { key, publish: ['/**'], subscribe: ['/**'], request: ['/**'] };
+
+function toAccess(accounts: Readonly<Record<string, Account>>) {
+  return resolveAccess(accounts, {}, { hash: (bytes) => bytes });
+}
+
+describe('the right "devices" at a hub whose edges have prefixes', () => {
+  const createHub = (): LiveAccess =>
+    new LiveAccess(
+      toAccess({
+        hall1: { ...everything, prefix: '/hall1', devices: ['boiler/b1'] },
+        anna: { ...everything, devices: ['boiler/hall1/b1', 'boiler/b2', 'site=north'] },
+      }),
+    );
+
+  function listAllowed(hub: LiveAccess, topic: string): string[] {
+    const anna = hub.principalOf('anna');
+    const actions = (['publish', 'request', 'subscribe'] as const).filter((action) => anna.allows(action, topic));
+    return [...actions, ...(anna.allows('receive', { topic, value: {} }) ? ['receive'] : [])];
+  }
+
+  const all = ['publish', 'request', 'subscribe', 'receive'];
+
+  it('opens the topics of a device by its name at the hub, and by its labels', () => {
+    const hub = createHub();
+    hub.labels.set('pump/hall1/p1', { site: 'north' });
+    assert.deepEqual(listAllowed(hub, '/hall1/device/boiler/b1/command/fan'), all);
+    assert.deepEqual(listAllowed(hub, '/hall1/device/pump/p1/command/fan'), all);
+    assert.deepEqual(listAllowed(hub, '/hall1/door/front'), all);
+  });
+
+  it('closes those of other devices, also if a device of the hub has the same id', () => {
+    for (const topic of ['device/boiler/b2/command/fan', 'mqtt/boiler/b2/command/fan', 'alarm/hot/b2']) {
+      assert.deepEqual(listAllowed(createHub(), `/hall1/${topic}`), [], topic);
+    }
+  });
+
+  it('knows the prefix of an account that comes later, also after that account has gone', () => {
+    const hub = createHub();
+    const topic = '/north/hall2/device/boiler/b1/command/fan';
+    assert.deepEqual(listAllowed(hub, topic), all);
+    hub.set('hall2', toAccess({ hall2: { key, prefix: '/north/hall2' } }));
+    assert.deepEqual(listAllowed(hub, topic), []);
+    hub.delete('hall2');
+    assert.deepEqual(listAllowed(hub, topic), []);
+  });
+
+  it('leaves the edge its own names', () => {
+    const edge = createHub().principalOf('hall1');
+    assert.equal(edge.allows('edge-publish', '/device/boiler/b1/online'), true);
+    assert.equal(edge.allows('edge-publish', '/device/boiler/b2/online'), false);
+  });
+});
