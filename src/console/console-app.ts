@@ -263,9 +263,7 @@ export class ConsoleApp {
           end.cancel(error);
         };
         const check = (): Promise<unknown> =>
-          this.guard
-            .findCaller(request, caller)
-            .then((found) => caller.isSame(found) || fail('the login has ended'), fail);
+          this.guard.findCaller(request, caller).then((found) => found ?? fail('the login has ended'), fail);
         const cancel = every(clock, recheckMs, () => void check());
         const unlisten = this.guard.follow(request, caller, check);
         gone.listen((reason) => end.cancel(reason));

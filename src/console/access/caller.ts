@@ -1,4 +1,4 @@
-import { type Access, type AdminArea, adminAreas } from '../../cluster/access/api.js';
+import { type Access, type AdminArea, adminAreas, type FixedAccess } from '../../cluster/access/api.js';
 import { type Action, always, type Grants, type Subjects } from '../../cluster/access/grants.js';
 import { Principal, type Right } from '../../cluster/access/principal.js';
 import type { RevokedSignal } from '../../cluster/access/revocations.js';
@@ -12,6 +12,11 @@ export interface ConsoleUser {
   readonly mayChange?: boolean;
   /** The user has the rights of this account of the cluster, and `mayChange` has no effect. @defaultValue none */
   readonly account?: string;
+}
+
+/** The rights of an account with a prefix name other topics than they would here, so the console refuses it, however it has logged in. */
+export function mayUseConsole(access: FixedAccess | undefined, account: string | undefined): boolean {
+  return account === undefined || access?.prefixOf?.(account) === undefined;
 }
 
 const readerGrants: Grants = { view: always, subscribe: always, receive: always, follow: always };
@@ -66,7 +71,7 @@ export class Caller {
         : access.principalOfRoles(name, roles);
     let own = create();
     const findOwn = (): Principal => (own.revoked.cancelled ? (own = create()) : own);
-    this.#findPrincipal = account === undefined ? findOwn : () => access.principalOf(account, 'translates-tenants');
+    this.#findPrincipal = account === undefined ? findOwn : followAccount(access, account);
   }
 
   get principal(): Principal {
@@ -126,6 +131,18 @@ export class Caller {
   areas(right: 'view' | 'manage'): readonly AdminArea[] {
     return adminAreas.filter((area) => this.allows(right, area));
   }
+}
+
+/** An account that gets a prefix has no right from then on, also before its connections are checked again. */
+function followAccount(access: Access, account: string): () => Principal {
+  let last: { readonly found: Principal; readonly own: Principal } | undefined;
+  return () => {
+    const found = access.principalOf(account, 'translates-tenants');
+    if (last?.found === found) return last.own;
+    const { name, revoked } = found;
+    last = { found, own: mayUseConsole(access, account) ? found : new Principal({ name, grants: {}, revoked }) };
+    return last.own;
+  };
 }
 
 /** The actions of a console. */

@@ -3,7 +3,7 @@ import { textToBytes } from '../../core/text.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
 import type { Secrets } from '../../core/secrets.js';
-import type { ConsoleUser } from './caller.js';
+import { type ConsoleUser, mayUseConsole } from './caller.js';
 
 /** Finds the user of a name and a password. */
 export type ConsoleLogin = (
@@ -111,8 +111,7 @@ export class Logins {
     }
     const [hashedKey, password] = [accounts?.keyOf(name), accounts?.passwordOf?.(name)];
     const key = password === undefined ? hashedKey : sha256(textToBytes(`${hashedKey?.join()} ${password}`));
-    // The rights of an edge with a prefix name other topics than they would here.
-    if (key === undefined || accounts?.prefixOf?.(name) !== undefined) return undefined;
+    if (key === undefined || !mayUseConsole(accounts, name)) return undefined;
     return { user: { name, account: name }, key, hashedKey, password };
   }
 }

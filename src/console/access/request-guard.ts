@@ -12,7 +12,7 @@ import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-messa
 import type { AuditLog } from '../../host/audit-log.js';
 import { type ApiTokens, isApiToken } from './api-tokens.js';
 import type { Logger } from '../../core/logger.js';
-import { Caller, type ConsoleUser } from './caller.js';
+import { Caller, type ConsoleUser, mayUseConsole } from './caller.js';
 import { isUser, type KnownUser, type Logins } from './logins.js';
 import type { OidcLogin } from './oidc-login.js';
 import type { SessionCookies } from './session-cookies.js';
@@ -77,13 +77,16 @@ export class RequestGuard {
 
   /**
    * Finds the caller of a request that has passed `checkSource`. `before` is the one that an open connection has. If this node knows that its
-   * login has ended, the answer waits neither for another node nor for a hash, and the old secret counts as no guess.
+   * login has ended, the answer waits neither for another node nor for a hash, and the old secret counts as no guess. A login that has become
+   * somebody else has ended too, because all that the connection has open was begun for `before`.
    */
   async findCaller(request: ConsoleRequest, before?: Caller): Promise<Caller | undefined> {
     if (before !== undefined && this.#hasEnded(before)) return undefined;
     const { user, ...origin } = await this.#findUser(request);
     if (user === undefined) return undefined;
     const caller = user instanceof Caller ? user : new Caller(user, this.#parts.access);
+    if (!mayUseConsole(this.#parts.access, caller.account)) return undefined;
+    if (before !== undefined && !(before.isSame(caller) && before.token?.id === caller.token?.id)) return undefined;
     this.#origins.set(caller, origin);
     return caller;
   }
@@ -106,6 +109,7 @@ export class RequestGuard {
   }
 
   #hasEnded(caller: Caller): boolean {
+    if (!mayUseConsole(this.#parts.access, caller.account)) return true;
     return (caller.token ?? this.#origins.get(caller))?.hasEnded?.() === true;
   }
 
@@ -117,9 +121,9 @@ export class RequestGuard {
   }
 
   /** Rejects with `overloaded` after too many wrong passwords. */
-  checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
-    const { guesses, logins } = this.#parts;
-    return guesses.guard(
+  async checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
+    const { access, guesses, logins } = this.#parts;
+    const found = await guesses.guard(
       { way: 'console', remote: from, account: name },
       () => this.#inTime(logins.check(name, password)),
       {
@@ -129,6 +133,7 @@ export class RequestGuard {
         },
       },
     );
+    return mayUseConsole(access, found?.user.account) ? found : undefined;
   }
 
   async #findUser(request: ConsoleRequest): Promise<Origin & { readonly user?: ConsoleUser | Caller | undefined }> {
