@@ -1,13 +1,16 @@
 import { Revocations, type RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { readLoginName } from '../../core/tenant-names.js';
+import type { ConsoleUser } from './caller.js';
 import type { SessionUser } from './logins.js';
 
 /** A session ends after this time in any case. */
 export const sessionMs: number = 12 * 3_600_000;
 const idleMs = 3_600_000;
-/** At either limit the oldest session ends. */
+/** Above it, the owner with the most sessions loses its oldest one. */
 const sessionsMax = 10_000;
+/** Above it, the user loses its oldest one. */
 const sessionsOfUserMax = 100;
 
 interface Session {
@@ -20,6 +23,8 @@ interface Session {
 export class SessionTable {
   readonly #clock: Clock;
   readonly #sessions = new Map<string, Session>();
+  readonly #ofUsers = new TokenGroups(({ name, account }) => JSON.stringify([name, account]));
+  readonly #ofOwners = new TokenGroups(ownerOf);
   readonly #ends = new Revocations();
 
   constructor(clock: Clock) {
@@ -27,21 +32,23 @@ export class SessionTable {
   }
 
   open(token: string, user: SessionUser): void {
-    const own: string[] = [];
-    this.#sessions.forEach((session, key) => {
-      if (session.user.user.name === user.user.name) own.push(key);
-    });
-    if (own.length >= sessionsOfUserMax) this.end(own[0] ?? '');
-    if (this.#sessions.size >= sessionsMax) this.end(this.#sessions.keys().next().value ?? '');
     const now = this.#clock.now();
     this.#sessions.set(token, { user, end: after(now, sessionMs), idleEnd: after(now, idleMs) });
+    this.#ofOwners.add(user.user, token);
+    const own = this.#ofUsers.add(user.user, token);
+    if (own.size > sessionsOfUserMax) this.#endOldest(own);
+    if (this.#sessions.size <= sessionsMax) return;
+    this.#sessions.forEach((session, key) => {
+      if (isOver(session, now)) this.#delete(key);
+    });
+    if (this.#sessions.size > sessionsMax) this.#endOldest(this.#ofOwners.findLargest());
   }
 
   find(token: string): SessionUser | undefined {
     const session = this.#sessions.get(token);
     const now = this.#clock.now();
-    if (session === undefined || now >= session.end || now >= session.idleEnd) {
-      this.#sessions.delete(token);
+    if (session === undefined || isOver(session, now)) {
+      this.#delete(token);
       return undefined;
     }
     session.idleEnd = after(now, idleMs);
@@ -64,7 +71,60 @@ export class SessionTable {
   }
 
   end(token: string): void {
-    this.#sessions.delete(token);
+    this.#delete(token);
     this.#ends.revoke(token, { why: 'its session has ended', keepsSessions: false });
   }
+
+  #endOldest([oldest]: ReadonlySet<string>): void {
+    if (oldest !== undefined) this.end(oldest);
+  }
+
+  #delete(token: string): void {
+    const session = this.#sessions.get(token);
+    if (session === undefined) return;
+    this.#sessions.delete(token);
+    for (const groups of [this.#ofUsers, this.#ofOwners]) groups.delete(session.user.user, token);
+  }
+}
+
+/** The tokens of sessions by a key of their users, the oldest first. */
+class TokenGroups {
+  readonly #keyOf: (user: ConsoleUser) => string;
+  readonly #groups = new Map<string, Set<string>>();
+
+  constructor(keyOf: (user: ConsoleUser) => string) {
+    this.#keyOf = keyOf;
+  }
+
+  /** Returns the group. */
+  add(user: ConsoleUser, token: string): ReadonlySet<string> {
+    const key = this.#keyOf(user);
+    const group = this.#groups.get(key) ?? new Set();
+    this.#groups.set(key, group.add(token));
+    return group;
+  }
+
+  delete(user: ConsoleUser, token: string): void {
+    const key = this.#keyOf(user);
+    const group = this.#groups.get(key);
+    if (group?.delete(token) === true && group.size === 0) this.#groups.delete(key);
+  }
+
+  /** Of several with the same size, the one that began first. */
+  findLargest(): ReadonlySet<string> {
+    let largest: ReadonlySet<string> = new Set();
+    for (const group of this.#groups.values()) if (group.size > largest.size) largest = group;
+    return largest;
+  }
+}
+
+/** The tenant, or else the account, or else the name. */
+function ownerOf({ name, account }: ConsoleUser): string {
+  if (account === undefined) return `name ${name}`;
+  const { tenant } = readLoginName(account);
+  return tenant === undefined ? `account ${account}` : `tenant ${tenant}`;
+}
+
+function isOver({ end, idleEnd }: Session, now: MonotonicMs): boolean {
+  return now >= end || now >= idleEnd;
 }
