@@ -98,7 +98,10 @@ export interface Resources {
   get(filter?: string): Promise<readonly ResourceInfo[]>;
   /** The commits that are kept, the oldest first. */
   history(filter?: string): Promise<readonly ResourceRevision[]>;
-  /** Restores the resources of a revision by a new commit. Default: the revision before their last change. Rejects with `not-found`. */
+  /**
+   * Restores the resources of a revision by a new commit. Default: the revision before their last change. Rejects with `not-found`, and
+   * without a revision with `conflict` if that change is a tenant's, or a person's new password.
+   */
   rollback(revision?: number, filter?: string): Promise<ResourceCommit>;
   /** Deletes resources, given as `kind/name`, in one commit. Rejects with `not-found`. */
   delete(ids: readonly string[]): Promise<ResourceCommit>;

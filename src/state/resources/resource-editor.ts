@@ -39,6 +39,7 @@ import { readLoginName, toClusterName } from '../../core/tenant-names.js';
 import type { YamlLimits } from '../../config/yaml-limits.js';
 import type { Reading } from './source-documents.js';
 import { checkTenantShares } from './tenant-documents.js';
+import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
 
 /** What changing resources needs. */
 export interface EditorDeps extends CheckerDeps {
@@ -117,7 +118,7 @@ export class ResourceEditor {
     const { tenant, account: name } = readLoginName(account);
     const stored = (await mirror.current()).log.resources.get(`account/${toClusterName(tenant, name)}`);
     if (stored === undefined) throw new ClusterError('not-found', `there is no resource account/${account}`);
-    const source = { file: `password (${by})`, text: withPasswordHash(sourceOf(stored), hash), files: stored.files };
+    const source = { file: toPasswordFile(by), text: withPasswordHash(sourceOf(stored), hash), files: stored.files };
     // A document that the operator wrote names its tenant, and may select nodes.
     const isNamed = namesTenant(sourceOf(stored));
     return this.#commit(await this.#check([isNamed ? source : { ...source, tenant }], [stored]));
@@ -141,10 +142,11 @@ export class ResourceEditor {
 
   rollback(given?: number, filter?: string): Promise<ResourceCommit> {
     return this.#commit((log) => {
-      const last = historyOf(log, filter).at(-1);
+      const last = log.commits.findLast(({ changes }) => changes.some(({ id }) => matchesFilter(id, filter)));
       if (last === undefined) {
         throw new ClusterError('not-found', `the history has no change of ${filter ?? 'resources'}`);
       }
+      if (given === undefined) checkPlainRollback(last, filter);
       const revision = given ?? last.revision - 1;
       const first = log.commits[0]?.revision ?? 1;
       const oldest = first === 1 ? 0 : first;
