@@ -3,11 +3,11 @@ import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Scrypt, ScryptCost, Secrets } from '../../core/secrets.js';
 import { textToBytes } from '../../core/text.js';
-import { createSerializer } from '../../core/time/serializer.js';
+import { createFairSerializer } from '../../core/time/serializer.js';
 
 /** One hash takes 32 MiB and about a tenth of a second. */
 const cost: ScryptCost = { ln: 15, r: 8, p: 1 };
-/** Different passwords that wait for their check: in all, and for one account. */
+/** Different passwords that wait for their check: for a tenant or for all accounts without one, and for one account. */
 const waitingMax = { all: 100, one: 10 };
 /** A cluster has at most this many resources. */
 const knownMax = 10_000;
@@ -19,19 +19,29 @@ export function isPasswordHash(text: string): boolean {
   return hashForm.test(text);
 }
 
-/** Makes and checks the hashes of passwords. One runs at a time, because the disk needs the other threads. */
+/** Says whether the check of a hash takes longer than that of the hashes that a node makes. */
+export function isCostlyHash(text: string): boolean {
+  const [, ln = 0, p = 0] = hashForm.exec(text) ?? [];
+  return 2 ** Number(ln) * Number(p) > 2 ** cost.ln * cost.p;
+}
+
+/**
+ * Makes and checks the hashes of passwords. One runs at a time, because the disk needs the other threads. Tenants take turns, and the accounts
+ * without a tenant count as one more.
+ */
 export class Passwords {
   readonly #secrets: Secrets;
   readonly #scrypt: Scrypt;
   readonly #markKey: Uint8Array;
-  readonly #inTurn = createSerializer();
+  readonly #inTurn = createFairSerializer();
   /** By hash, the mark of its password. So a fleet with one login costs one scrypt, and later guesses cost none. */
   readonly #known = new BoundedMap<string, Uint8Array>(knownMax);
   /** By hash and mark. */
   readonly #checks = new Map<string, Map<string, Promise<boolean>>>();
   /** Hashes with the marks of wrong passwords, which a fleet repeats too. */
   readonly #wrong = new BoundedMap<string, true>(knownMax);
-  #waiting = 0;
+  /** By tenant. */
+  readonly #waiting = new Map<string | undefined, number>();
 
   constructor(secrets: Secrets, scrypt: Scrypt) {
     this.#secrets = secrets;
@@ -40,17 +50,17 @@ export class Passwords {
   }
 
   /** A hash with a new salt. */
-  async hash(password: string): Promise<string> {
+  async hash(password: string, tenant?: string): Promise<string> {
     const salt = this.#secrets.randomBytes(16);
     const bytes = textToBytes(password);
-    const derived = await this.#inTurn(() => this.#scrypt(bytes, salt, cost));
+    const derived = await this.#inTurn(tenant, () => this.#scrypt(bytes, salt, cost));
     const hash = `$scrypt$ln=${cost.ln},r=${cost.r},p=${cost.p}$${toText(salt)}$${toText(derived)}`;
     this.#known.set(hash, this.#markOf(bytes));
     return hash;
   }
 
   /** `stored` is a hash, or a password from an option or a variable. Rejects with `overloaded` while too many checks wait. */
-  async check(stored: string, given: Uint8Array): Promise<boolean> {
+  async check(stored: string, given: Uint8Array, tenant?: string): Promise<boolean> {
     const mark = this.#markOf(given);
     const known = isPasswordHash(stored) ? this.#known.get(stored) : this.#markOf(textToBytes(stored));
     if (known !== undefined) return this.#secrets.isEqual(known, mark);
@@ -60,19 +70,25 @@ export class Passwords {
     const checks = this.#checks.get(stored) ?? new Map<string, Promise<boolean>>();
     const running = checks.get(name);
     if (running !== undefined) return running;
-    if (this.#waiting >= waitingMax.all || checks.size >= waitingMax.one) {
+    if ((this.#waiting.get(tenant) ?? 0) >= waitingMax.all || checks.size >= waitingMax.one) {
       throw new ClusterError('overloaded', 'too many passwords wait for their check: try again');
     }
-    const check = this.#inTurn(() => this.#compare(stored, given, mark));
+    const check = this.#inTurn(tenant, () => this.#compare(stored, given, mark));
     this.#checks.set(stored, checks.set(name, check));
-    this.#waiting += 1;
+    this.#countWaiting(tenant, 1);
     try {
       return await check;
     } finally {
-      this.#waiting -= 1;
+      this.#countWaiting(tenant, -1);
       checks.delete(name);
       if (checks.size === 0) this.#checks.delete(stored);
     }
+  }
+
+  #countWaiting(tenant: string | undefined, change: 1 | -1): void {
+    const count = (this.#waiting.get(tenant) ?? 0) + change;
+    if (count > 0) this.#waiting.set(tenant, count);
+    else this.#waiting.delete(tenant);
   }
 
   async #compare(hash: string, given: Uint8Array, mark: Uint8Array): Promise<boolean> {

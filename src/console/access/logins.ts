@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../core/bytes.js';
 import { textToBytes } from '../../core/text.js';
+import { readLoginName } from '../../core/tenant-names.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
 import type { Secrets } from '../../core/secrets.js';
@@ -88,12 +89,13 @@ export class Logins {
   }
 
   async #findProof(
-    { hashedKey, password }: StoredUser,
+    { user, hashedKey, password }: StoredUser,
     given: Uint8Array,
   ): Promise<'hashedKey' | 'password' | undefined> {
     const { secrets, sha256, passwords } = this.#sources;
     if (hashedKey !== undefined && secrets.isEqual(hashedKey, sha256(given))) return 'hashedKey';
-    return password !== undefined && (await passwords.check(password, given)) ? 'password' : undefined;
+    const { tenant } = readLoginName(user.name);
+    return password !== undefined && (await passwords.check(password, given, tenant)) ? 'password' : undefined;
   }
 
   /** A user whose password is known here, so that the console learns when it changes. */

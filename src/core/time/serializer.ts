@@ -7,3 +7,17 @@ export function createSerializer(): <T>(task: () => Promise<T>) => Promise<T> {
     return result;
   };
 }
+
+/** The same for tasks with owners, which take turns. The next task of an owner waits for at most one task of each other owner. */
+export function createFairSerializer(): <T>(owner: string | undefined, task: () => Promise<T>) => Promise<T> {
+  const inTurn = createSerializer();
+  const lasts = new Map<string | undefined, Promise<unknown>>();
+  return (owner, task) => {
+    const result = lasts.get(owner)?.then(() => inTurn(task)) ?? inTurn(task);
+    const last: Promise<unknown> = Promise.allSettled([result]).then(
+      () => lasts.get(owner) === last && lasts.delete(owner),
+    );
+    lasts.set(owner, last);
+    return result;
+  };
+}

@@ -41,7 +41,7 @@ export async function hashPasswords(
     if (pair === undefined || password === undefined || password.length < passwordLengthMin) continue;
     const old = findHash(known, idOf(document, source.tenant));
     parsed = document.text;
-    parts.push(toPart(document, pair, await toHash(password, old, passwords)));
+    parts.push(toPart(document, pair, await toHash(password, old, passwords, source.tenant)));
   }
   return parts.length === 0 ? source : { ...source, text: replaceRanges(parsed, parts) };
 }
@@ -59,9 +59,15 @@ export function findLiteral(text: string): string | undefined {
   return text.split('$${').every(isPlainSecret) ? text.replaceAll('$${', () => '${') : undefined;
 }
 
-async function toHash(password: string, old: string | undefined, passwords: Passwords): Promise<string> {
+async function toHash(
+  password: string,
+  old: string | undefined,
+  passwords: Passwords,
+  tenant?: string,
+): Promise<string> {
   if (isPasswordHash(password)) return password;
-  return old !== undefined && (await passwords.check(old, textToBytes(password))) ? old : passwords.hash(password);
+  if (old !== undefined && (await passwords.check(old, textToBytes(password), tenant))) return old;
+  return passwords.hash(password, tenant);
 }
 
 function findPair({ tree: { contents } }: YamlDocument, name: string): Pair | undefined {

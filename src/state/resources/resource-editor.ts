@@ -35,10 +35,11 @@ import { passwordLengthMin } from '../../cluster/access/options.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { Field } from '../../config/field.js';
-import { readLoginName, toClusterName } from '../../core/tenant-names.js';
+import { readLoginName } from '../../core/tenant-names.js';
 import type { YamlLimits } from '../../config/yaml-limits.js';
 import type { Reading } from './source-documents.js';
 import { checkTenantShares } from './tenant-documents.js';
+import { AccountHashes, accountToId, type FindPasswordMark } from './account-hashes.js';
 import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
 
 /** What changing resources needs. */
@@ -81,12 +82,14 @@ export class ResourceEditor {
   readonly #longTexts = { ofTenants: createSerializer(), ofOperators: createSerializer() };
   readonly #backlog = new Backlog('too many documents wait to be checked: try again when those are done');
   readonly #pause: () => Promise<void>;
+  readonly #hashes: AccountHashes;
   /** The console asks every few seconds, and parsing thousands of documents takes that long. */
   readonly #shown = new WeakMap<StoredResource, Promise<string>>();
 
   constructor(deps: EditorDeps) {
     this.#deps = deps;
     this.#pause = createSharedYield(deps.clock);
+    this.#hashes = new AccountHashes(deps.clock, this.#pause);
   }
 
   async apply(sources: readonly ResourceSource[]): Promise<ResourceCommit> {
@@ -114,14 +117,20 @@ export class ResourceEditor {
     if (password.length < passwordLengthMin) {
       throw new ClusterError('invalid-options', `give a password of at least ${passwordLengthMin} characters`);
     }
-    const hash = await passwords.hash(password);
-    const { tenant, account: name } = readLoginName(account);
-    const stored = (await mirror.current()).log.resources.get(`account/${toClusterName(tenant, name)}`);
+    const { tenant } = readLoginName(account);
+    const hash = await passwords.hash(password, tenant);
+    const stored = (await mirror.current()).log.resources.get(accountToId(account));
     if (stored === undefined) throw new ClusterError('not-found', `there is no resource account/${account}`);
     const source = { file: toPasswordFile(by), text: withPasswordHash(sourceOf(stored), hash), files: stored.files };
     // A document that the operator wrote names its tenant, and may select nodes.
     const isNamed = namesTenant(sourceOf(stored));
     return this.#commit(await this.#check([isNamed ? source : { ...source, tenant }], [stored]));
+  }
+
+  /** See `readPasswordMarks`. */
+  async readPasswordMarks(): Promise<FindPasswordMark> {
+    const { mirror, digest } = this.#deps;
+    return this.#hashes.toMarks((await mirror.current()).log.resources, digest);
   }
 
   async get(filter?: string): Promise<readonly ResourceInfo[]> {
@@ -277,6 +286,7 @@ export class ResourceEditor {
       checked.set(id, { ...draft.resource, needs });
     }
     if (faults.length > 0) throw refuseFaults(faults);
+    if (sources.some(({ tenant }) => tenant !== undefined)) await this.#hashes.refuseCostly(changed, known);
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
     return (log) => {
       // Otherwise a password that somebody has just changed would return.

@@ -43,6 +43,19 @@ describe('passwords of accounts', () => {
     assert.equal(await passwords.check(hash, right), true);
   });
 
+  it('lets others log in after one check of a tenant whose line is full', async () => {
+    const { hash, count, passwords } = await setUp();
+    const hashOf = (at: number): string => hash.replace(/.{3}$/, String(at).padStart(3, '0'));
+    const flood = Array.from({ length: 100 }, (_, at) => passwords.check(hashOf(at), right, 'acme'));
+    const hashes = Array.from({ length: 20 }, () => passwords.hash('a new password', 'acme'));
+    await assert.rejects(passwords.check(hashOf(100), right, 'acme'), { code: 'overloaded' });
+    const others = [passwords.check(hashOf(101), right, 'beta'), passwords.check(hash, right)];
+    assert.deepEqual(await Promise.all(others), [false, true]);
+    assert.ok(count.calls <= 4, `${count.calls} calls`);
+    await Promise.all([...flood, ...hashes]);
+    assert.deepEqual([count.calls, count.most], [122, 1]);
+  });
+
   it('takes neither the hash nor a padded password as the password', async () => {
     const { hash, passwords } = await setUp();
     assert.equal(await passwords.check(hash, textToBytes(hash)), false);

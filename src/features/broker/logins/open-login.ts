@@ -4,6 +4,7 @@ import type { Login } from '../access/admitted.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
+import { readLoginName } from '../../../core/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { createThingsBoardLogin } from './thingsboard-login.js';
@@ -51,7 +52,7 @@ function byAccount(access: Access, passwords: Passwords): Login {
     if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return admitted;
     if (stored === undefined) return badCredentials;
     return passwords
-      .check(stored, password)
+      .check(stored, password, readLoginName(user).tenant)
       .then((isRight) => (isRight && access.passwordOf?.(user) === stored ? admitted : badCredentials));
   };
 }

@@ -1,0 +1,64 @@
+import { isCostlyHash, isPasswordHash } from '../../cluster/access/passwords.js';
+import { simplify } from '../../config/similar-names.js';
+import { withYaml } from '../../config/yaml.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { readLoginName, toClusterName } from '../../core/tenant-names.js';
+import { finishWithPauses } from '../../core/time/slices.js';
+import { openInSlices } from './api/open-document.js';
+import type { Digest } from './read-sources.js';
+import { kindOf, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
+
+/**
+ * Gives a text that changes with the hash of the password of an account; `undefined` if the account is no resource. Nobody can try passwords
+ * against it, because it does not show the salt. A key or a variable has no salt, so it does not count.
+ */
+export type FindPasswordMark = (account: string) => Promise<string | undefined>;
+
+/** The id of the resource of a user name. */
+export function accountToId(login: string): string {
+  const { tenant, account } = readLoginName(login);
+  return `account/${toClusterName(tenant, account)}`;
+}
+
+/** Reads the hashes of passwords from stored accounts, as the kind `account` gets them. */
+export class AccountHashes {
+  readonly #clock: Clock;
+  readonly #pause: () => Promise<void>;
+  readonly #hashes = new WeakMap<StoredResource, Promise<string>>();
+
+  constructor(clock: Clock, pause: () => Promise<void>) {
+    this.#clock = clock;
+    this.#pause = pause;
+  }
+
+  /** Rejects with `invalid-options` for a new hash that would hold up the logins of others. One that is stored may stay. */
+  async refuseCostly(changed: readonly StoredResource[], known: ResourceSet): Promise<void> {
+    for (const resource of changed.filter(({ id }) => kindOf(id) === 'account')) {
+      const [hash, old] = [await this.#read(resource), known.get(resource.id)];
+      if (!isCostlyHash(hash) || (old !== undefined && hash === (await this.#read(old)))) continue;
+      const text = `the hash in ${resource.id} takes longer to check than a tenant's may: give the password itself`;
+      throw new ClusterError('invalid-options', text);
+    }
+  }
+
+  toMarks(resources: ResourceSet, digest: Digest): FindPasswordMark {
+    return async (account) => {
+      const resource = resources.get(accountToId(account));
+      return resource && digest(await this.#read(resource)).slice(0, 12);
+    };
+  }
+
+  /** Empty if the account has none. */
+  #read(resource: StoredResource): Promise<string> {
+    const read = async (): Promise<string> => {
+      await this.#pause();
+      const { fields } = await finishWithPauses(openInSlices(resource), this.#pause);
+      const [, value] = Object.entries(fields).find(([name]) => simplify(name) === 'password') ?? [];
+      return typeof value === 'string' && isPasswordHash(value) ? value : '';
+    };
+    const hash = this.#hashes.get(resource) ?? withYaml(this.#clock, sourceOf(resource), read);
+    this.#hashes.set(resource, hash);
+    return hash;
+  }
+}
