@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { passwordsOf } from '../host/node-passwords.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
 import { registry } from '../state/registry/feature.js';
-import { setAccountPassword } from '../state/resources/api/account-password.js';
+import { readPasswordMarks, setAccountPassword } from '../state/resources/api/account-password.js';
 import { ApiTokens } from './access/api-tokens.js';
 import { Logins } from './access/logins.js';
 import { OidcLogin } from './access/oidc-login.js';
@@ -38,7 +38,16 @@ export function openLogins(
     authenticate,
     recheckMs,
     cookies: new SessionCookies({ node, clock, logger, secrets, logins, sessions, oidc }),
-    tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets, news }),
+    tokens: new ApiTokens({
+      registry: hostOf(node).api(registry),
+      clock,
+      logger,
+      access,
+      logins,
+      secrets,
+      news,
+      readMarks: () => readPasswordMarks(node),
+    }),
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
   };
 }

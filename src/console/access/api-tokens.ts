@@ -2,13 +2,11 @@ import { noRights } from '../../cluster/access/account-access.js';
 import { rightsToGrants } from '../../cluster/access/account-grants.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Grants } from '../../cluster/access/grants.js';
-import { Revocations } from '../../cluster/access/revocations.js';
+import { firstRevoked, Revocations } from '../../cluster/access/revocations.js';
 import { base64ToBytes } from '../../core/base64.js';
-import type { Clock } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
-import type { Logger } from '../../core/logger.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { Secrets } from '../../core/secrets.js';
 import { createSerializer } from '../../core/time/serializer.js';
@@ -17,7 +15,8 @@ import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
 import type { Logins } from './logins.js';
 import { PendingEnds } from './pending-ends.js';
-import { findStoredToken, type StoredToken } from './stored-token.js';
+import { findStoredToken, pathToId, type StoredToken, tokenFolder, TokenText } from './stored-token.js';
+import { ownerOf, requireRoom, TokenList, type TokenListParts } from './token-list.js';
 import { readLoginName } from '../../core/tenant-names.js';
 
 /** How consoles tell each other of the end of a token without the registry. */
@@ -28,10 +27,8 @@ export interface TokenNews {
 }
 
 /** What tokens are made from. */
-export interface TokenParts {
+export interface TokenParts extends TokenListParts {
   readonly registry: Registry & { whenPresent(run: () => void): unknown };
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly access: Access;
   readonly logins: Logins;
   readonly secrets: Secrets;
@@ -39,7 +36,7 @@ export interface TokenParts {
 }
 
 /** A token without its secret. */
-export interface TokenInfo extends Omit<StoredToken, 'hash'> {
+export interface TokenInfo extends Omit<StoredToken, 'hash' | 'mark'> {
   readonly id: string;
 }
 
@@ -48,14 +45,14 @@ export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
   readonly lifeMs: number;
 }
 
-const folder = '/scalebus/tokens';
 const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
 const idPattern = /^[\da-f]{12}$/;
 /** After this time a revocation goes from console to console. */
 const registryWaitMs = 500;
 /** The caller then waits this long for the registry, which is enough for an election. */
 const electionWaitMs = 2000;
-const tokensOfUserMax = 100;
+/** For each new token. etcd takes 128 writes in one commit. */
+const deletionsMax = 100;
 /** Every account may have tokens, and none of them must fill the registry. */
 const rightsLengthMax = 4096;
 
@@ -67,10 +64,11 @@ export function isApiToken(text: string): boolean {
 /** The API tokens of the cluster. The registry has their hashes, and this console follows it from the first token that it sees. */
 export class ApiTokens {
   readonly #parts: TokenParts;
-  readonly #known = new Map<string, StoredToken>();
+  readonly #known = new Map<string, TokenText>();
+  readonly #list: TokenList;
   /** A token is stored before anybody has it, so a stranger who repeats an id need not cost another read. */
   readonly #missing = new BoundedMap<string, true>(20_000);
-  /** By user. Requests that come together would all find room. */
+  /** By owner. Requests that come together would all find room. */
   readonly #turns = new BoundedMap<string, ReturnType<typeof createSerializer>>(1000);
   readonly #revocations = new Revocations();
   /** The tokens that were revoked while the registry did not answer. Each console that has heard of one deletes it as soon as it can. */
@@ -84,6 +82,7 @@ export class ApiTokens {
   constructor(parts: TokenParts) {
     this.#parts = parts;
     const { clock, logger, news } = parts;
+    this.#list = new TokenList(parts);
     this.#deletions = new PendingEnds({ clock, logger, end: (id) => this.#remove([id]), lifeMs: Infinity });
     this.#unlisten = news.onEnd((id) => this.#endWithoutRegistry(id));
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
@@ -100,12 +99,14 @@ export class ApiTokens {
     const { clock, access, logins } = this.#parts;
     const [, id] = tokenPattern.exec(token) ?? [];
     if (id === undefined || !this.#hasRegistry) return undefined;
-    const revoked = this.#revocations.signalOf(id);
+    const since = this.#revocations.count;
     await (this.#following ??= this.#follow());
     const stored = await this.#find(id);
     if (stored === undefined) return undefined;
     const { parent, expiresMs } = stored;
     if (parent !== undefined && (await this.#find(parent)) === undefined) return undefined;
+    const own = this.#revocations.signalOf(id, since);
+    const revoked = parent === undefined ? own : firstRevoked(own, this.#revocations.signalOf(parent, since));
     const hasExpired = (): boolean => clock.wallMs() >= expiresMs;
     const session = { user: { name: stored.user }, proof: base64ToBytes(stored.hash) };
     const proven = toProven(token, stored);
@@ -127,7 +128,7 @@ export class ApiTokens {
     { label, rights, lifeMs }: TokenWish,
     hasPassword: boolean,
   ): Promise<TokenInfo & { readonly token: string }> {
-    const { registry, clock, access, logins, secrets } = this.#parts;
+    const { clock, access, logins, secrets } = this.#parts;
     requireWholeLogin(caller);
     const parent = hasPassword ? undefined : caller.token;
     if (parent?.parent !== undefined) {
@@ -156,28 +157,27 @@ export class ApiTokens {
     const token = `sbt_${id}_${secret}`;
     const { proof = [] } = logins.toSession(maker, toProven(token, facts));
     const hash = btoa(String.fromCharCode(...proof));
-    const inTurn = this.#turns.get(caller.name) ?? createSerializer();
-    this.#turns.set(caller.name, inTurn);
-    await inTurn(async () => {
-      await this.#makeRoom(caller.name);
-      await registry.put(`${folder}/${id}`, JSON.stringify({ ...facts, hash }), { ifRevision: 0 });
-    });
+    const owner = ownerOf(caller.name);
+    const inTurn = this.#turns.get(owner) ?? createSerializer();
+    this.#turns.set(owner, inTurn);
+    await inTurn(() => this.#store(id, { ...facts, hash }, maker.user.account));
     return { id, ...facts, token };
   }
 
   /** The tokens of the caller. An administrator of accounts gets those of all users. */
   async list(caller: Caller): Promise<readonly TokenInfo[]> {
-    const nowMs = this.#parts.clock.wallMs();
-    return (await this.#readAll()).filter((one) => one.expiresMs > nowMs && mayHandle(caller, one));
+    this.#requireRegistry();
+    const { living } = await this.#list.read();
+    return living.filter(({ id, stored }) => mayHandle(caller, id, stored)).map(({ id, stored }) => toInfo(id, stored));
   }
 
   /** Rejects with `not-found`, also for the token of somebody else, and with `unavailable` if the token has ended only at the consoles that answer. */
   async revoke(caller: Caller, id: string): Promise<void> {
     const { clock, news } = this.#parts;
-    const known = this.#known.get(id);
+    const known = this.#known.get(id)?.token;
     const revoking = this.#revokeInRegistry(caller, id);
     // Without the registry, only a token that this console knows can be checked against the caller.
-    if (known === undefined || !mayHandle(caller, { id, ...known })) return revoking;
+    if (known === undefined || !mayHandle(caller, id, known)) return revoking;
     const [first] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
     if (first.status === 'fulfilled') return undefined;
     const [second] = await Promise.allSettled([within(clock, electionWaitMs, this.#remove([id])), news.tellEnd(id)]);
@@ -196,63 +196,55 @@ export class ApiTokens {
   #endWithoutRegistry(id: string): void {
     // Any other text could be a path that the registry refuses for ever.
     if (!idPattern.test(id)) return;
-    const children = [...this.#known].filter(([, { parent }]) => parent === id).map(([child]) => child);
-    for (const one of [id, ...children]) {
-      this.#ended.set(one, true);
-      this.#deletions.add(one, 'the registry');
-    }
+    this.#ended.set(id, true);
+    this.#deletions.add(id, 'the registry');
     this.#forget(id);
   }
 
+  /** The tokens that it has made admit nobody without it, and are deleted like expired ones. */
   async #revokeInRegistry(caller: Caller, id: string): Promise<void> {
-    const all = await this.#readAll();
-    if (!all.some((one) => one.id === id && mayHandle(caller, one))) {
+    this.#requireRegistry();
+    const entry = await this.#parts.registry.get(`${tokenFolder}/${id}`);
+    const stored = entry && findStoredToken(entry.value);
+    if (stored === undefined || !mayHandle(caller, id, stored)) {
       throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
     }
-    await this.#remove(all.filter((one) => one.id === id || one.parent === id).map((one) => one.id));
+    await this.#remove([id]);
     this.#forget(id);
   }
 
   async #remove(ids: readonly string[]): Promise<void> {
-    const writes = ids.map((id) => ({ type: 'delete', path: `${folder}/${id}` }) as const);
+    const writes = ids.map((id) => ({ type: 'delete', path: `${tokenFolder}/${id}` }) as const);
     await this.#parts.registry.commit({ conditions: [], writes });
   }
 
-  async #makeRoom(user: string): Promise<void> {
-    const { registry, clock } = this.#parts;
-    const all = await this.#readAll();
-    const expired = all.filter(({ expiresMs }) => expiresMs <= clock.wallMs());
-    const writes = expired.slice(0, 100).map(({ id }) => ({ type: 'delete', path: `${folder}/${id}` }) as const);
-    if (writes.length > 0) await registry.commit({ conditions: [], writes });
-    if (all.filter((one) => one.user === user && !expired.includes(one)).length < tokensOfUserMax) return;
-    throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
+  async #store(id: string, token: StoredToken, account: string | undefined): Promise<void> {
+    this.#requireRegistry();
+    const { living, endedIds, findMark } = await this.#list.read();
+    if (endedIds.length > 0) await this.#remove(endedIds.slice(0, deletionsMax));
+    const text = JSON.stringify({ ...token, mark: account === undefined ? undefined : await findMark?.(account) });
+    requireRoom(living, token.user, text.length);
+    await this.#parts.registry.put(`${tokenFolder}/${id}`, text, { ifRevision: 0 });
   }
 
   /** A token that is only a moment old may still be on its way to this node. */
   async #find(id: string): Promise<StoredToken | undefined> {
     if (this.#ended.has(id)) return undefined;
-    if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id);
-    const entry = await this.#parts.registry.get(`${folder}/${id}`);
+    if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id)?.token;
+    const entry = await this.#parts.registry.get(`${tokenFolder}/${id}`);
     if (entry === undefined) this.#missing.set(id, true);
     return entry && findStoredToken(entry.value);
   }
 
-  async #readAll(): Promise<readonly TokenInfo[]> {
-    if (!this.#hasRegistry) {
-      throw new ClusterError('not-found', 'tokens need a registry: start one node with --registry --data DIR');
-    }
-    return (await this.#parts.registry.list(folder)).entries.flatMap(({ path, value }) => {
-      const stored = findStoredToken(value);
-      if (stored === undefined) return [];
-      const { hash: _hash, ...facts } = stored;
-      return [{ id: toId(path), ...facts }];
-    });
+  #requireRegistry(): void {
+    if (this.#hasRegistry) return;
+    throw new ClusterError('not-found', 'tokens need a registry: start one node with --registry --data DIR');
   }
 
   /** Resolves with the first snapshot. */
   #follow(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#watch = this.#parts.registry.watch(folder).subscribe({
+      this.#watch = this.#parts.registry.watch(tokenFolder).subscribe({
         next: (event) => {
           this.#take(event);
           resolve();
@@ -270,20 +262,22 @@ export class ApiTokens {
 
   #take(event: RegistryEvent): void {
     if (event.type === 'snapshot') {
-      const present = new Set(event.entries.map(({ path }) => toId(path)));
+      const present = new Set(event.entries.map(({ path }) => pathToId(path)));
       for (const id of this.#known.keys()) if (!present.has(id)) this.#forget(id);
     }
     for (const change of event.type === 'snapshot' ? event.entries : event.changes) {
-      const stored = 'value' in change ? findStoredToken(change.value) : undefined;
-      if (stored === undefined) this.#forget(toId(change.path));
-      else this.#known.set(toId(change.path), stored);
+      const id = pathToId(change.path);
+      const value = 'value' in change ? change.value : undefined;
+      const known = this.#known.get(id);
+      if (value !== undefined && value === known?.text) continue;
+      if (value === undefined || known !== undefined) this.#forget(id);
+      if (value !== undefined) this.#known.set(id, new TokenText(value));
     }
   }
 
   #forget(id: string): void {
     this.#known.delete(id);
     this.#revocations.revoke(id, { why: 'its token was revoked', keepsSessions: false });
-    for (const [child, { parent }] of this.#known) if (parent === id) this.#forget(child);
   }
 }
 
@@ -293,7 +287,7 @@ export function requireWholeLogin({ token }: Caller): void {
   throw new ClusterError('unauthorized', 'a token with limited rights cannot do this: use scalebus login');
 }
 
-function mayHandle(caller: Caller, { id, user }: TokenInfo): boolean {
+function mayHandle(caller: Caller, id: string, { user }: StoredToken): boolean {
   if (caller.tenant !== undefined && readLoginName(user).tenant !== caller.tenant) return false;
   if (caller.token?.id === id || caller.allows('manage', 'resources')) return true;
   return user === caller.name && caller.token?.grants === undefined;
@@ -309,8 +303,8 @@ function toGrants({ rights }: Pick<StoredToken, 'rights'>): Grants | undefined {
   return rights && rightsToGrants({ ...noRights, ...rights }, () => ({}));
 }
 
-function toId(path: string): string {
-  return path.slice(folder.length + 1);
+function toInfo(id: string, { hash: _hash, mark: _mark, ...facts }: StoredToken): TokenInfo {
+  return { id, ...facts };
 }
 
 function toHex(bytes: Uint8Array): string {

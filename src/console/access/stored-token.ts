@@ -15,6 +15,8 @@ const storedFields = fields({
   rights: tokenRights,
   /** The id of the token that has made it. */
   parent: text(),
+  /** Only if its maker is a resource. See `FindPasswordMark`. */
+  mark: text(),
   createdMs: time,
   expiresMs: time,
   /** A keyed hash of the token and of the fields that give rights, in Base64. */
@@ -23,6 +25,28 @@ const storedFields = fields({
 
 /** What the registry has of a token. */
 export type StoredToken = Resolved<typeof storedFields>;
+
+/** All tokens are keys directly below this path. */
+export const tokenFolder = '/scalebus/tokens';
+
+/** The id of the token at a path. */
+export function pathToId(path: string): string {
+  return path.slice(tokenFolder.length + 1);
+}
+
+/** A value of the registry that is parsed at its first use. */
+export class TokenText {
+  readonly text: string;
+  #parsed: { readonly token: StoredToken | undefined } | undefined;
+
+  constructor(value: string) {
+    this.text = value;
+  }
+
+  get token(): StoredToken | undefined {
+    return (this.#parsed ??= { token: findStoredToken(this.text) }).token;
+  }
+}
 
 /** `undefined` for a value that is no token of this release. Such a key admits nobody. */
 export function findStoredToken(value: string): StoredToken | undefined {

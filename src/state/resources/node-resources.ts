@@ -5,6 +5,7 @@ import { checkFunction, checkWord, optionError } from '../../core/option-checks.
 import type { ConfigWatcher } from './config-watchers.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { ResourceCommit, Resources } from './api.js';
+import type { FindPasswordMark } from './account-hashes.js';
 import type { PasswordChange } from './hash-passwords.js';
 import type { Startup } from '../../host/startup.js';
 
@@ -26,6 +27,7 @@ export interface ClusterConfig {
 export interface RunningResources {
   readonly commands: Resources;
   setPassword(change: PasswordChange): Promise<ResourceCommit>;
+  readPasswordMarks(): Promise<FindPasswordMark>;
   watch(name: string, watcher: ConfigWatcher): Unlisten;
   /** Follows the registry. Resolves when all resources that listeners wait for were tried. */
   start(): Promise<void>;
@@ -72,6 +74,11 @@ export class NodeResources implements Resources, ClusterConfig {
   /** See `setAccountPassword`. */
   async setPassword(change: PasswordChange): Promise<ResourceCommit> {
     return (await this.#loaded()).setPassword(change);
+  }
+
+  /** See `readPasswordMarks`. */
+  async readPasswordMarks(): Promise<FindPasswordMark> {
+    return (await this.#loaded()).readPasswordMarks();
   }
 
   define(name: string, kind: ResourceKind): Unlisten {

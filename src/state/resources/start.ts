@@ -95,6 +95,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   return {
     commands: { ...createCommands(node, editor), define },
     setPassword: (change) => editor.setPassword(change),
+    readPasswordMarks: () => editor.readPasswordMarks(),
     watch: (name, watcher) => watchers.add(name, watcher),
     start: () => startRunning(node, mirror, runner),
   };

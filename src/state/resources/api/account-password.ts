@@ -1,5 +1,6 @@
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
+import type { FindPasswordMark } from '../account-hashes.js';
 import type { ResourceCommit } from '../api.js';
 import { resources } from '../feature.js';
 import type { PasswordChange } from '../hash-passwords.js';
@@ -11,4 +12,9 @@ import type { PasswordChange } from '../hash-passwords.js';
  */
 export function setAccountPassword(node: Pick<HostNode, 'parts'>, change: PasswordChange): Promise<ResourceCommit> {
   return hostOf(node).api(resources).setPassword(change);
+}
+
+/** Answers by the newest commit, also for accounts that this node does not run. Rejects if the resources cannot be read. */
+export function readPasswordMarks(node: Pick<HostNode, 'parts'>): Promise<FindPasswordMark> {
+  return hostOf(node).api(resources).readPasswordMarks();
 }

@@ -1,0 +1,120 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { readLoginName } from '../../core/tenant-names.js';
+import { createSerializer } from '../../core/time/serializer.js';
+import { createYield } from '../../core/time/turns.js';
+import type { Registry } from '../../state/registry/api.js';
+import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
+import { pathToId, type StoredToken, tokenFolder, TokenText } from './stored-token.js';
+
+/** What a list of tokens is read from. */
+export interface TokenListParts {
+  readonly registry: Pick<Registry, 'list'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly readMarks: () => ReturnType<typeof readPasswordMarks>;
+}
+
+/** A token that may still admit somebody. */
+export interface LivingToken {
+  readonly id: string;
+  readonly stored: StoredToken;
+  readonly length: number;
+}
+
+/** The tokens of the cluster at one moment. */
+export interface TokenListing {
+  readonly living: readonly LivingToken[];
+  /** Those that have expired, or have lost their parent, their account or its password. */
+  readonly endedIds: readonly string[];
+  /** `undefined` if the resources cannot be read. */
+  readonly findMark: Awaited<ReturnType<typeof readPasswordMarks>> | undefined;
+}
+
+const tokensOfUserMax = 100;
+/** A token takes one place for each 500 characters, so that these limit the size of the registry too. */
+const placeLength = 500;
+const placesMax = { ofTenant: 1000, ofCluster: 10_000 };
+/** The second half of the places is kept for owners that have few, so that the others cannot lock them out. */
+const crowded = { places: placesMax.ofCluster / 2, placesOfOwnerMax: 10 };
+
+/** Reads all tokens, in slices. Requests that come together share a reading, and a token is parsed once. */
+export class TokenList {
+  readonly #parts: TokenListParts;
+  readonly #inTurn = createSerializer();
+  #texts: ReadonlyMap<string, TokenText> = new Map();
+  #next: Promise<TokenListing> | undefined;
+
+  constructor(parts: TokenListParts) {
+    this.#parts = parts;
+  }
+
+  /** The reading begins after this call, so it has every earlier change. */
+  read(): Promise<TokenListing> {
+    this.#next ??= this.#inTurn(() => {
+      this.#next = undefined;
+      return this.#readNow();
+    });
+    return this.#next;
+  }
+
+  async #readNow(): Promise<TokenListing> {
+    const { registry, clock, logger, readMarks } = this.#parts;
+    const { entries } = await registry.list(tokenFolder);
+    // After the tokens, so that no token is newer than the accounts. An operator must be able to log in and repair the resources.
+    const findMark = await readMarks().catch((error: unknown) => {
+      logger.debug('the tokens were not compared with their accounts', { error });
+      return undefined;
+    });
+    const pause = createYield(clock);
+    const ids = new Set(entries.map(({ path }) => pathToId(path)));
+    const texts = new Map<string, TokenText>();
+    const marks = new Map<string, string | undefined>();
+    const hasEnded = async ({ user, parent, mark, expiresMs }: StoredToken): Promise<boolean> => {
+      if (expiresMs <= clock.wallMs() || (parent !== undefined && !ids.has(parent))) return true;
+      if (mark === undefined || findMark === undefined) return false;
+      if (!marks.has(user)) marks.set(user, await findMark(user));
+      return mark !== marks.get(user);
+    };
+    const living: LivingToken[] = [];
+    const endedIds: string[] = [];
+    for (const { path, value } of entries) {
+      await pause();
+      const id = pathToId(path);
+      const known = this.#texts.get(id);
+      const text = known?.text === value ? known : new TokenText(value);
+      texts.set(id, text);
+      const stored = text.token;
+      if (stored === undefined) continue;
+      if (await hasEnded(stored)) endedIds.push(id);
+      else living.push({ id, stored, length: value.length });
+    }
+    this.#texts = texts;
+    return { living, endedIds, findMark };
+  }
+}
+
+/** The tenant of a user, or else the user. Its tokens count together. */
+export function ownerOf(user: string): string {
+  const { tenant } = readLoginName(user);
+  return tenant === undefined ? `user ${user}` : `tenant ${tenant}`;
+}
+
+/** Throws `overloaded` unless the user may have another token with this many characters. */
+export function requireRoom(living: readonly LivingToken[], user: string, length: number): void {
+  const countPlaces = (tokens: readonly LivingToken[]): number =>
+    tokens.reduce((sum, one) => sum + Math.ceil(one.length / placeLength), Math.ceil(length / placeLength));
+  const owner = ownerOf(user);
+  const owned = living.filter(({ stored }) => ownerOf(stored.user) === owner);
+  const [all, own] = [countPlaces(living), countPlaces(owned)];
+  if (owned.filter(({ stored }) => stored.user === user).length >= tokensOfUserMax) {
+    throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
+  }
+  if (own > placesMax.ofTenant) {
+    throw new ClusterError('overloaded', `${owner} has no room for another token: revoke some`);
+  }
+  if (all > placesMax.ofCluster || (all > crowded.places && own > crowded.placesOfOwnerMax)) {
+    throw new ClusterError('overloaded', `the cluster has no room for another token of ${owner}: revoke some`);
+  }
+}
