@@ -10,7 +10,19 @@ import type { ClusterNode } from '../../../src/index.js';
 import { type Client, key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { serve, type Site } from './site.js';
-import { defineWay, paddings, quotas, type Row, tryEach, tryInOrder, trySizes, type Way } from './way.js';
+import {
+  defineWay,
+  noBroker,
+  noDevice,
+  noEdge,
+  paddings,
+  quotas,
+  type Row,
+  tryEach,
+  tryInOrder,
+  trySizes,
+  type Way,
+} from './way.js';
 
 /** One account for the console, the browser and the edge. */
 export const rights = {
@@ -59,10 +71,17 @@ export function toVisitor(name: string, client: Client): HttpVisitor {
 }
 
 /** The cells of every login at the HTTP addresses. */
-export const httpCells: Pick<Row<HttpVisitor>, 'rights' | 'scope' | 'quota'> = {
+export const httpCells: Pick<Row<HttpVisitor>, 'rights' | 'untried' | 'scope' | 'quota'> = {
   rights: {
     publish: ({ name, may }) => tryEach(topicsOf(name), (topic) => may('publish', { topic })),
     subscribe: ({ name, may }) => tryEach(topicsOf(name), (topic) => may(`live?topic=${topic}`)),
+    receive: async ({ name, client }, { node }) => {
+      const [own, other] = topicsOf(name);
+      const { data } = await client.first(`live?topic=/*/${name}`, undefined, () => {
+        for (const topic of [other, own]) node.bus.publish(topic, 1);
+      });
+      return [own, other].map((topic) => JSON.stringify(data).includes(topic));
+    },
     request: ({ may }) => tryEach(names, (one) => may('request', { topic: `/ask/${one}` })),
     call: ({ may }) => tryEach(names, (one) => may(`services/${one}/who`, {})),
     follow: ({ may }) => tryEach(names, (one) => may(`streams/${one}/events`)),
@@ -72,6 +91,7 @@ export const httpCells: Pick<Row<HttpVisitor>, 'rights' | 'scope' | 'quota'> = {
       await may('streams/absent/remove', {}),
     ],
   },
+  untried: { ...noBroker, ...noEdge, ...noDevice },
   scope: ({ name, may }) => tryEach(deviceTopicsOf(name), (topic) => may('publish', { topic })),
   quota: ({ client }) =>
     tryEach(paddings, async (value) => (await client.status('publish', { topic: '/own/x', value })) !== 413),
@@ -111,6 +131,13 @@ export const browserWay: Way = defineWay({
     receive: ({ name, got }, { node }) => tryInOrder(topicsOf(name), (topic) => node.bus.publish(topic, 1), got),
     request: ({ client }) => tryEach(names, (one) => isAllowed(client.request(`/ask/${one}`))),
     call: ({ client }) => tryEach(names, (one) => isAllowed(client.call(one, 'who'))),
+  },
+  untried: {
+    ...noBroker,
+    ...noEdge,
+    ...noDevice,
+    'it reads no streams and changes nothing': ['follow', 'manage'],
+    'only the methods of the history ask, and this site has none': ['view'],
   },
   scope: ({ name, got }, { node }) => tryInOrder(deviceTopicsOf(name), (topic) => node.bus.publish(topic, 1), got),
   quota: ({ name, client }, site) =>
@@ -218,6 +245,12 @@ export const edgeWay: Way = defineWay({
         });
         return ((await copy.info()).next ?? 1) > 1;
       }),
+  },
+  untried: {
+    ...noBroker,
+    ...noDevice,
+    'the hub subscribes for it, and asks receive': ['subscribe'],
+    'it has no operations': ['view', 'manage'],
   },
   scope: ({ name, edge }, site) => tryInOrder(deviceTopicsOf(name), send(edge.bus), site.published),
   quota: ({ name, edge }, site) => trySizes(site, `/own/${name}`, (text) => edge.bus.publish(`/own/${name}`, text)),

@@ -15,7 +15,7 @@ import { eventually } from '../process-fixture.js';
 import { codeOf } from '../real-brokers.js';
 import { modemWay } from './modem-way.js';
 import { pem, type Site } from './site.js';
-import { defineWay, quotas, tryInOrder, trySizes, type Way } from './way.js';
+import { defineWay, onlyDevices, quotas, tryInOrder, trySizes, type Way } from './way.js';
 
 /** A client that has logged in as `boiler/NAME`. */
 interface Device {
@@ -32,6 +32,7 @@ function createWay(logIn: (site: Site, user: string) => Promise<Device>): Way {
       return { name, ...(await logIn(site, `boiler/${name}`)) };
     },
     rights: { speak: trySpeak },
+    untried: onlyDevices,
     scope: 'a login is one device',
     quota: ({ name, report }, site) => trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad)),
     revoke: async (device, site) => {
@@ -104,6 +105,7 @@ export const certificateWay: Way = defineWay({
     return { name, report, isLockedOut: () => socket.closed };
   },
   rights: { speak: trySpeak },
+  untried: onlyDevices,
   scope: 'a login is one device',
   quota: ({ name, report }, site) => trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad)),
   revoke: async ({ name, report, isLockedOut }, site) => {

@@ -5,7 +5,7 @@ import { rtuFrames } from '../../../src/features/devices/network/modbus/modbus-f
 import { type DeviceListenerOptions, startListener } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import type { Site } from './site.js';
-import { defineWay, type Way } from './way.js';
+import { defineWay, onlyDevices, type Way } from './way.js';
 
 const reportsOf = (site: Site, id: string): number =>
   site.published.filter((topic) => topic === `/device/well/${id}/message/property/report`).length;
@@ -59,6 +59,7 @@ export const modemWay: Way = defineWay({
       return [true, reportsOf(site, other) > 0];
     },
   },
+  untried: onlyDevices,
   scope: 'a modem has the units that the options give it',
   quota: async ({ own, other, far }, site) => {
     await dial(site, { [own]: [own, other], [`far-${own}`]: [far] }, { quotas: { devicesMax: 1 } });

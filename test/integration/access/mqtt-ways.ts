@@ -8,7 +8,7 @@ import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf, nextDisconnect } from '../real-brokers.js';
 import { acl, jwtSecret, pem, type Site } from './site.js';
-import { defineWay, paddings, type Row, tryEach, tryInOrder, type Way } from './way.js';
+import { defineWay, noBus, noEdge, paddings, type Row, tryEach, tryInOrder, type Way } from './way.js';
 import { productsOf } from '../../../src/features/devices/api/node-products.js';
 
 /** A user that may use the topics below `base`, and none below `boiler/other`. */
@@ -73,6 +73,15 @@ function createRow(create: CreateUser): Row<Visitor> {
         const send = (topic: string): unknown => site.node.bus.publish(findBusTopic(topic) ?? '', 'x');
         return tryInOrder([`${base}/invoke`, 'boiler/other/invoke'], send, got);
       },
+    },
+    untried: {
+      ...noBus,
+      ...noEdge,
+      'only an account has these as rights; for others they follow from the topics': [
+        'speak',
+        'take-over',
+        'mqtt-session',
+      ],
     },
     scope: 'only accounts have one',
     quota: ({ client, base }) =>
@@ -146,6 +155,7 @@ export const mqttWays: Readonly<Record<string, Way>> = {
           return (await codeOf(site.connect({ username: 'admin', clientId }))) === 0x85;
         }),
     },
+    untried: { ...noBus, ...noEdge },
     quota: async (_visitor, site) => {
       const username = site.nextName();
       await site.putAccount(username, { ...everything, quotas: { connectionsMax: 1 } });

@@ -19,6 +19,7 @@ import { loadOperations } from '../../../src/node/all-operations.js';
 import { nodeFields } from '../../../src/node/options/node-fields.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { listSecrets } from '../../config/declared-secrets.js';
+import { Client } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 
 /** Every secret has this word, also the data key. */
@@ -47,6 +48,14 @@ from: /readings
 steps:
   - http: { url: '${server}/rule/${word}', headers: { x-auth: ${word}-header } }
 ---
+kind: rule
+name: mail
+from: /readings
+steps:
+  - notify:
+      mail: { server: '${server.replace('http', 'smtp')}', user: ann, password: ${word} of the mail, from: a@b.test, to: c@d.test }
+      text: hot
+---
 kind: bridge
 name: hook
 server: ${server}/in/${word}
@@ -60,6 +69,9 @@ listen: mqtt://127.0.0.1:0
 logins:
   - { kind: jwt, secret: ${word} secret for tokens with 32 bytes }
   - { kind: http, url: '${server}/login/${word}', headers: { x-auth: ${word}-header } }
+  - kind: sql
+    database: ${server.replace('http://', `postgres://app:${word}-sql@`)}/iot
+    query: SELECT username, password_hash FROM users WHERE username = \${username}
 authorizer: { url: '${server}/acl/${word}', headers: { x-auth: ${word}-header } }
 ---
 kind: listener
@@ -67,12 +79,37 @@ name: home
 connect: ${server.replace('http', 'mqtt')}
 user: home
 password: ${word} of the listener
+---
+kind: tenant
+name: acme
+allowedOrigins: ['${server}']
+---
+kind: account
+name: admin
+tenant: acme
+key: ${password}
+manage: ['*']
+publish: ['/**']
+`;
+
+/** What the administrator of the tenant applies. */
+const tenantDocumentsFor = (server: string): string => `
+kind: account
+name: fleet
+password: ${word} password of the fleet
+key: ${word} key of the fleet
+---
+kind: rule
+name: tell
+from: /readings
+steps:
+  - http: { url: '${server}/tenant/${word}', headers: { x-auth: ${word}-header } }
 `;
 
 /** Values for the inputs of routes, so that they answer about what has a secret. */
 const inputs: Readonly<Record<string, readonly string[]>> = {
-  name: ['tell', 'hook', 'home', 'tokens'],
-  rule: ['tell'],
+  name: ['tell', 'mail', 'hook', 'home', 'tokens'],
+  rule: ['tell', 'mail'],
   bridge: ['hook'],
   device: ['boiler/b1'],
   filter: ['account'],
@@ -129,14 +166,31 @@ async function useLogins(url: string): Promise<{ answers: [string, string][]; ma
   return { answers, made: [cookie, token].map((one) => /[\da-f]{64}/.exec(one)?.[0] ?? assert.fail(one)) };
 }
 
+/** Compares stored documents with ones that have other secrets, and exports the registry. */
+async function readChanges(url: string, server: string): Promise<[string, string][]> {
+  const diff = async (user: string, documents: string): Promise<[string, string]> => {
+    const text = documents.replace('!file hall.key', password).replaceAll(word, `${word}2`);
+    const answer = await new Client(url).as(user, password).text('resources/diff', { text });
+    assert.match(answer, /rule\/tell/);
+    return [`diff of ${user}`, answer];
+  };
+  const exported = await new Client(url).as('anna', password).text('registry/export', {});
+  assert.match(exported, /\/resources\/commits.*\/scalebus\/tokens/s);
+  return [
+    await diff('anna', documentsFor(server)),
+    await diff('admin@acme', tenantDocumentsFor(server)),
+    ['export', exported],
+  ];
+}
+
 function readFolder(folder: string): [string, string][] {
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name));
   return paths.filter((path) => statSync(path).isFile()).map((path) => [path, readFileSync(path, 'latin1')]);
 }
 
-async function readRoutes(url: string): Promise<[string, string][]> {
+async function readRoutes(url: string, user: string): Promise<[string, string][]> {
   const routes = toRoutes([...ownOperations, ...(await loadOperations())]).filter(({ method }) => method === 'GET');
-  const headers = { authorization: `Basic ${btoa(`anna:${password}`)}` };
+  const headers = { authorization: `Basic ${btoa(`${user}:${password}`)}` };
   const answers: [string, string][] = [];
   const ask = async (path: string): Promise<number> => {
     const response = await fetch(new URL(path, url), { headers });
@@ -223,18 +277,26 @@ describe('planted secrets', () => {
     const text = documentsFor(server);
     const files = { 'hall.key': { base64: btoa(`${word} key in a file`) } };
     await node.resources.wait((await node.resources.apply([{ file: 'plant.yaml', text, files }])).revision);
-    await node.devices.put('boiler/b1', { secrets: { password } });
-    for (const username of ['anna', 'boiler/b1']) {
+    const tenant = new Client(page.url).as('admin@acme', password);
+    await tenant.text('resources/apply', { text: tenantDocumentsFor(server) });
+    const secrets = { password, accessToken: `${word}-token`, secureKey: `${word} secure key` };
+    await node.devices.put('boiler/b1', { secrets });
+    await tenant.text('devices/put', { device: 'boiler/b1', entry: { secrets } });
+    for (const username of ['anna', 'boiler/b1', 'admin@acme', 'tenant--acme.boiler/b1']) {
       const logIn = (given: string) =>
         mqtt.connectAsync(broker.urls[0] ?? '', { username, password: given, reconnectPeriod: 0 }, false);
       await assert.rejects(logIn(`${word} wrong`), /Bad user/i);
       await (await logIn(password)).endAsync();
     }
     node.bus.publish('/readings', { temperature: 71 });
-    await eventually('the rule and the bridge have used their secrets', () => asked.size === 2);
+    await eventually('the rules and the bridge have used their secrets', async () => {
+      await tenant.text('publish', { topic: '/readings', value: 71 });
+      return asked.size === 3;
+    });
 
     const { answers, made } = await useLogins(page.url);
-    answers.push(...(await readRoutes(page.url)));
+    for (const user of ['anna', 'admin@acme']) answers.push(...(await readRoutes(page.url, user)));
+    answers.push(...(await readChanges(page.url, server)));
     const terminal = new KeptTerminal();
     terminal.env['SCALEBUS_KEY'] = ofNode.key;
     assert.equal(await createProgram(terminal).run(['backup', backup, '--node', node.address]), 0);

@@ -3,7 +3,7 @@ import { call, connectRsocket, defineService, type RsocketServer } from '../../.
 import { eventually } from '../process-fixture.js';
 import { rights } from './account-ways.js';
 import type { Site } from './site.js';
-import { defineWay, paddings, tryEach, type Way } from './way.js';
+import { defineWay, noBroker, noDevice, noEdge, paddings, tryEach, type Way } from './way.js';
 
 /** Says whether a call is answered. */
 function mayCall(server: RsocketServer, service: string, method = 'who', input: unknown = {}): Promise<boolean> {
@@ -30,6 +30,12 @@ async function connectAs(site: Site, name: string, given: typeof rights): Promis
 export const rsocketWay: Way = defineWay({
   enter: async (site, name) => ({ name, server: await connectAs(site, name, rights) }),
   rights: { call: ({ server }) => tryEach(['own', 'other'], (service) => mayCall(server, service)) },
+  untried: {
+    ...noBroker,
+    ...noEdge,
+    ...noDevice,
+    'it only calls': ['publish', 'subscribe', 'receive', 'request', 'follow', 'view', 'manage'],
+  },
   // It has no topics and devices. The services of the system are beyond every right.
   scope: async (_visitor, site) => {
     const server = await connectAs(site, site.nextName(), { ...rights, call: ['*'] });

@@ -54,6 +54,14 @@ export const commandWay: Way = defineWay({
   },
   rights: {
     publish: ({ may }) => tryEach(names, (one) => may('pub', `/${one}/x`)),
+    subscribe: async ({ start, may }, { node }) => {
+      const { lines } = start('sub', '/own/exact').terminal;
+      await eventually('an event arrives', () => {
+        node.bus.publish('/own/exact', 1);
+        return lines.length > 0;
+      });
+      return [true, await may('sub', '/other/exact')];
+    },
     receive: ({ start }, { node }) => {
       const { lines } = start('sub', '/*/event').terminal;
       const got: string[] = [];
@@ -72,6 +80,7 @@ export const commandWay: Way = defineWay({
     view: async ({ may }) => [await may('members'), await may('stream', 'ls')],
     manage: async ({ may }) => [await may('device', 'put', 'boiler/b1'), await may('stream', 'remove', 'other')],
   },
+  untried: httpCells.untried,
   scope: ({ may }) => tryEach(['boiler/b2', 'pump/p2'], (device) => may('device', 'put', device)),
   quota: ({ may }) => tryEach(paddings, (text) => may('pub', '/own/x', text)),
   revoke: async ({ name, start }, site) => {

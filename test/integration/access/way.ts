@@ -10,6 +10,8 @@ export interface Row<Visitor> {
   /** Logs in. `name` is new for each cell. */
   enter(site: Site, name: string): Promise<Visitor>;
   readonly rights: { readonly [A in Action]?: Probe<Visitor> };
+  /** Every other action, under the reason why it has no cell. */
+  readonly untried: Readonly<Record<string, readonly Action[]>>;
   /** Both tries have the right, but the second one is outside of the scope. */
   readonly scope: Probe<Visitor> | string;
   /** The first try is within the quota, the second one above it. */
@@ -21,6 +23,8 @@ export interface Row<Visitor> {
 /** A row whose cells log in by themselves. */
 export interface Way {
   readonly probes: ReadonlyMap<string, (site: Site) => Promise<readonly boolean[]>>;
+  /** The actions that have a cell, and those that have a reason. */
+  readonly actions: readonly string[];
   revoke(site: Site): Promise<void>;
 }
 
@@ -32,8 +36,37 @@ export function defineWay<Visitor>(row: Row<Visitor>): Way {
     if (typeof probe !== 'function') continue;
     probes.set(column, async (site) => probe(await row.enter(site, site.nextName()), site));
   }
-  return { probes, revoke: async (site) => row.revoke(await row.enter(site, site.nextName()), site) };
+  const actions = [...Object.keys(row.rights).filter((one) => probes.has(one)), ...Object.values(row.untried).flat()];
+  return { probes, actions, revoke: async (site) => row.revoke(await row.enter(site, site.nextName()), site) };
 }
+
+/** For a way in that is no MQTT broker. */
+export const noBroker = {
+  'only the broker asks': ['take-over', 'mqtt-session', 'mqtt-publish', 'mqtt-subscribe', 'mqtt-read'],
+} as const;
+
+/** For a way in that is no edge. */
+export const noEdge = { 'only edges offer and record': ['edge', 'record', 'answer', 'serve'] } as const;
+
+/** For a way in at which nobody is a device. */
+export const noDevice = { 'nobody is a device here': ['speak'] } as const;
+
+/** For a way in that has neither the bus nor the operations. */
+export const noBus = {
+  'it has no bus, services or operations': [
+    'publish',
+    'subscribe',
+    'receive',
+    'request',
+    'call',
+    'follow',
+    'view',
+    'manage',
+  ],
+} as const;
+
+/** For a way in that has only devices. */
+export const onlyDevices = { ...noBroker, ...noEdge, ...noBus } as const;
 
 /** The quota of every row. */
 export const quotas = { messageBytesMax: 500 };

@@ -96,6 +96,13 @@ describe('the ways in', function suite() {
     );
   });
 
+  it('have for each action either a cell or the reason why they have none', () => {
+    for (const [name, way] of Object.entries(table)) {
+      if (typeof way === 'string') continue;
+      assert.deepEqual({ [name]: way.actions.toSorted() }, { [name]: Object.keys(actions).toSorted() });
+    }
+  });
+
   it('get no more than their second', async () => {
     const { clock } = site.node.parts;
     const fired: number[] = [];
