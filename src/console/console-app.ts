@@ -72,6 +72,8 @@ const loginBytesMax = 16 * 1024;
 const recheckMs = 10_000;
 /** One account must not take all places for live data. */
 const viewersOfUserMax = 25;
+/** A tenant makes its own accounts. */
+const viewersOfTenantMax = 50;
 /** A longer body is read in slices. */
 const shortBodyBytesMax = 65_536;
 /** The bytes of the requests that begin in one turn of the event loop, and what each counts besides its body. */
@@ -245,11 +247,19 @@ export class ConsoleApp {
     };
   }
 
+  #checkViewers({ isPersonal, name, tenant }: Caller): void {
+    const viewers = [...this.#viewers].filter((viewer) => viewer.tenant === tenant);
+    if (isPersonal && viewers.filter((viewer) => viewer.name === name).length >= viewersOfUserMax) {
+      throw new ClusterError('overloaded', `${name} has ${viewersOfUserMax} live answers open: close one`);
+    }
+    if (tenant !== undefined && viewers.length >= viewersOfTenantMax) {
+      throw new ClusterError('overloaded', `the tenant has ${viewersOfTenantMax} live answers open: close one`);
+    }
+  }
+
   /** Ends live data after a logout or a new password. The status is sent already, so an error becomes the event `failed`. */
   #whileAdmitted({ run }: LiveAnswer, request: ConsoleRequest, caller: Caller): LiveAnswer {
-    if (caller.isPersonal && [...this.#viewers].filter(({ name }) => name === caller.name).length >= viewersOfUserMax) {
-      throw new ClusterError('overloaded', `${caller.name} has ${viewersOfUserMax} live answers open: close one`);
-    }
+    this.#checkViewers(caller);
     const { clock, usage } = this.#parts;
     // An operator must be able to watch a node whose heap is full, so only the quota refuses.
     if (caller.principal.quotas.connectionsMax !== undefined) {

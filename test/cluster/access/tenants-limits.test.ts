@@ -33,6 +33,20 @@ describe('the share of a tenant', () => {
     assert.deepEqual(users.payerOf('admin@late', undefined).quotas, noQuotas);
   });
 
+  it('is half of the live answers of a console, however many accounts it makes', async () => {
+    await addTenant('viewers', 'sessionsMax: 1');
+    await site.plant.apply(
+      ...['b', 'c'].map((name) => `{ kind: account, name: ${name}, tenant: viewers, ${allRights} }`),
+    );
+    for (const user of ['admin@viewers', 'b@viewers']) {
+      for (let count = 0; count < 25; count += 1) await site.follow(user, 'live?topic=/door');
+    }
+    const { status, text } = await site.ask('c@viewers', 'live?topic=/door');
+    assert.equal(status, 429);
+    assert.match(text, /the tenant has 50 live answers open/);
+    await site.follow('admin@acme', 'live?topic=/door');
+  });
+
   it('counts the messages that it retains without MQTT', async () => {
     await addTenant('keeper', 'retainedBytesMax: 200');
     for (const topic of ['/mqtt/a', '/mqtt/b']) {
