@@ -96,7 +96,7 @@ async function readHistory({ history }: Scalebus.ClusterNode): Promise<readonly 
     (await history.points({ ...all, limit: 1 })).completeUntilMs >= nowMs;
   await until('the history', isComplete, 120_000, 250);
   const numbers: number[] = [];
-  for await (const { properties } of history.read(all)) numbers.push(Number(properties.n));
+  for await (const { properties } of history.read(all)) numbers.push(Number(properties['n']));
   return numbers;
 }
 
