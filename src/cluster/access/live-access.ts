@@ -134,8 +134,8 @@ export class LiveAccess implements Access {
   #toPrincipal(name: string, rights: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
     const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
-    // A tenant and an edge have their own topics, where these prefixes mean nothing.
-    const edgePrefixes = tenant === undefined && prefix === undefined ? this.#edgePrefixes : undefined;
+    // A tenant has its own topics, where these prefixes mean nothing.
+    const edgePrefixes = tenant === undefined ? this.#edgePrefixes : undefined;
     const scope = { tenant, prefix, devices, edgePrefixes, hasHistory: (): boolean => this.hasHistory() };
     return new Principal({
       name,

@@ -3,8 +3,8 @@ import { parsePattern } from '../../core/topic.js';
 import { isTelemetryTopic } from '../bus/followers.js';
 import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.js';
 import { neverRevoked, type RevokedSignal } from './revocations.js';
-import { findOwnFilter, findOwnMqttTopic, hasTopic, type Scope } from './scope.js';
-import { isReportTopic, isSystemMqttTopic, isSystemService, isSystemTopic } from './system-names.js';
+import { findOwnFilter, findOwnMqttTopic, hasTopic, hasWrittenTopic, listEdgePrefixes, type Scope } from './scope.js';
+import { isReportTopic, isSystemMqttTopic, isSystemService, isSystemTopic, refuseReport } from './system-names.js';
 import type { Payer, Quotas } from './machine/quotas.js';
 import { toTenantPayer } from './tenant.js';
 import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../core/tenant-names.js';
@@ -70,7 +70,9 @@ export class Principal {
 
   /** Throws `unauthorized` unless it has the right. */
   require(right: Right, name: string): void {
-    if (!this.allows(right, name)) throw this.#refuse(right, name, this.#token?.maker.allows(right, name));
+    if (this.allows(right, name)) return;
+    if (right === 'publish' && isReport(name, this)) throw refuseReport();
+    throw this.#refuse(right, name, this.#token?.maker.allows(right, name));
   }
 
   /** Throws `unauthorized` unless it may subscribe to a pattern, and `invalid-topic`. With wildcards it gets only the events that it may receive. */
@@ -115,7 +117,7 @@ const none = Object.freeze({});
 
 /** For each action: the subject as the rights of the principal name it, or `undefined` if no right can allow it. */
 const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined } = {
-  publish: (topic, principal) => (isReportTopic(topic) ? undefined : findWritable(topic, principal)),
+  publish: (topic, principal) => (isReport(topic, principal) ? undefined : findWritable(topic, principal)),
   request: (topic, { scope }) => (!isSystemTopic(topic) && hasTopic(scope, topic) ? topic : undefined),
   answer: findWritable,
   subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
@@ -126,11 +128,15 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   view: (area) => area,
   manage: (area) => area,
   edge: (name) => name,
-  'edge-publish': findWritable,
+  // The tenants of an edge are not those of its hub.
+  'edge-publish': (topic, principal) =>
+    isReportTopic(topic) && `${principal.scope.prefix ?? ''}${topic}`.startsWith('/$tenant/')
+      ? undefined
+      : findWritable(topic, principal),
   // A hub may collect the audit logs of its edges. A record is not published, so no node acts on it.
   record: (record, { scope }) => {
     const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
-    return !isClosed && hasTopic(scope, record.topic, record.value) ? record : undefined;
+    return !isClosed && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
   'take-over': (wish, { scope }) => (hasDevice(scope, wish.device) ? wish : undefined),
@@ -188,10 +194,18 @@ function findTenantTopic(topic: string, tenant: string): string | undefined {
   return topic.startsWith(root) ? topic.slice(root.length) : undefined;
 }
 
+function isReport(topic: string, { scope }: Principal): boolean {
+  if (isReportTopic(topic)) return true;
+  return (
+    scope.prefix === undefined &&
+    listEdgePrefixes(scope, topic).some(({ length }) => isReportTopic(topic.slice(length)))
+  );
+}
+
 /** The topic gets the prefix of the principal after this check. */
 function findWritable(topic: string, { scope }: Principal): string | undefined {
   const whole = scope.prefix === undefined ? topic : scope.prefix + topic;
-  return !isSystemTopic(whole) && hasTopic(scope, topic) ? topic : undefined;
+  return !isSystemTopic(whole) && hasWrittenTopic(scope, topic) ? topic : undefined;
 }
 
 function findProgramService(service: string): string | undefined {

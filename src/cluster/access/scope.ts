@@ -60,15 +60,26 @@ const labelSelector = /^([^/=]+)=(.*)$/s;
 
 /** False if a topic of the bus belongs to a device or an alarm outside of the scope. `value` is that of an event on it. */
 export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean {
-  const { devices, edgePrefixes } = scope;
+  const { devices } = scope;
   if (devices === undefined) return true;
-  if (!hasOwnTopic(scope, devices, topic, value)) return false;
-  if (edgePrefixes === undefined || edgePrefixes.size === 0) return true;
-  for (let end = topic.indexOf('/', 1); end > 0; end = topic.indexOf('/', end + 1)) {
-    const prefix = topic.slice(0, end);
-    if (edgePrefixes.has(prefix) && !hasOwnTopic(scope, ofEdge(devices, prefix), topic.slice(end), value)) return false;
-  }
-  return true;
+  const hasBelow = (prefix: string): boolean =>
+    isOfDevices(scope, prefix === scope.prefix ? devices : ofEdge(devices, prefix), topic.slice(prefix.length), value);
+  return isOfDevices(scope, devices, topic, value) && listEdgePrefixes(scope, topic).every(hasBelow);
+}
+
+/** Like `hasTopic`, for a topic that gets the prefix of the scope after the check. */
+export function hasWrittenTopic(scope: Scope, topic: string, value?: unknown): boolean {
+  const { devices, prefix } = scope;
+  if (prefix === undefined) return hasTopic(scope, topic, value);
+  return devices === undefined || isOfDevices(scope, devices, topic, value);
+}
+
+/** The prefixes of edges with which a topic begins. */
+export function listEdgePrefixes({ edgePrefixes }: Scope, topic: string): readonly string[] {
+  if (edgePrefixes === undefined || edgePrefixes.size === 0) return [];
+  const prefixes: string[] = [];
+  for (let end = topic.indexOf('/', 1); end > 0; end = topic.indexOf('/', end + 1)) prefixes.push(topic.slice(0, end));
+  return prefixes.filter((prefix) => edgePrefixes.has(prefix));
 }
 
 /** The devices as the edge with this prefix names them: its `boiler/b1` is `boiler/hall1/b1` at the hub. */
@@ -76,7 +87,7 @@ function ofEdge(devices: DeviceSet, prefix: string): DeviceSet {
   return { selectors: devices.selectors, has: (device) => devices.has(device.replace('/', `${prefix}/`)) };
 }
 
-function hasOwnTopic(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
+function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unknown): boolean {
   const { hasHistory } = scope;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
   if (root === '$tenant') return false;

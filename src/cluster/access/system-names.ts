@@ -1,3 +1,4 @@
+import { ClusterError } from '../../core/errors.js';
 import { normalizeTopic } from '../../core/topic.js';
 import type { BusEvent } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
@@ -17,6 +18,11 @@ export function isSystemTopic(topic: string): boolean {
  */
 export function isReportTopic(topic: string): boolean {
   return reportTopics.test(topic);
+}
+
+/** The error for a login that publishes on such a topic. No right helps. */
+export function refuseReport(): ClusterError {
+  return new ClusterError('unauthorized', 'only nodes say what has happened to a device or a client', { ran: false });
 }
 
 const reportTopics =

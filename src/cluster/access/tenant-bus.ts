@@ -3,7 +3,7 @@ import { busRootOf } from '../../core/tenant-names.js';
 import { measurePattern, normalizeTopic } from '../../core/topic.js';
 import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
-import { isReportTopic } from './system-names.js';
+import { isReportTopic, refuseReport } from './system-names.js';
 
 /** A topic of a tenant on the bus. Throws `invalid-topic`. */
 export function toClusterTopic(tenant: string, topic: string): string {
@@ -17,7 +17,7 @@ export function toPublishedTopic(tenant: string, topic: string): string {
     throw new ClusterError('unauthorized', 'only nodes write commands and alarms into a history', { ran: false });
   }
   if (!isReportTopic(normal)) return toClusterTopic(tenant, topic);
-  throw new ClusterError('unauthorized', 'only nodes say what has happened to a device or a client', { ran: false });
+  throw refuseReport();
 }
 
 /** Patterns of a tenant on the bus. They match no topic of anybody else. Throws `invalid-topic`. */

@@ -50,6 +50,28 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     assert.deepEqual(listAllowed(hub, topic), []);
   });
 
+  it('keeps an edge from the devices of another edge', () => {
+    const hub = createHub();
+    hub.set('hall2', toAccess({ hall2: { key, prefix: '/hall2' } }));
+    const mayCommand = (prefix: string): boolean =>
+      hub.principalOf('hall1').allows('request', `${prefix}/device/boiler/b1/command/fan`);
+    assert.deepEqual([mayCommand('/hall1'), mayCommand('/hall2')], [true, false]);
+    assert.equal(hub.principalOf('hall1').allows('edge-publish', '/hall2/device/boiler/b1/online'), true);
+  });
+
+  it('leaves the reports below a prefix to the edge, and says why', () => {
+    const anna = createHub().principalOf('anna');
+    for (const topic of ['/hall1/device/boiler/b1/offline', '/device/boiler/b2/offline']) {
+      assert.throws(() => anna.require('publish', topic), { code: 'unauthorized', message: /only nodes say what has/ });
+    }
+  });
+
+  it('takes no report about a tenant from an edge', () => {
+    const edge = new LiveAccess(toAccess({ hall: everything })).principalOf('hall');
+    assert.equal(edge.allows('edge-publish', '/device/boiler/b1/unregistered'), true);
+    assert.equal(edge.allows('edge-publish', '/$tenant/acme/device/boiler/b1/unregistered'), false);
+  });
+
   it('leaves the edge its own names', () => {
     const edge = createHub().principalOf('hall1');
     assert.equal(edge.allows('edge-publish', '/device/boiler/b1/online'), true);

@@ -73,7 +73,7 @@ describe('the reports of nodes', function suite() {
         await site.relay(user, 'node/publish', { topic, value: 1 }),
         await site.ask(user, 'streams/notes/append', { topic, value: 1 }),
       ];
-      for (const { text } of replies) assert.match(text, /lacks the right publish/, `${user} ${topic}`);
+      for (const { text } of replies) assert.match(text, /only nodes say what has happened/, `${user} ${topic}`);
     }
     for (const topic of ['/device/boiler/b1/message/event/online', '/device/online', '/mqtt/device/a/b/online']) {
       await site.read('root', 'publish', { topic, value: 1 });
