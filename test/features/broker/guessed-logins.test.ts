@@ -62,6 +62,16 @@ describe('wrong secrets at a broker', function suite() {
     assert.equal(queries, 20);
   });
 
+  it('under other names do not hold back the client id of an account', async () => {
+    const key = 'the key of anna, long enough';
+    const site = await Site.openWith({ accounts: { anna: { key, subscribe: ['/**'] } } });
+    await startBroker(site, { logins: [{ kind: 'accounts' }] });
+    for (let guess = 0; guess < 30; guess += 1) {
+      await isAdmitted(site, 'c1', { username: `user ${guess}`, password: Buffer.from(`guess ${guess}`) });
+    }
+    assert.equal(await isAdmitted(site, 'c1', { username: 'anna', password: Buffer.from(key) }), true);
+  });
+
   it('leave no token of ThingsBoard in the log or the audit log, but the name of an account', async () => {
     const lines: unknown[] = [];
     const note = (...line: unknown[]): void => void lines.push(line);

@@ -35,6 +35,8 @@ export interface ClientGateDeps {
   readonly guesses?: GuessLimit;
   /** Says whether a user name may be a token, which no log may show. */
   readonly mayBeToken?: ((user: string) => boolean) | undefined;
+  /** Each login finds the secret by the user name, so wrong secrets need no count for each client id. */
+  readonly findsSecretsByUser?: boolean;
   /** Asked in order. Without logins and methods every client is admitted. */
   readonly logins?: readonly Login[];
   /** Those of the logins that are code of the program. */
@@ -142,10 +144,10 @@ export class ClientGate {
   }
 
   #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
-    const { guesses, mayBeToken } = this.#deps;
+    const { guesses, mayBeToken, findsSecretsByUser = false } = this.#deps;
     if (guesses === undefined) return check();
-    const isHidden = mayBeToken?.(attempt.user ?? '') === true;
-    return guardLogin(guesses, 'mqtt', isHidden ? { ...attempt, hidesAccount: true } : attempt, check);
+    const hidesAccount = mayBeToken?.(attempt.user ?? '');
+    return guardLogin(guesses, 'mqtt', { ...attempt, hidesAccount, isClientName: !findsSecretsByUser }, check);
   }
 
   async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {

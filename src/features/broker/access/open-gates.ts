@@ -63,6 +63,7 @@ export async function openGates(
       isTenant: (name) => parts.access.findTenant(name) !== undefined,
       guesses: guessesOf(node),
       mayBeToken,
+      findsSecretsByUser: authMethods === undefined && access.logins.every(findsSecretByUser),
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),
       hooks: new Set(access.logins.filter((login) => isHook(node, login))),
@@ -75,6 +76,10 @@ export async function openGates(
   }
   warnOfLoginsWithoutRules(settings.listeners, logger);
   return [...gates.keys()];
+}
+
+function findsSecretByUser(login: ResolvedLogin): boolean {
+  return typeof login !== 'function' && ['accounts', 'password-file', 'certificate', 'anonymous'].includes(login.kind);
 }
 
 /** A device of ThingsBoard gives its token as its user name, also with a password or at the wrong listener. So only the names of known users are no secrets. */

@@ -12,13 +12,14 @@ export interface Held {
 export function guardLogin<Answer>(
   guesses: GuessLimit,
   way: LoginTry['way'],
-  { remote, user = '', clientId, password, hidesAccount }: ConnectAttempt & Pick<LoginTry, 'hidesAccount'>,
+  attempt: ConnectAttempt & Pick<LoginTry, 'hidesAccount' | 'isClientName'>,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
+  // Unless the caller knows better, a login may find the secret by the client id, and take any user name.
+  const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
   // A transport without client ids gives the user or the address in their place.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
-  // A login may find the secret by the client id, and take any user name.
-  const login = { way, remote, account: user, hidesAccount, client, isClientName: true, secret: password };
+  const login = { way, remote, account: user, hidesAccount, client, isClientName, secret: password };
   return guesses.guard<Answer | Held>(login, check, {
     isRight,
     held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
