@@ -15,7 +15,7 @@ export function checkPlainRollback({ revision, note, changes }: LogCommit, filte
   const refuse = (what: string): ClusterError =>
     new ClusterError(
       'conflict',
-      `nothing was changed: the last commit, ${revision}, ${what}. See scalebus history, and name the resource and the revision, as in scalebus rollback ${changes[0]?.id} --to ${revision - 1}`,
+      `nothing was changed: the last commit, ${revision}, ${what}. See scalebus history, and name the resource and the revision, as in scalebus rollback KIND/NAME --to REVISION`,
     );
   if (note.startsWith('apply password (')) throw refuse('has set a new password, and the old one may have leaked');
   const tenants = new Set(changes.map(({ id }) => tenantOf(id)));

@@ -12,7 +12,10 @@ describe('a rollback without a revision', () => {
     assert.equal((await rollback('role')).changes.length, 2);
     await site.apply('admin@acme', '{ kind: role, name: staff }');
     for (const filter of [undefined, 'role']) {
-      await assert.rejects(rollback(filter), { code: 'conflict', message: /tenant acme.*--acme.staff --to 3/ });
+      await assert.rejects(rollback(filter), {
+        code: 'conflict',
+        message: /tenant acme.*rollback KIND\/NAME --to REVISION/,
+      });
     }
     const id = 'role/tenant--acme.staff';
     assert.deepEqual((await rollback(id)).changes, [{ id, action: 'deleted' }]);
