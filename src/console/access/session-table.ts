@@ -1,9 +1,9 @@
 import { Revocations, type RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { readLoginName } from '../../core/tenant-names.js';
 import type { ConsoleUser } from './caller.js';
 import type { SessionUser } from './logins.js';
+import { ownerOf } from './token-list.js';
 
 /** A session ends after this time in any case. */
 export const sessionMs: number = 12 * 3_600_000;
@@ -24,7 +24,7 @@ export class SessionTable {
   readonly #clock: Clock;
   readonly #sessions = new Map<string, Session>();
   readonly #ofUsers = new TokenGroups(({ name, account }) => JSON.stringify([name, account]));
-  readonly #ofOwners = new TokenGroups(ownerOf);
+  readonly #ofOwners = new TokenGroups(toOwner);
   readonly #ends = new Revocations();
 
   constructor(clock: Clock) {
@@ -119,10 +119,8 @@ class TokenGroups {
 }
 
 /** The tenant, or else the account, or else the name. */
-function ownerOf({ name, account }: ConsoleUser): string {
-  if (account === undefined) return `name ${name}`;
-  const { tenant } = readLoginName(account);
-  return tenant === undefined ? `account ${account}` : `tenant ${tenant}`;
+function toOwner({ name, account }: ConsoleUser): string {
+  return account === undefined ? `name ${name}` : ownerOf(account);
 }
 
 function isOver({ end, idleEnd }: Session, now: MonotonicMs): boolean {

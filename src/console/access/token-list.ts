@@ -95,7 +95,7 @@ export class TokenList {
   }
 }
 
-/** The tenant of a user, or else the user. Its tokens count together. */
+/** The tenant of a user, or else the user. Its tokens count together, and so do its sessions. */
 export function ownerOf(user: string): string {
   const { tenant } = readLoginName(user);
   return tenant === undefined ? `user ${user}` : `tenant ${tenant}`;
