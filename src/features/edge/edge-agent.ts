@@ -23,8 +23,8 @@ export interface EdgeAgentParts extends StoppageParts {
   readonly compressor: Compressor;
 }
 
-/** First and longest pause between two tries to reach a hub. */
-const redial: Backoff = { backoffMs: 500, backoffMaxMs: 15_000 };
+/** First and longest pause between two tries to reach a hub. With the 5 s of a failed dial, an edge is back within 15 s after a cut. */
+const redial: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
 /**
  * The pause after a connection that has worked. Its node may only have stopped, and another one takes the records at once. The pause grows while
  * connections end early, so that a fleet does not overload a hub that answers and then fails.
