@@ -3,8 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { silentLogger } from '../../src/core/logger.js';
 import * as today from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
+import { CutProxy } from '../servers/cut-proxy.js';
 import { buildRelease, needRelease } from './old-release.js';
 
 const key = 'the secret of hall 1';
@@ -81,3 +83,48 @@ for (const newer of ['hub', 'edge'] as const) {
     });
   });
 }
+
+describe('an edge whose hub has the release 23bcc59', function suite() {
+  this.timeout(240_000);
+  const nodes: today.ClusterNode[] = [];
+  const proxy = new CutProxy();
+  let folder: string;
+  before(function prepare() {
+    folder = mkdtempSync(join(tmpdir(), 'edge-links-'));
+    needRelease(this, '23bcc59');
+  });
+  after(async () => {
+    proxy.close();
+    for (const node of nodes.toReversed()) await node.stop();
+    rmSync(folder, { recursive: true });
+  });
+
+  it('moves to another node when its way is cut, without waiting for the end of its link', async () => {
+    const old: typeof today = await import(pathToFileURL(join(buildRelease('23bcc59'), 'dist/index.js')).href);
+    const start = async (from: typeof today, name: string, more: today.NodeOptions): Promise<today.ClusterNode> => {
+      const node = from.createNode({ name, port: 0, seeds: [], logger: false, data: join(folder, name), ...more });
+      nodes.push(node);
+      await node.start();
+      return node;
+    };
+    const center = { label: 'center', key: 'the key of the cluster', accounts: { hall } };
+    const first = await start(old, 'first', center);
+    const second = await start(old, 'second', { ...center, seeds: [first.address] });
+    const all = await first.streams.define('all', { sources: [{ edge: '*', stream: 'kept' }] });
+    const port = await proxy.listen(Number(first.address.split(':').at(-1)));
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const edge = await start(today, 'hall', {
+      label: 'hall',
+      logger,
+      edge: { hub: [`127.0.0.1:${port}`, second.address], key },
+    });
+    const kept = await edge.streams.define('kept');
+    await kept.append(1);
+    await eventually('the first record crosses', async () => (await all.info()).next === 2);
+    proxy.cut();
+    await kept.append(2);
+    await eventually('the second record crosses', async () => (await all.info()).next === 3);
+    assert.ok(warnings.includes('the node of the hub does not answer, so this edge moves on'));
+  });
+});

@@ -148,9 +148,13 @@ export class LinkManager implements Links {
     return this.#hub.streamCount(kinds);
   }
 
-  /** Closes every connection of an account. `links` would miss those that were opened as an exchange, and replaced ones that finish their calls. */
+  /** Every connection of an account. `links` would miss those that were opened as an exchange, and replaced ones that finish their calls. */
+  connectionsOf(account: string): readonly RsocketLink[] {
+    return [...this.#hub.connections].filter(({ peer }) => peer.account === account);
+  }
+
   closeAccount(account: string): void {
-    for (const link of this.#hub.connections) if (link.peer.account === account) link.close('closed');
+    for (const link of this.connectionsOf(account)) link.close('closed');
   }
 
   links(): readonly Link[] {

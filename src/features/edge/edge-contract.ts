@@ -53,8 +53,6 @@ export const edgeContract = defineService('scalebus.edge', {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
     /** Whether this node of the hub has lost its registry: now, and after each change. Fails with `stopped` when the node begins to stop. */
     cutOff: stream<void, boolean>(),
-    /** Whether this node of the hub counts the named one as alive. */
-    isAlive: call<string, boolean>({ idempotent: true }),
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),
     devices: channel<unknown, true>(),
@@ -67,8 +65,13 @@ export const edgeContract = defineService('scalebus.edge', {
   },
 });
 
-/** The internal service of a hub's nodes: what the edges have that are connected to this node. */
+/** The internal service of a hub's nodes, about the edges that are connected to each of them. */
 export const edgeOffersContract = defineService('scalebus.edge-offers', {
   version: '1.0.0',
-  methods: { list: call<void, readonly EdgeOffer[]>({ idempotent: true }) },
+  methods: {
+    /** What these edges have. */
+    list: call<void, readonly EdgeOffer[]>({ idempotent: true }),
+    /** Begins to close the silent links of the named edge. */
+    checkLinks: call<string>({ idempotent: true }),
+  },
 });

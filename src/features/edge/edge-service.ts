@@ -19,6 +19,7 @@ import { EdgePositions } from './limits/edge-positions.js';
 import { EdgeRoom } from './limits/edge-room.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
+import { announceCarrier } from './silent-links.js';
 import type { SourcePaths } from './source-paths.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 import { createRecordPace } from './record-pace.js';
@@ -78,13 +79,11 @@ export function edgeHandlers(
       admit(context);
       return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
     },
-    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) =>
-      serveLive(
-        messages,
-        { bus, logger, metrics, groupsOf, edge: admit(context).name, quotas: quotasOf(context) },
-        access,
-      ),
-    ),
+    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) => {
+      const edge = admit(context).name;
+      void announceCarrier(host, edge);
+      return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, access);
+    }),
     calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(pack, (messages, context) => {
       const { caller: edge } = context;
       return carryCalls(messages, {
@@ -114,25 +113,11 @@ export function edgeHandlers(
       rooms.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },
-    ...choiceHandlers(host),
-    ...followHandlers(access, streams, paths, positions),
-  };
-}
-
-/** The methods by which an edge chooses its node of the hub. */
-function choiceHandlers(
-  host: FeatureHost<{ readonly access: Access }>,
-): Pick<ServiceHandlers<EdgeMethods>, 'cutOff' | 'isAlive'> {
-  const { access } = host.options;
-  return {
     cutOff: (_, context) => {
-      admitEdge(access, context);
+      admit(context);
       return watchCutOff(host.api(registry), host.stopAsked, context.signal);
     },
-    isAlive: (node, context) => {
-      admitEdge(access, context);
-      return host.clusterParts.membership.findMember(node)?.status === 'alive';
-    },
+    ...followHandlers(access, streams, paths, positions),
   };
 }
 

@@ -4,7 +4,7 @@ import { readField } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
-import { waitFor, within } from '../../core/time/waiting.js';
+import { endsInTime, waitFor, within } from '../../core/time/waiting.js';
 import { dialMs, type HubLink, type HubPurpose } from './hub-link.js';
 import { watchSilence } from './watch-silence.js';
 
@@ -18,20 +18,29 @@ export interface HubChoiceDeps {
 
 /** An election of the registry ends within the first pause, so the edges of a hub do not all move for it. */
 const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
-/** The other nodes notice a silent one at about the same time as its edges, so the next question comes soon. */
-const silentPauses: Backoff = { ...searchPauses, backoffMs: 1000 };
+/** Time that the address of a silent link has to answer a new connection, on a fast way. */
+const promptMs = 500;
+/** For this time, an answer of that address says how slow the way is. */
+const rememberMs = 60_000;
 
 /** Why an edge leaves its node of the hub, and what it logs then. */
 const moves = {
-  'cut-off': {
-    pauses: searchPauses,
-    level: 'warn',
-    text: 'the node of the hub is cut off from its cluster, so this edge moves on',
-  },
-  silent: { pauses: silentPauses, level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
-  stopping: { pauses: searchPauses, level: 'info', text: 'the node of the hub stops, so this edge moves on' },
+  'cut-off': { level: 'warn', text: 'the node of the hub is cut off from its cluster, so this edge moves on' },
+  silent: { level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
+  stopping: { level: 'info', text: 'the node of the hub stops, so this edge moves on' },
 } as const;
 type Reason = keyof typeof moves;
+
+/** The user of one link. */
+export interface LinkUser {
+  /** MUST abort when the link is closed. */
+  readonly ended: AbortSignal;
+  readonly leave: () => void;
+  /** Says whether another node of this edge has a link too. */
+  readonly hasStandby: () => boolean;
+  /** Gets true when the link is silent and its address does not answer either, and false when one of them does. */
+  readonly onDoubt: (isInDoubt: boolean) => void;
+}
 
 /** A search for a better node than `hub`. `leave` aborts `signal`. */
 interface Search {
@@ -50,29 +59,55 @@ export class HubChoice {
   readonly #addresses: readonly string[];
   readonly #deps: HubChoiceDeps;
   #next: string | undefined;
+  /** The last address that was in doubt, until it answers. */
+  #silent: string | undefined;
+  /** The last answer of the address of a silent link. */
+  #lastAnswer = { atMs: -Infinity, tookMs: 0 };
 
   constructor(addresses: readonly string[], deps: HubChoiceDeps) {
     this.#addresses = addresses;
     this.#deps = deps;
   }
 
-  /** Addresses are tried in order, so that the first one is used whenever it is there. One that a search has found goes first, once. */
-  open(): Promise<HubLink> {
-    const next = this.#next;
+  /**
+   * Addresses are tried in order, so that the first one is used whenever it is there. One that a search has found goes first, once, and a
+   * silent one goes last.
+   */
+  async open(): Promise<HubLink> {
+    const rank = (address: string): number => (address === this.#next ? 0 : address === this.#silent ? 2 : 1);
+    const addresses = this.#addresses.toSorted((left, right) => rank(left) - rank(right));
     this.#next = undefined;
-    return this.#deps.open(next === undefined ? this.#addresses : [next, ...this.#othersThan(next)], 'link');
+    const link = await this.#deps.open(addresses, 'link');
+    if (link.address === this.#silent) this.#silent = undefined;
+    return link;
   }
 
-  /** Calls `leave` when the node of this link is cut off, stops or has failed, and another one works. `ended` MUST abort when the link is closed. */
-  async watch({ client, address, hub, pulse }: HubLink, ended: AbortSignal, leave: () => void): Promise<void> {
+  /** Calls `leave` when the node of this link is cut off, stops or cannot be reached, and another one works. */
+  async watch({ client, address, hub, pulse }: HubLink, user: LinkUser): Promise<void> {
     const { logger, clock } = this.#deps;
+    const { ended, leave } = user;
     const others = this.#othersThan(address);
-    if (others.length === 0) return;
-    const search = (reason: Reason, signal: AbortSignal): void => {
-      for (const other of others) void this.#search(other, { hub, reason, signal, leave });
+    const doubt = (isInDoubt: boolean): void => {
+      if (isInDoubt) this.#silent = address;
+      else if (this.#silent === address) this.#silent = undefined;
+      user.onDoubt(isInDoubt);
     };
-    const onSilent = createSwitch(ended, (signal) => search('silent', signal));
-    onAbort(ended, watchSilence(clock, pulse, onSilent));
+    const searchWay = createSwitch(ended, (signal) => {
+      void this.#search({ hub, reason: 'silent', signal, leave }, () => this.#findWay(address, signal, doubt));
+    });
+    const onChange = (isSilent: boolean): void => {
+      searchWay(isSilent);
+      if (!isSilent) doubt(false);
+    };
+    onAbort(ended, watchSilence(clock, pulse, { isWanted: () => others.length > 0 || user.hasStandby(), onChange }));
+    if (others.length === 0) return;
+    // Each other node has a search of its own, so that a silent one holds up no other.
+    const search = (reason: Reason, signal: AbortSignal): void => {
+      for (const other of others) {
+        const find = async (): Promise<string | undefined> => ((await this.#hasRegistry(other)) ? other : undefined);
+        void this.#search({ hub, reason, signal, leave }, find);
+      }
+    };
     const onCutOff = createSwitch(ended, (signal) => search('cut-off', signal));
     try {
       for await (const isCutOff of client.cutOff()) onCutOff(isCutOff);
@@ -85,36 +120,81 @@ export class HubChoice {
     onCutOff(false);
   }
 
-  /** Asks one other node again and again. Each has a search of its own, so that a silent one holds up no other. */
-  async #search(address: string, { hub, reason, signal, leave }: Search): Promise<void> {
+  /** Says whether a node lets this edge in at an address. It needs no method of the hub, so it works with every release. */
+  answers(address: string): Promise<boolean> {
+    return this.#ask(address, () => Promise.resolve(true));
+  }
+
+  async #search({ hub, reason, signal, leave }: Search, find: () => Promise<string | undefined>): Promise<void> {
     const { clock, random, logger } = this.#deps;
-    const { level, text, pauses } = moves[reason];
+    const { level, text } = moves[reason];
     const isOver = (): boolean => signal.aborted;
-    for (let round = reason === 'cut-off' ? 0 : -1; ; round += 1) {
-      if (round >= 0) await waitFor(clock, retryDelayMs(pauses, round, random), (wake) => onAbort(signal, wake));
+    let address: string | undefined;
+    for (let round = reason === 'cut-off' ? 0 : -1; address === undefined; round += 1) {
+      if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
       if (isOver()) return;
-      if ((await this.#isBetter(address, hub, reason)) && !isOver()) break;
+      address = await find();
     }
+    if (isOver()) return;
     logger[level](text, { hub, address });
     this.#next = address;
     leave();
   }
 
-  async #isBetter(address: string, hub: string, reason: Reason): Promise<boolean> {
-    const { open, clock, logger } = this.#deps;
+  /**
+   * Finds an address that answers while that of a silent link does not. Silence alone is no reason to move: a link is also silent behind a
+   * large part on a slow way, and an edge that moved each time would never finish it. So new connections are compared. The own address is
+   * dialed before and after the others, so that neither one lost packet nor the end of a cut of all ways decides.
+   */
+  async #findWay(own: string, signal: AbortSignal, doubt: (isInDoubt: boolean) => void): Promise<string | undefined> {
+    const { clock } = this.#deps;
+    let hasAnswered = false;
+    const dial = async (): Promise<void> => {
+      const fromMs = clock.now();
+      if (!(await this.answers(own))) return;
+      hasAnswered = true;
+      this.#lastAnswer = { atMs: clock.now(), tookMs: clock.now() - fromMs };
+      if (!signal.aborted) doubt(false);
+    };
+    const isInTime = async (usualMs: number): Promise<boolean> => {
+      if (!hasAnswered && !signal.aborted) await endsInTime(clock, promptMs + 2 * usualMs, dial());
+      return hasAnswered || signal.aborted;
+    };
+    const { atMs, tookMs } = this.#lastAnswer;
+    if (await isInTime(clock.now() - atMs < rememberMs ? tookMs : 0)) return undefined;
+    doubt(true);
+    const askedMs = clock.now();
+    const other = await this.#findAnswering(this.#othersThan(own));
+    return other === undefined || (await isInTime(clock.now() - askedMs)) ? undefined : other;
+  }
+
+  /** Dials all addresses at once, and resolves with the first that answers. */
+  #findAnswering(addresses: readonly string[]): Promise<string | undefined> {
+    return new Promise((resolve, reject) => {
+      const dials = addresses.map(async (address) => ((await this.answers(address)) ? resolve(address) : undefined));
+      Promise.all(dials).then(() => resolve(undefined), reject);
+    });
+  }
+
+  #hasRegistry(address: string): Promise<boolean> {
+    return this.#ask(address, async ({ client }) => {
+      const first = client.cutOff()[Symbol.asyncIterator]().next();
+      return (await within(this.#deps.clock, dialMs, first)).value === false;
+    });
+  }
+
+  /** Asks over a short connection, which does not replace the link of this edge at that node. No answer counts as false. */
+  async #ask(address: string, question: (link: HubLink) => Promise<boolean>): Promise<boolean> {
+    const { open, logger } = this.#deps;
     try {
-      // The address may lead to the node that has the working link.
       const link = await open([address], 'exchange');
       try {
-        // Silence alone is no reason to move. On a slow way, an edge that moved each time would never finish a large part.
-        if (reason === 'silent') return !(await within(clock, dialMs, link.client.isAlive(hub)));
-        const first = link.client.cutOff()[Symbol.asyncIterator]().next();
-        return (await within(clock, dialMs, first)).value === false;
+        return await question(link);
       } finally {
         await link.close();
       }
     } catch (error) {
-      logger.debug('another node of the hub does not answer', { address, error });
+      logger.debug('a node of the hub does not answer', { address, error });
       return false;
     }
   }

@@ -82,7 +82,16 @@ async function dialHub(
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
     (signal: AbortSignal) => tellHub((states) => client.devices(states, { signal }), host, services, signal),
   ];
-  const carrier = new LiveCarrier({ self: host.name, table, row: `$edge ${name}`, channels, clock, logger });
+  const reachesHub = (): Promise<boolean> => choice.answers(link.address);
+  const carrier = new LiveCarrier({
+    self: host.name,
+    table,
+    row: `$edge ${name}`,
+    channels,
+    reachesHub,
+    clock,
+    logger,
+  });
   const end = async (): Promise<void> => {
     ended.abort();
     carrier.stop();
@@ -92,7 +101,12 @@ async function dialHub(
   const close = (): void => {
     closing ??= end().catch((error: unknown) => logger.error('the link to the hub did not close in order', { error }));
   };
-  void choice.watch(link, ended.signal, close);
+  void choice.watch(link, {
+    ended: ended.signal,
+    leave: close,
+    hasStandby: () => carrier.hasStandby(),
+    onDoubt: (isInDoubt) => carrier.setInDoubt(isInDoubt),
+  });
   return {
     hub: link.hub,
     plan: (offered, signal) => client.plan({ offered }, { signal }),

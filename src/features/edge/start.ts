@@ -12,6 +12,7 @@ import { edgeHandlers } from './edge-service.js';
 import { FirstHolds, StoredPlan } from './edge-streams.js';
 import { HubPort } from './hub-port.js';
 import type { ResolvedEdgeOptions } from './options.js';
+import { closeSilentLinks } from './silent-links.js';
 import { SourcePaths } from './source-paths.js';
 import { startEdge } from './start-edge.js';
 import { followLabels } from '../devices/api/follow-labels.js';
@@ -84,5 +85,6 @@ function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, co
   const { rpc } = host.clusterParts;
   followLabels(host);
   rpc.register(edgeContract, edgeHandlers(host, streams, paths, codec), { id: 'node' });
-  rpc.register(edgeOffersContract, { list: () => [...paths.offers] }, { id: 'node' });
+  const checkLinks = (edge: string): void => closeSilentLinks(host, edge);
+  rpc.register(edgeOffersContract, { list: () => [...paths.offers], checkLinks }, { id: 'node' });
 }
