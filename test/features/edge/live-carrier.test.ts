@@ -1,10 +1,16 @@
 import assert from 'node:assert/strict';
+import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { echoOf, Outage, timeUntil } from '../../node/outages.js';
 
 const key = 'the key of the edge';
 const hubs = ['a', 'b', 'c'];
-const rights = { publish: ['/up'], answer: ['/command'], call: ['echo-hub'], serve: ['echo-edge'] };
+const rights = {
+  publish: ['/up', '/device/**'],
+  answer: ['/command', '/device/**'],
+  call: ['echo-hub'],
+  serve: ['echo-edge'],
+};
 
 /** A hub of three nodes, and an edge whose nodes have these nodes of the hub as addresses. `e1` carries. Its program runs on `app`. */
 async function start(ways: Readonly<Record<string, readonly string[]>>): Promise<SimCluster> {
@@ -40,6 +46,11 @@ describe('the carrier of an edge', () => {
     it(`is replaced within 5 s after its link is cut, if ${name} @slow`, async () => {
       const cluster = await start(ways);
       const { rpc, bus } = cluster.node('app');
+      const fleet = new SimFleet(cluster);
+      await cluster.settle(fleet.open(cluster.node('app')));
+      fleet.connect('app', 'p/a').subscribe();
+      const { devices } = cluster.node('c');
+      await cluster.settle(devices.get('p/a'));
       const seen: unknown[] = [];
       cluster.node('c').bus.subscribe('/up', ({ value }) => seen.push(value));
       let sent = 0;
@@ -51,9 +62,11 @@ describe('the carrier of an edge', () => {
       cluster.network.faults.cut('e1', 'a');
       await cluster.pass(5000);
       await assertAnswered(cluster);
+      assert.equal((await cluster.settle(devices.command('p/a', 'fan', 2), 1000)).status, 'replied');
       cluster.network.faults.heal();
       await cluster.pass(20_000);
       await assertAnswered(cluster);
+      assert.equal((await cluster.settle(devices.get('p/a'))).state, 'online');
       assert.ok(calls.longestMs <= 5000, `${calls.longestMs} ms`);
       assert.equal(new Set(seen).size, seen.length);
       assert.ok(seen.includes(sent - 1));
