@@ -11,6 +11,7 @@ import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { onGrid } from '../../core/time/grid.js';
+import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { HostNode } from '../../host/host-node.js';
 import type { DenyReport } from './admin-rows.js';
@@ -33,7 +34,7 @@ export class SharedDenyList {
     this.#list = list;
     this.#onChange = onChange;
     this.#log = new LimitedLog(node.parts.logger, node.parts.clock);
-    this.#table = node.parts.storage?.state.table('mqtt-deny-1');
+    this.#table = node.parts.storage && createExemptTable(node.parts.storage.state, 'mqtt-deny-1');
   }
 
   /** Reads the stored list and those of the other brokers. Returns the function that stops it. */
@@ -130,7 +131,7 @@ export class SharedDenyList {
   }
 
   #compare(): void {
-    this.#list.sweep();
+    for (const key of this.#list.sweep()) this.#unstored.set(key, undefined);
     this.#storeAgain();
     const peers = this.#peers();
     this.#round += 1;

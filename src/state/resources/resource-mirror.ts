@@ -6,6 +6,7 @@ import { bytesToText, textToBytes } from '../../core/text.js';
 import { waitUntil } from '../../core/time/waiting.js';
 import type { Registry, RegistryEvent } from '../registry/api.js';
 import type { DataKeys } from '../../host/data-keys.js';
+import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { headPath, ResourceLog, resourceRoot } from './resource-log.js';
 
@@ -191,7 +192,7 @@ function explainAbsence(error: unknown): ClusterError {
 
 /** New parts, then the head, then the deletions: the copy is complete after a crash at any point. A part never changes. */
 async function save(store: StateStore, keys: ReadonlyMap<string, string>): Promise<void> {
-  const table = store.table(tableName);
+  const table = createExemptTable(store, tableName);
   const added = [...keys.keys()].filter((path) => path !== headPath && !table.has(path));
   const removed = Array.from(table.entries(), ([path]) => path).filter((path) => !keys.has(path));
   for (const path of [...added, headPath, ...removed]) {

@@ -2,6 +2,7 @@ import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { entryToText, type TakerEntry, textToEntry, toAwaited } from './taker-entry.js';
 import type { KnownTakers } from './taker-list.js';
@@ -77,7 +78,7 @@ export class TakerMemory {
 
   /** Returns true if it has changed something. The revision comes last, so that it never claims more than the table has. */
   #write({ salt, revision, takers }: KnownTakers): boolean {
-    const table = this.#deps.store.table(tableName);
+    const table = createExemptTable(this.#deps.store, tableName);
     const gone = Array.from(table.entries(), ([key]) => key).filter((key) => key !== registryKey && !takers.has(key));
     let isChanged = gone.length > 0;
     const put = (key: string, text: string): void => {

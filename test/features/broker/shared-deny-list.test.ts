@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { mock } from 'node:test';
 import { DenyList } from '../../../src/features/broker/access/deny-list.js';
 import { SharedDenyList } from '../../../src/features/broker/shared-deny-list.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { fillStore } from '../../fill-store.js';
 
 const client = { clientId: 'meter-7-b', user: 'anna', remote: '10.1.2.3:4711' };
 const anna = { by: 'user', value: 'anna' } as const;
@@ -31,6 +33,23 @@ describe('the deny list of a cluster', () => {
     await cluster.pass(11_000);
     cluster.failPower();
     assert.ok((await start(cluster, 'a')).list.denies(client));
+  });
+
+  it('is stored in a full state store, and leaves it when it has ended long ago', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const first = await start(cluster, 'a');
+    fillStore(cluster.node('a'));
+    await cluster.settle(first.shared.deny(anna));
+    cluster.failPower();
+    const { list, shared } = await start(cluster, 'a');
+    assert.ok(list.denies(client));
+    await cluster.settle(shared.allow(anna));
+    const { clock, storage } = cluster.node('a').parts;
+    const laterMs = clock.wallMs() + 31 * 86_400_000;
+    mock.method(clock, 'wallMs', () => laterMs);
+    await cluster.pass(6000);
+    mock.restoreAll();
+    assert.equal(storage?.state.table('mqtt-deny-1').size, 0);
   });
 
   it('refuses by id, user, address and pattern on every node, until its end', async () => {

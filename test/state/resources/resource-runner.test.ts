@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
 import { findOpening } from '../../../src/host/opening-ports.js';
 import type { ResourceKind } from '../../../src/host/resource-kind.js';
+import { fillStore } from '../../fill-store.js';
 import { Plant, recordingKind } from './plant.js';
 
 describe('resources on their nodes', function () {
@@ -173,6 +174,20 @@ describe('resources on their nodes', function () {
     node.resources.define('k', recordingKind(calls));
     await plant.settle(node.startup.whenReady());
     assert.deepEqual(calls, ['start x 2']);
+  });
+
+  it('reach a full state store, so that a start without the registry brings no deleted account back', async () => {
+    const plant = await Plant.of({ a: {}, b: { data: 'data' } });
+    await plant.apply('{ kind: account, name: e, key: a very long secret text }');
+    await plant.pass(1000);
+    fillStore(plant.node('b'));
+    await plant.done(plant.resources.delete(['account/e']));
+    await plant.pass(1000);
+    plant.failPower('b');
+    plant.registry.cutOff('b');
+    const node = await plant.add('b', { data: 'data' });
+    await plant.settle(node.startup.whenReady());
+    assert.equal(node.parts.access.accounts.has('e'), false);
   });
 
   it('run from the disk while the only voter is away, and say that it must return', async () => {

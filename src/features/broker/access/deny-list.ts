@@ -116,14 +116,17 @@ export class DenyList {
     return true;
   }
 
-  /** Forgets rules that ended long ago. */
-  sweep(): void {
+  /** Forgets rules that ended long ago, and returns their keys. */
+  sweep(): readonly string[] {
+    const keys: string[] = [];
     for (const key of this.#tests.keys()) if (!this.#isActive(this.#records.get(key))) this.#tests.delete(key);
     for (const [key, record] of this.#records) {
       if (!this.#isOutdated(record)) continue;
       this.#records.delete(key);
       this.#toggle(record);
+      keys.push(key);
     }
+    return keys;
   }
 
   #matches(client: DeniedClient, counts: (record: DenyRecord | undefined) => boolean): boolean {

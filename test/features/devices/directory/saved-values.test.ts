@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+import { fillStore } from '../../../fill-store.js';
 
 const names = ['a', 'b', 'c'];
 const port = { clientId: 'one', remote: '10.0.0.1:1', command: () => Promise.resolve(), drop: () => undefined };
@@ -56,6 +57,16 @@ describe('the last values that the last node of a cluster has saved at its stop'
       assert.equal((await cluster.settle(cluster.node('a').devices.get('p/again'))).state, 'unknown');
     });
   }
+
+  it('are stored in a full state store too @slow', async () => {
+    await start(...names);
+    await cluster.settle(cluster.node('a').devices.put('p/same'));
+    await stop('a', 'c');
+    fillStore(cluster.node('b'));
+    await save(['same'], { level: 2 });
+    await start(...names);
+    assert.deepEqual(await read('same'), [{ level: 2 }]);
+  });
 
   it('of two stops stay apart, so that a removal between them ends only the earlier ones @slow', async () => {
     await start(...names);

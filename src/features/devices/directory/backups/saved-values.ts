@@ -1,3 +1,4 @@
+import { createExemptTable } from '../../../../io/storage/state/exempt-table.js';
 import type { StateStore, StateTable } from '../../../../io/storage/state-store.js';
 import { noActivity, tooManyText } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
@@ -22,7 +23,7 @@ export class SavedValues {
   constructor(context: DirectoryContext, store: StateStore, wire: DirectoryWire) {
     this.#context = context;
     this.#store = store;
-    this.#table = store.table('last values');
+    this.#table = createExemptTable(store, 'last values');
     this.#wire = wire;
   }
 
