@@ -15,8 +15,18 @@ export class ForeignTakers {
   readonly #takers: Takers;
   readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
   readonly #unlisten: readonly Unlisten[];
+  readonly #forgetRemoved: (name: string) => Promise<void>;
+  /** The streams whose homes are being asked. */
+  readonly #asked = new Set<string>();
 
-  constructor(directory: StreamDirectory, takers: Takers, clock: Clock) {
+  /** `forgetRemoved` asks the home of a stream, and never rejects. */
+  constructor(
+    directory: StreamDirectory,
+    takers: Takers,
+    clock: Clock,
+    forgetRemoved: (name: string) => Promise<void>,
+  ) {
+    this.#forgetRemoved = forgetRemoved;
     this.#directory = directory;
     this.#takers = takers;
     this.#unlisten = [
@@ -38,11 +48,18 @@ export class ForeignTakers {
     for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#look(name);
   }
 
+  /** A home that is back without its stream may have crashed in the middle of a removal. */
+  #askHome(name: string, home: string): void {
+    if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === home)) return;
+    this.#asked.add(name);
+    void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
+  }
+
   #look(name: string): void {
     const place = this.#directory.find(name);
     const known = this.#claims.get(name);
     // A stream counts also while its home is away.
-    if (place?.present === false) return;
+    if (place?.present === false) return known && this.#askHome(name, place.home);
     const patterns = place?.definition.topics;
     if (patterns === undefined) {
       if (this.#claims.delete(name)) void this.#takers.remove('stream', name);

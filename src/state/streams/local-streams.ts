@@ -27,6 +27,7 @@ import {
   listStateDeletions,
   type StoredStream,
   streamsTable,
+  tryWriteRow,
   writeRow,
 } from './opening/stream-rows.js';
 import { LogSource } from './reading/log-source.js';
@@ -165,6 +166,12 @@ export class LocalStreams implements StreamHost {
   /** True while a stream without copies or a removed one has its files here. */
   usesLog(name: string): boolean {
     return this.#rows.has(name) || this.closed.isDeleting(name);
+  }
+
+  /** True if this node has noted the removal of the stream with this id, and has no records of that name. */
+  isRemoved(name: string, id: string): boolean {
+    const isNoted = this.#copies?.isRemoved(id) === true || this.closed.listed.has(name, id);
+    return isNoted && this.#parts.isStarting?.() !== true && !this.#hasRecords(name);
   }
 
   names(): readonly string[] {
@@ -306,6 +313,7 @@ export class LocalStreams implements StreamHost {
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
+    this.closed.listed.add(name, stream.home.log.id);
     await this.#drop(name, stream);
   }
 
@@ -470,10 +478,6 @@ export class LocalStreams implements StreamHost {
   }
 
   #tryWrite(name: string, stored: StoredStream): void {
-    try {
-      writeRow(this.#rows, name, stored);
-    } catch (error) {
-      this.#parts.logger.info('the next gap of a stream may begin too early', { stream: name, error });
-    }
+    tryWriteRow(this.#rows, name, stored, this.#parts.logger);
   }
 }

@@ -100,6 +100,7 @@ export class NodeStreams implements Streams {
     parts.takers?.serveStreams({
       append: createKeptAppends(this.#streamParts),
       holdersOf: (stream) => parts.directory.holdersOf(stream),
+      isRemoved: (stream, id) => parts.local?.isRemoved(stream, id) === true && !parts.directory.find(stream),
     });
   }
 
@@ -137,7 +138,7 @@ export class NodeStreams implements Streams {
     checkStreamName('the name of a stream', name);
     const given = readDefinition(definition);
     const { directory, usualCopies } = this.#parts;
-    await this.#forgetRemoved(name);
+    await this.forgetRemoved(name);
     if (directory.find(name) === undefined) await this.#create(name, given);
     const place = directory.find(name);
     if (place === undefined) return true;
@@ -217,7 +218,7 @@ export class NodeStreams implements Streams {
 
   async open(name: string): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
-    await this.#forgetRemoved(name);
+    await this.forgetRemoved(name);
     const { directory } = this.#parts;
     const holder = (await this.#waitForHolders(name)) ?? (await this.#findListedNode(name));
     if (directory.find(name) !== undefined) return this.#use(name);
@@ -226,7 +227,7 @@ export class NodeStreams implements Streams {
   }
 
   async list(): Promise<readonly StreamInfo[]> {
-    await Promise.all(Array.from(this.#parts.directory.names(), (name) => this.#forgetRemoved(name)));
+    await Promise.all(Array.from(this.#parts.directory.names(), (name) => this.forgetRemoved(name)));
     const names = [...this.#parts.directory.names()].toSorted();
     return Promise.all(names.map((name) => this.#infoOf(name)));
   }
@@ -251,7 +252,7 @@ export class NodeStreams implements Streams {
 
   async remove(name: string): Promise<void> {
     if (!(await this.#removeOrphan(name))) {
-      await this.#forgetRemoved(name);
+      await this.forgetRemoved(name);
       const listed = await this.#findListedNode(name);
       // Nodes without the switch may have removed it, and reports still wait for it then.
       if (this.#parts.directory.find(name) === undefined) {
@@ -329,7 +330,7 @@ export class NodeStreams implements Streams {
   }
 
   /** A stream may be removed while this node is away. It is remembered here, and its home says that there is none. */
-  async #forgetRemoved(name: string): Promise<void> {
+  async forgetRemoved(name: string): Promise<void> {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;

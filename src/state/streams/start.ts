@@ -9,6 +9,7 @@ import { canGenerate } from '../../io/codec/generate.js';
 import { LayoutDecoder } from '../../io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Logs } from '../../io/storage/log.js';
+import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
@@ -49,7 +50,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const extension = createExtension(() => streams);
   const codec = createMsgpackCodec(host.options);
   const { clock, logger, secrets } = environment;
-  const homes = storage && new PatientTable(storage.state.table('stream homes'), clock);
+  const homes = storage && new PatientTable(createExemptTable(storage.state, 'stream homes'), clock);
   const directory = new StreamDirectory(self, streamTable, homes);
   const logs = storage && reportDrops(storage.logs, concernsOf(host));
   let isStarting = true;
@@ -78,7 +79,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   isStarting = false;
   extension.start(codec);
   const takers = keeperOf(host);
-  const foreignTakers = takers && new ForeignTakers(directory, takers, clock);
+  const foreignTakers = takers && new ForeignTakers(directory, takers, clock, (name) => streams.forgetRemoved(name));
   const stop = async (): Promise<void> => {
     foreignTakers?.stop();
     scheduler?.stop();

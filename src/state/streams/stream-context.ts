@@ -107,6 +107,8 @@ export interface AdoptedStream {
 /** Keeps the files of streams with copies, and decides when this node is their home. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
+  /** True if this node has noted the removal of the stream with this id. */
+  isRemoved(id: string): boolean;
   create(stream: string, definition: StreamDefinition): Promise<void>;
   /** Makes a stream with copies of one without. `release` closes that one, and returns what must be stored together with the new row. */
   adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;

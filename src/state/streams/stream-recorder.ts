@@ -71,7 +71,7 @@ export class StreamRecorder {
       miss: (sinceMs) => this.#miss(sinceMs),
     };
     this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, home.name, topics, sink);
-    this.#claim = parts.takers?.claim({ kind: 'stream', name: home.name, patterns: topics });
+    this.#claim = parts.takers?.claim({ kind: 'stream', name: home.name, patterns: topics, streamId: home.log.id });
     this.#tryWriteMissed();
   }
 

@@ -60,6 +60,8 @@ export interface ServedStreams {
   append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
   /** The home and the copies that this node last knew of, also those that are away. */
   holdersOf(stream: string): readonly string[];
+  /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
+  isRemoved(stream: string, id: string): boolean;
 }
 
 /** What became of an output. */
@@ -77,6 +79,8 @@ export interface Taker {
   readonly kind: TakerKind;
   readonly name: string;
   readonly patterns: readonly string[];
+  /** Tells a stream from a removed one of the same name. Only its home lists it. */
+  readonly streamId?: string | undefined;
   /** The group of a bridge or rule. Its strategy chooses the node for each event. */
   readonly group?: string;
   /** Where a rule keeps its state. If it runs on few nodes, the others keep copies of these. */

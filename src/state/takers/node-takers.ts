@@ -101,6 +101,7 @@ export class NodeTakers implements Takers, TakerDirectory {
       list: this.#list,
       newSalt,
       announce: () => this.#announce(),
+      isRemoved: (stream, id) => this.#streams?.isRemoved(stream, id) === true,
     });
   }
 

@@ -31,6 +31,8 @@ export interface OwnTakersDeps {
   readonly newSalt: () => string;
   /** Resolves when every other node has the changes of the list, or has lost its lease. */
   readonly announce: () => Promise<void>;
+  /** See `ServedStreams.isRemoved`. */
+  readonly isRemoved: (stream: string, id: string) => boolean;
 }
 
 /** A program may have dropped a bridge or rule between two starts. The node waits this long for its claim. */
@@ -131,7 +133,7 @@ export class OwnTakers {
 
   /** Writes what the list lacks. */
   sync(): void {
-    this.#isRepairDue ||= this.#findAllWrites().length > 0;
+    this.#isRepairDue ||= this.#findAllWrites().length > 0 || this.#findRemovedStreams().length > 0;
     if (this.#isRepairDue || this.#waiting.length > 0 || this.#deps.list.earlier !== undefined) this.#startSync();
   }
 
@@ -182,6 +184,7 @@ export class OwnTakers {
     const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
     await list.check();
     const isCarried = list.earlier !== undefined && (await this.#carryOver(list.earlier));
+    const removed = this.#isRepairDue ? this.#findRemovedStreams() : [];
     const writes = this.#isRepairDue
       ? this.#findAllWrites()
       : this.#findWrites(
@@ -192,7 +195,9 @@ export class OwnTakers {
     await this.#commit(writes);
     for (const own of claims) this.#new.delete(own);
     for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
-    if (writes.length > 0) await list.check();
+    // A new stream may take the name meanwhile.
+    for (const found of removed) await this.#commit([{ type: 'delete', path: found.path }], [found]);
+    if (writes.length + removed.length > 0) await list.check();
     return isCarried || writes.some(({ type }) => type === 'put');
   }
 
@@ -243,6 +248,14 @@ export class OwnTakers {
       if (list.salt === undefined) throw new ClusterError('unavailable', 'the list of takers was deleted meanwhile');
     }
     return true;
+  }
+
+  /** The entries that an interrupted removal has left. */
+  #findRemovedStreams(): readonly RegistryCondition[] {
+    const { list, isRemoved } = this.#deps;
+    return [...list.entries]
+      .filter(([, { name, streamId }]) => streamId !== undefined && isRemoved(name, streamId))
+      .map(([path]) => ({ path, revision: list.revisionOf(path) }));
   }
 
   #findAllWrites(): readonly RegistryWrite[] {
@@ -302,6 +315,8 @@ export class OwnTakers {
     const id = takerId(entry);
     if (this.#own.get(id) !== own) return false;
     if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
+    // Another stream of this name has replaced the entry, and has given way since or will do so.
+    if (entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId) return true;
     const isSame = (other: TakerEntry | undefined): boolean =>
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
     return this.#new.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));

@@ -22,8 +22,9 @@ export interface TakerEntry extends Taker {
 }
 
 /** The entry that stands for a taker until it is back. */
-export function toAwaited({ kind, name, patterns, group }: Taker): TakerEntry {
-  return { kind, name, patterns, ...(group !== undefined && { group }), isAwaited: true };
+export function toAwaited({ kind, name, patterns, streamId, group }: Taker): TakerEntry {
+  const details = { ...(streamId !== undefined && { streamId }), ...(group !== undefined && { group }) };
+  return { kind, name, patterns, ...details, isAwaited: true };
 }
 
 /** False for the keys below the root that name no taker. */
@@ -43,8 +44,9 @@ export function entryToPath({ kind, name, node, isAwaited }: Omit<TakerEntry, 'p
 }
 
 /** Equal entries have equal texts. */
-export function entryToText({ kind, name, patterns, group, node, roles, isPlain, isAwaited }: TakerEntry): string {
-  return JSON.stringify({ kind, name, patterns, group, node, roles, isPlain, isAwaited });
+export function entryToText(entry: TakerEntry): string {
+  const { kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited } = entry;
+  return JSON.stringify({ kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited });
 }
 
 /** Throws for a value that this release did not write. */

@@ -100,6 +100,11 @@ export class TakerList {
     return this.#revisions.has(path);
   }
 
+  /** 0 for a key that is missing. */
+  revisionOf(path: string): number {
+    return this.#revisions.get(path) ?? 0;
+  }
+
   /** Lets these takers count until `releaseEarlier`, or until the registry shows their salt. */
   holdEarlier(known: KnownTakers): void {
     const takers = new Map(Array.from(known.takers, ([id, entry]) => [id, toAwaited(entry)]));

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { LogStateStore } from '../../../src/io/storage/state/log-state-store.js';
 import { heldTable } from '../../../src/state/streams/opening/stream-rows.js';
+import { fillStore } from '../../fill-store.js';
 import { HolderCluster } from './holder-cluster.js';
 
 /** Fills the store so far that the rows of its streams are no small table, as with some thousand streams. */
@@ -22,6 +24,52 @@ describe('a strict stream and a full state store', () => {
     nodes.cluster.kill('a', 'reset');
     assert.equal((await nodes.append('b', 'after')).copies, 2);
     assert.deepEqual(await nodes.read('c'), ['before', 'after']);
+    nodes.killAll();
+  });
+
+  it('gets a consumer that the store of its home has taken', async () => {
+    const nodes = new HolderCluster(['a', 'b']);
+    await nodes.start('a', 'b');
+    await nodes.define('a', { copies: 2, strict: true });
+    await nodes.append('a', 'before');
+    fillStore(nodes.cluster.node('b'));
+    const warnings = mock.method(nodes.cluster.node('a').parts.logger, 'warn');
+    await nodes.use('a', async (stream) => stream.consumer('new', { from: 'start' }).handle(() => undefined));
+    await nodes.cluster.pass(3000);
+    assert.equal((await nodes.append('a', 'after')).copies, 2);
+    assert.deepEqual(
+      warnings.mock.calls.map((call) => call.arguments[0]),
+      [],
+    );
+    nodes.killAll();
+  });
+});
+
+describe('a full state store', () => {
+  it('notes the removal of a stream for a holder that is away', async () => {
+    const nodes = new HolderCluster(['a', 'b']);
+    await nodes.start('a', 'b');
+    await nodes.define('a', { copies: 2 });
+    nodes.cluster.kill('b', 'reset');
+    fillStore(nodes.cluster.node('a'));
+    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
+    nodes.killAll();
+    await nodes.start('a', 'b');
+    assert.deepEqual(nodes.holders(), []);
+    nodes.killAll();
+  });
+
+  it('remembers the home of a stream and the takers', async () => {
+    const nodes = new HolderCluster(['a', 'b'], { copies: 2 });
+    await nodes.start('a', 'b');
+    fillStore(nodes.cluster.node('b'));
+    await nodes.define('a', { copies: 1, topics: ['/in'] });
+    await nodes.cluster.pass(1000);
+    const state = nodes.cluster.node('b').parts.storage?.state;
+    assert.deepEqual(
+      [state?.table('stream homes').has('jobs'), state?.table('takers').has('stream jobs')],
+      [true, true],
+    );
     nodes.killAll();
   });
 });

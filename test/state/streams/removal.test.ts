@@ -31,8 +31,9 @@ function heal(...names: readonly string[]): void {
 const remove = (node = 'a') => nodes.cluster.settle(nodes.cluster.node(node).streams.remove('jobs'));
 
 /** Node b misses the removal, and then is the home alone. */
-async function missRemoval(): Promise<void> {
-  await begin({ copies: 2 });
+async function missRemoval(others: readonly string[] = []): Promise<void> {
+  await begin({ copies: 2 }, others);
+  for (const name of others) nodes.cluster.kill(name, 'reset');
   nodes.cluster.kill('b', 'reset');
   await remove();
   nodes.killAll();
@@ -171,6 +172,79 @@ describe('the removal of a stream', () => {
       assert.deepEqual(since.length > 0 ? values.toSpliced(1, 1) : values, ['new', ...since]);
     });
   }
+
+  for (const [kind, settings] of [
+    ['no', undefined],
+    ['a copied', { copies: 2 }],
+    ['a strict', strict],
+  ] as const) {
+    it(`spares later records whose home has crashed, if the others have ${kind} new stream of that name`, async () => {
+      await missRemoval();
+      await nodes.append('b', 'since');
+      nodes.killAll();
+      await nodes.start('a');
+      if (settings !== undefined) await nodes.define('a', settings);
+      await nodes.start('b');
+      await nodes.cluster.pass(15_000);
+      assert.equal((await nodes.append('a', 'later')).copies, 2);
+      assert.deepEqual((await nodes.read('a')).slice(1), ['since', 'later']);
+      await remove();
+      await assertGone({ copies: 2 });
+    });
+  }
+
+  for (const [kind, settings] of [
+    ['with copies', { copies: 2 }],
+    ['that has become strict', strict],
+  ] as const) {
+    for (const crashed of [['b'], ['b', 'c']]) {
+      it(`spares the later records of a stream ${kind} after a crash of ${crashed.join(' and ')}`, async () => {
+        await missRemoval(['c']);
+        await nodes.start('c');
+        await nodes.define('b', settings);
+        await nodes.cluster.pass(2000);
+        assert.equal((await nodes.append('b', 'since')).copies, 2);
+        await nodes.start('a');
+        for (const name of crashed) nodes.cluster.kill(name, 'reset');
+        await nodes.start(...crashed.slice(1));
+        await nodes.cluster.pass(15_000);
+        if (crashed.length === 1) assert.deepEqual((await nodes.read('a')).slice(1), ['since']);
+        await nodes.start('b');
+        await nodes.cluster.pass(15_000);
+        assert.equal((await nodes.append('a', 'later')).copies, 2);
+        assert.deepEqual((await nodes.read('a')).slice(1), ['since', 'later']);
+      });
+    }
+
+    it(`spares the later records of a stream ${kind} whose home asks for a new copy`, async () => {
+      await missRemoval(['c']);
+      await nodes.start('c');
+      await nodes.define('b', settings);
+      await nodes.cluster.pass(2000);
+      await nodes.append('b', 'since');
+      await nodes.start('a');
+      nodes.cluster.kill('c', 'reset');
+      await nodes.cluster.pass(15_000);
+      assert.equal((await nodes.append('a', 'later')).copies, 2);
+      assert.deepEqual((await nodes.read('a')).slice(1), ['since', 'later']);
+    });
+  }
+
+  it('reaches a holder with old records from a term without the node that removes it', async () => {
+    await begin({ copies: 2 }, ['c']);
+    await nodes.stop('a');
+    await nodes.cluster.pass(3000);
+    await nodes.append('b', 'without a');
+    nodes.cluster.kill('b', 'reset');
+    await nodes.start('a');
+    await nodes.cluster.pass(5000);
+    await nodes.stop('c');
+    await nodes.cluster.pass(3000);
+    await remove();
+    await nodes.start('b', 'c');
+    await nodes.cluster.pass(3000);
+    await assertGone({ copies: 2 });
+  });
 
   it('frees the room, but fails, while a holder is away and no disk can note it', async () => {
     await begin({ copies: 2 });

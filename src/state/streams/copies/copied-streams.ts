@@ -93,6 +93,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#holders.has(stream);
   }
 
+  isRemoved(id: string): boolean {
+    return this.#removed.has(id);
+  }
+
   /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
     const known = this.#holders.get(stream);
@@ -143,12 +147,13 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     if (holder.home === undefined && !(await holder.isOrphan())) {
       throw new ClusterError('unavailable', `node ${this.#parts.self} is not the home of stream ${stream}`);
     }
-    await this.#removed.announce(holder.row, holder.remove(true));
+    await this.#removed.announce(holder.row, holder.remove());
   }
 
   status({ stream, id, resigning }: StatusRequest): Promise<HolderStatus> {
     if (resigning !== undefined) this.#holders.get(stream)?.home?.copies.dismiss(resigning);
-    if (this.#removed.has(id)) return Promise.resolve({ kind: 'removed', by: this.#removed.findRemover(id) });
+    const note = this.#removed.find(id);
+    if (note !== undefined) return Promise.resolve({ kind: 'removed', ...note });
     return Promise.resolve(this.#holders.get(stream)?.status() ?? { kind: 'none' });
   }
 
@@ -191,24 +196,24 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(stream, id).tryDisk(needsRoom === true);
   }
 
-  async drop({ stream, id, by }: Removal): Promise<DropAnswer> {
+  async drop(removal: Removal): Promise<DropAnswer> {
+    const { stream, id } = removal;
     const holder = this.#holders.get(stream);
-    this.#removed.add({ stream, id, by });
+    this.#removed.add(removal);
     if (holder?.row.id === id) {
       if (holder.home !== undefined) {
         this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
       }
-      await holder.remove();
+      await holder.remove(removal);
     }
     return this.#removed.answer({ stream, id });
   }
 
   async dropLate(removal: Removal): Promise<void> {
     const { stream, id } = removal;
-    const text = (await this.#find(stream, id).removeLate(removal))
-      ? 'another node has removed a stream, so its home deletes it too'
-      : 'a stream goes on, because it was used after a removal that this node missed: remove it again if nobody needs it';
-    this.#parts.logger.warn(text, { stream });
+    if (await this.#find(stream, id).removeLate(removal)) {
+      this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
+    }
   }
 
   #waitForHome(stream: string): Promise<boolean> {

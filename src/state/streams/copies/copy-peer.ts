@@ -19,11 +19,16 @@ export interface StreamIdentity {
   readonly id: string;
 }
 
-/** Says that a stream was removed. */
-export interface Removal extends StreamIdentity {
+/** What a node knows of the removal of a stream. */
+export interface RemovalNote {
   /** A node that has been no holder since, if possible the one that removed it. Earlier releases name none. */
   readonly by?: string | undefined;
+  /** What the node that removed it knew of its terms; see `termsToHistory`. Earlier releases leave it out. */
+  readonly history?: string | undefined;
 }
+
+/** Says that a stream was removed. */
+export interface Removal extends StreamIdentity, RemovalNote {}
 
 /** Asks a node what it has of a stream. */
 export interface StatusRequest extends StreamIdentity {
@@ -73,13 +78,12 @@ export interface WaitingStatus extends TermHistory {
 export type HolderStatus =
   | HomeStatus
   | WaitingStatus
+  | ({ readonly kind: 'removed' } & RemovalNote)
   | {
-      readonly kind: 'none' | 'removed';
+      readonly kind: 'none';
       readonly isFailing?: boolean;
       readonly isStopping?: boolean;
       readonly lastTerm?: number | undefined;
-      /** With `removed`: see `Removal.by`. */
-      readonly by?: string | undefined;
     };
 
 /** Names some records of a stream. */

@@ -7,10 +7,11 @@ import {
   type Term,
   type TermHistory,
 } from '../machine/term-history.js';
+import { toNextId } from '../machine/removal-history.js';
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
-import { logName, repairsLogName, toLogOptions } from '../definition.js';
+import { logName, repairsLogName, textOf, toLogOptions } from '../definition.js';
 import { isKeptAlike, toEarlier } from '../keeping.js';
 import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
 import { isBefore, type StreamPlace } from '../stream-directory.js';
@@ -249,6 +250,17 @@ export class HeldStream {
     await store.stored();
   }
 
+  /** Takes the id and the definition of the home, whose log begins with the one here. Resolves with false if that is another stream. */
+  async follow({ id, definition }: StreamFacts, format: 2 | undefined): Promise<boolean> {
+    if (id === toNextId(this.#row.id)) await this.save({ id });
+    if (id !== this.#row.id) return false;
+    if (textOf(definition) !== textOf(this.#row.definition) || (format ?? 1) > this.#row.format) {
+      await this.save({ definition, format: format ?? this.#row.format });
+      await this.reopenWhole();
+    }
+    return true;
+  }
+
   /** See `HeldRow.confirmed`. Never rejects. */
   async markConfirmed(confirmed: ConfirmedMark): Promise<void> {
     try {
@@ -294,7 +306,7 @@ export class HeldStream {
         ...changes,
       ]);
     } else if (terms !== undefined) await this.save({ terms }, changes);
-    else if (changes.length > 0) store.write(changes);
+    else if (changes.length > 0) store.write(changes, 'exempt');
     for (const batch of batches) {
       if (batch.first !== this.log.next) {
         throw new ClusterError('conflict', `the copy of stream ${stream} ends at ${this.log.next}, not ${batch.first}`);

@@ -1,6 +1,6 @@
 import { findFork, holdersOfTerm, isBetterHome, reachedTerms, type Candidate } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
-import type { HolderStatus, HomeStatus, WaitingStatus } from './copy-peer.js';
+import type { HolderStatus, HomeStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** What a node said when it was asked for a stream. */
@@ -27,7 +27,8 @@ export class OtherHolders {
   readonly working: readonly string[];
   /** Those that have shown all that they have, or hold back only records of an earlier term. */
   readonly heard: readonly string[];
-  readonly isRemoved: boolean;
+  /** From the nodes that know the stream as removed. */
+  readonly removals: readonly RemovalNote[];
   /** For a strict stream, a home that has missed the change to `strict` does not count. */
   readonly hasHome: boolean;
   /** The ids of those that have the stream; `undefined` for a node of an earlier release. */
@@ -59,7 +60,7 @@ export class OtherHolders {
     const isHeard = ({ status }: (typeof answers)[number]): boolean =>
       !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
     this.heard = answers.filter(isHeard).map(({ node }) => node);
-    this.isRemoved = answers.some(({ status }) => status.kind === 'removed');
+    this.removals = answers.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
     this.hasHome = answers.some(({ status }) => {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
       return isSameStream(row, status);

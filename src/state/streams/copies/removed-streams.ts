@@ -1,11 +1,14 @@
 import { bytesToText, textToBytes } from '../../../core/text.js';
+import { createExemptTable } from '../../../io/storage/state/exempt-table.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
-import { holdersOfTerm } from '../machine/term-history.js';
+import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.js';
+import { findTerm, holdersOfTerm } from '../machine/term-history.js';
 import { unstoredRemovalError } from '../opening/closed-streams.js';
 import { PatientTable } from '../patient-table.js';
 import type { CopyParts } from './copy-context.js';
-import type { DropAnswer, Removal, StreamIdentity } from './copy-peer.js';
+import type { DropAnswer, Removal, RemovalNote, StreamIdentity } from './copy-peer.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
+import { StrictEntry } from './strict-entry.js';
 
 /** The ids of removed streams with copies. Without them, a node that was away would bring such a stream back. */
 export class RemovedStreams {
@@ -15,7 +18,7 @@ export class RemovedStreams {
 
   constructor(parts: CopyParts) {
     this.#parts = parts;
-    this.#table = parts.store.table('removed streams');
+    this.#table = createExemptTable(parts.store, 'removed streams');
     this.#ids = new PatientTable(this.#table, parts.clock);
   }
 
@@ -23,47 +26,54 @@ export class RemovedStreams {
     return this.#ids.get(id) !== undefined;
   }
 
-  /** See `Removal.by`. */
-  findRemover(id: string): string | undefined {
+  find(id: string): RemovalNote | undefined {
     const note = this.#ids.get(id);
-    return note === undefined || note.length === 0 ? undefined : bytesToText(note);
+    if (note === undefined) return undefined;
+    const [by, history] = note.length === 0 ? [] : bytesToText(note).split('\n');
+    return { by, history };
   }
 
   /** It counts at once, also if the disk refuses it. */
-  add({ stream, id, by = this.#parts.self }: Removal): void {
-    if (!this.has(id)) this.#ids.put(id, textToBytes(by));
+  add({ stream, id, by = this.#parts.self, history }: Removal): void {
+    if (!this.has(id)) this.#ids.put(id, textToBytes(history === undefined ? by : `${by}\n${history}`));
     this.#parts.directory.forgetHome(stream);
+  }
+
+  /** Like `add`, for a stream that this node holds. Without the `note` of another node, this one removes it. */
+  addHeld({ stream, id, terms }: HeldRow, note: RemovalNote | undefined): void {
+    this.add({ ...(note ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
   }
 
   /** Returns true if that home serves a removed stream, and tells it so. If it misses that, its next contact repeats it. */
   tellIfRemoved(home: string, stream: string, id = ''): boolean {
-    if (!this.has(id)) return false;
-    const by = this.#isMovingIn(stream) ? undefined : this.findRemover(id);
-    void Promise.allSettled([this.#parts.peer(home).dropLate({ stream, id, by })]);
+    const note = this.find(id);
+    if (note === undefined) return false;
+    const by = this.#isMovingIn(stream) ? undefined : note.by;
+    void Promise.allSettled([this.#parts.peer(home).dropLate({ stream, id, by, history: note.history })]);
     return true;
   }
 
-  /** For a home that has missed a removal. True if it may have records from after it, or is about to get some. */
-  isInUse({ row, log }: HeldStream, by: string | undefined): boolean {
-    // The registry knows a strict stream by its id, and such a stream gives no receipts without it.
-    if (row.definition.strict === true) return false;
-    if (by === undefined || this.#isMovingIn(row.stream)) return true;
-    const later = row.terms[row.terms.findLastIndex((term) => holdersOfTerm(term).includes(by)) + 1];
-    return later !== undefined && later.first < log.end;
-  }
-
   /**
-   * For a home that has missed a removal, and gives way to a new stream of that name. Resolves with true if it keeps its records under a new id,
-   * so that it hands them to the new home.
+   * For a holder that has missed a removal. If it may have records from after it, it takes a new id, which no note of a removal names, and resolves
+   * with true. It then goes on with the stream, or hands its records to a new one.
    */
-  async keepIfInUse(held: HeldStream, by: string | undefined): Promise<boolean> {
-    const { directory, newId, logger } = this.#parts;
-    const { stream, createdMs } = held.row;
-    const place = directory.find(stream);
-    const isNew = place?.present === true && place.createdMs !== createdMs;
-    if (!held.wasHome || !isNew || !this.isInUse(held, by)) return false;
-    await held.save({ id: newId() });
-    logger.warn('a stream was used after a removal that this node missed, so a new one gets its records', { stream });
+  async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isHome: boolean): Promise<boolean> {
+    const { stream, id, definition } = held.row;
+    const all = [...notes];
+    let newId = toNextId(id);
+    // Other holders may have gone on, and that stream may be removed too.
+    for (let note = this.find(newId); note !== undefined; note = this.find(newId)) {
+      all.push(note);
+      newId = toNextId(newId);
+    }
+    const isServing = isHome || this.#hasGivenWay(held);
+    if (!all.every((note) => this.#isInUse(held, note, isServing))) return false;
+    // A strict stream is in the registry after its removal only if it has become strict since.
+    if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
+    await held.save({ id: newId });
+    const text =
+      'a stream goes on, because it was used after a removal that this node missed: remove it again if nobody needs it';
+    this.#parts.logger.warn(text, { stream });
     return true;
   }
 
@@ -74,8 +84,8 @@ export class RemovedStreams {
     // The registry may have refused, which leaves the stream as it is.
     if (!this.has(id)) return deleting;
     const answers = new Map<string, DropAnswer | undefined>();
-    const tell = async (node: string): Promise<unknown> =>
-      answers.set(node, await peer(node).drop({ stream, id, by: self }));
+    const removal = { stream, id, ...this.find(id) };
+    const tell = async (node: string): Promise<unknown> => answers.set(node, await peer(node).drop(removal));
     await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => tell(name))]);
     await deleting;
     if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
@@ -105,6 +115,24 @@ export class RemovedStreams {
 
   stop(): void {
     this.#ids.stop();
+  }
+
+  /** True if the holder may have records from after the removal, or is about to get some. */
+  #isInUse({ row, history: own }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
+    const isStrict = row.definition.strict === true;
+    if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
+    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history);
+    if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
+    // Only the terms here can tell. The home has all records that its copies have.
+    const later = own.terms[own.terms.findLastIndex((term) => holdersOfTerm(term).includes(by)) + 1];
+    const wasWriter = isServing || findTerm(own.terms, own.next - 1)?.home === this.#parts.self;
+    return wasWriter && later !== undefined && later.first < own.next;
+  }
+
+  /** True for a home that has just stepped down for a new stream of that name. */
+  #hasGivenWay({ row, wasHome }: HeldStream): boolean {
+    const place = this.#parts.directory.find(row.stream);
+    return wasHome && place?.present === true && place.createdMs !== row.createdMs;
   }
 
   /** A new stream without copies gives way to a home with copies at once, and then needs that home. */

@@ -1,7 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
-import { textOf } from '../definition.js';
 import { isSpare, type StreamPlace } from '../stream-directory.js';
 import { CopiedHome } from './copied-home.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
@@ -15,6 +14,7 @@ import type {
   HomeStatus,
   RecordingEnd,
   Removal,
+  RemovalNote,
   StandbyRequest,
 } from './copy-peer.js';
 import type { SequenceRange } from './damage.js';
@@ -174,14 +174,10 @@ export class StreamHolder {
       await this.#stepDown();
       const found = this.#strict?.readAhead();
       if (this.#held.lacksFiles || (await this.#align(home, found)) === undefined) throw this.#refusal();
-      if (facts.id !== this.row.id) {
+      if (!(await this.#held.follow(facts, format))) {
         // Both halves of a partition defined the stream. The home has all records of this one now.
         await this.#delete();
         throw this.#refusal();
-      }
-      if (textOf(facts.definition) !== textOf(this.row.definition) || (format ?? 1) > this.row.format) {
-        await this.#held.save({ definition: facts.definition, format: format ?? this.row.format });
-        await this.#held.reopenWhole();
       }
       this.#standby?.stop();
       this.#endVacancy();
@@ -234,27 +230,27 @@ export class StreamHolder {
     return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
   }
 
-  /** Deletes the stream here. With `isFirst`, also in the registry. It opens no log, because the disk may refuse that. */
-  remove(isFirst = false): Promise<void> {
-    return this.#inTurn(async () => (this.#isRemoved ? undefined : this.#remove(isFirst)));
+  /** Deletes the stream here. Without the `note` of another node, also in the registry. It opens no log, because the disk may refuse that. */
+  remove(note?: RemovalNote): Promise<void> {
+    return this.#inTurn(async () => (this.#isRemoved ? undefined : this.#remove(note)));
   }
 
   /** See `CopyPeer.dropLate`. Resolves with false if the stream goes on. */
-  removeLate({ id, by }: Removal): Promise<boolean> {
+  removeLate({ id, ...note }: Removal): Promise<boolean> {
     return this.#step(async () => {
       if (id !== this.row.id) throw this.#refusal();
-      const isInUse = this.#removed.isInUse(this.#held, by);
-      await (isInUse ? this.#redefine(this.row.definition, this.#parts.newId()) : this.#remove());
-      return !isInUse;
+      await this.#removeUnlessInUse([note]);
+      if (this.#home !== undefined) await this.#redefine(this.row.definition);
+      return this.#isRemoved;
     });
   }
 
   /** Deletes a removed stream here. No other step may be running. */
-  discard(): Promise<void> {
+  discard(note?: RemovalNote): Promise<void> {
     this.#isEnded = this.#isRemoved = true;
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     this.#onDeleted();
-    this.#removed.add(this.row);
+    this.#removed.addHeld(this.row, note);
     return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
@@ -288,7 +284,7 @@ export class StreamHolder {
     return result;
   }
 
-  async #redefine(definition: StreamDefinition, id = this.row.id): Promise<void> {
+  async #redefine(definition: StreamDefinition): Promise<void> {
     const home = this.#home;
     if (home === undefined) throw this.#refusal();
     const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
@@ -302,7 +298,7 @@ export class StreamHolder {
     try {
       // A copy that misses the change must not take over.
       if (wasStrict && !isStrict) await this.#entry.listAlone(row);
-      await this.#held.save({ id, definition, ...describeChange(row, definition) });
+      await this.#held.save({ definition, ...describeChange(row, definition) });
       await this.#takeOver();
     } catch (fault) {
       this.#leave(error);
@@ -353,7 +349,7 @@ export class StreamHolder {
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await askOthers(this.row, this.#candidate, this.#parts);
-    if (others.isRemoved) return this.#remove();
+    if (others.removals.length > 0) return this.#removeUnlessInUse(others.removals);
     const { isProven, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
     if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;
@@ -448,7 +444,7 @@ export class StreamHolder {
   /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, if its stream was removed, or if the files here were deleted. */
   async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
     const status = await this.#parts.peer(home).status(this.#held.statusRequest);
-    if (status.kind === 'removed' && !(await this.#removed.keepIfInUse(this.#held, status.by))) await this.#remove();
+    if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
     if (status.kind !== 'home' || this.#removed.tellIfRemoved(home, this.row.stream, status.id)) return undefined;
     if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
@@ -468,11 +464,17 @@ export class StreamHolder {
     if (this.#isEnded) throw this.#refusal();
   };
 
-  async #remove(isFirst = false): Promise<void> {
+  async #removeUnlessInUse(notes: readonly RemovalNote[]): Promise<void> {
     this.#checkOpen();
+    if (!(await this.#removed.keepIfInUse(this.#held, notes, this.#home !== undefined))) await this.#remove(notes[0]);
+  }
+
+  async #remove(note?: RemovalNote): Promise<void> {
+    this.#checkOpen();
+    const isFirst = note === undefined;
     // A full holder enters itself in the registry, and then fails to take over.
     if (isFirst || this.#entry.hasEntered || this.#home !== undefined) await this.#strict?.delete(this.row.id);
-    await this.discard();
+    await this.discard(note);
   }
 
   /** Gives up the copy here, while the stream goes on. */

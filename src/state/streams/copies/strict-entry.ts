@@ -197,6 +197,13 @@ export class StrictEntry {
     throw new ClusterError('conflict', `node ${home} is not the home of strict stream ${this.#stream} any more`);
   }
 
+  /** Gives the stream another id. Resolves with false if the registry knows it by neither. */
+  async rename(id: string, newId: string): Promise<boolean> {
+    const { entry, revision } = await this.#read();
+    if (entry?.id === id) await this.#write({ ...entry, id: newId }, revision);
+    return entry?.id === id || entry?.id === newId;
+  }
+
   async delete(id: string): Promise<void> {
     const { entry, revision } = await this.#read();
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });

@@ -7,9 +7,10 @@ import type { StateChange, StateTable } from '../../../io/storage/state-store.js
 import { logName, repairsLogName } from '../definition.js';
 import { storedOrUnknown } from '../stored-or-unknown.js';
 import type { LocalStreamsParts } from '../stream-context.js';
+import { ListedRemovals } from './listed-removals.js';
 import { heldTable, listStateDeletions, streamsTable } from './stream-rows.js';
 
-type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store'>;
+type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store' | 'takers'>;
 
 /** What is to become of the files of a closed stream. */
 type Goal = 'opened' | 'deleted';
@@ -27,6 +28,7 @@ const roomWaitMs = 5000 + retryMs;
 
 /** The streams that were closed for a change or a removal. What the disk refuses is tried again. */
 export class ClosedStreams {
+  readonly listed: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
   readonly #waiting = new Map<string, Waiting>();
   /** Removed streams without copies that may still have files, with the id of their log. */
@@ -38,6 +40,7 @@ export class ClosedStreams {
 
   constructor(parts: ClosedStreamsParts) {
     this.#parts = parts;
+    this.listed = new ListedRemovals(parts);
     this.#removals = parts.store.table('stream removals');
   }
 
@@ -104,6 +107,7 @@ export class ClosedStreams {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.listed.stop();
     for (const name of this.#waiting.keys()) this.#end(name);
     await Promise.all(this.#running.values());
   }

@@ -1,3 +1,4 @@
+import type { Logger } from '../../../core/logger.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
@@ -19,6 +20,15 @@ export interface StoredStream {
 /** Throws what the table throws, such as `disk-full`. */
 export function writeRow(rows: StateTable, name: string, stored: StoredStream): void {
   rows.put(name, textToBytes(JSON.stringify(stored)));
+}
+
+/** Like `writeRow`, for a change of `stoppedMs` alone. The stream works without it. */
+export function tryWriteRow(rows: StateTable, name: string, stored: StoredStream, logger: Logger): void {
+  try {
+    writeRow(rows, name, stored);
+  } catch (error) {
+    logger.info('the next gap of a stream may begin too early', { stream: name, error });
+  }
 }
 
 /** Returns `undefined` for a stream without a row. */

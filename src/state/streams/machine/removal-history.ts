@@ -1,0 +1,53 @@
+/** The note of a removal names the terms that the removing node knew. So a holder that has missed it can tell old records from later ones. */
+import { findFork, holdersOfTerm, isTailUnconfirmed, type Term, type TermHistory } from './term-history.js';
+
+/** Each node keeps the note for ever, so it has only the newest terms, and the beginnings of their ids. */
+const termsMax = 64;
+const idLength = 8;
+
+type NotedTerm = readonly [id: string, number: number, first: number, home: string];
+
+/** The first item is 1 if the records of the last term needed the removing node for their receipts. */
+type NotedHistory = readonly [isHolder: 0 | 1, ...terms: NotedTerm[]];
+
+/** The text for `Removal.history`. */
+export function termsToHistory(terms: readonly Term[], remover: string): string {
+  const isHolder = terms.slice(-1).flatMap(holdersOfTerm).includes(remover);
+  const noted = terms.slice(-termsMax).map(({ id, number, first, home }): NotedTerm => [cut(id), number, first, home]);
+  return JSON.stringify([isHolder ? 1 : 0, ...noted] satisfies NotedHistory);
+}
+
+/** True if a holder has records that may have got a receipt, and that the removing node never saw. `undefined` if the note does not reach back so far. */
+export function hasUnseenRecords({ terms, next }: TermHistory, history: string): boolean | undefined {
+  const seen = readHistory(history);
+  const [oldest] = seen?.terms ?? [];
+  if (seen === undefined || oldest === undefined) return undefined;
+  const own = terms.map((term) => Object.assign({}, term, { id: cut(term.id) }));
+  const written = own.filter(({ first }) => first < next);
+  const last = written.at(-1);
+  if (last === undefined || findFork({ terms: own, next }, seen) >= next) return false;
+  return last.number < oldest.number ? undefined : !isTailUnconfirmed({ terms: written, next }, seen);
+}
+
+/** The id with which a stream goes on after a removal that it has missed. Its holders come to the same one without asking each other. */
+export function toNextId(id: string): string {
+  return BigInt.asUintN(128, BigInt(`0x${id}`) + 1n)
+    .toString(16)
+    .padStart(32, '0');
+}
+
+function cut(id: string): string {
+  return id.slice(0, idLength);
+}
+
+function readHistory(text: string): TermHistory | undefined {
+  const parsed: unknown = JSON.parse(text);
+  if (!isNotedHistory(parsed)) return undefined;
+  const [isHolder, ...noted] = parsed;
+  const terms = noted.map(([id, number, first, home]) => ({ id, number, first, home }));
+  return { terms, next: isHolder === 1 ? Infinity : (terms.at(-1)?.first ?? 1) };
+}
+
+function isNotedHistory(value: unknown): value is NotedHistory {
+  return Array.isArray(value) && value.slice(1).every((term) => Array.isArray(term));
+}
