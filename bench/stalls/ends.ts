@@ -13,6 +13,8 @@ interface Port {
   readonly name: string;
   readonly open: (index: number) => Promise<Socket>;
   readonly check: () => Promise<unknown>;
+  /** The port may close the connections beyond this number while they are opened. */
+  readonly keptMax?: number;
 }
 
 const request = 'GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n';
@@ -27,9 +29,11 @@ export async function ends(rig: Rig, node: MeasuredNode): Promise<void> {
   for (const port of await listPorts(node)) {
     if (!port.name.startsWith(chosen ?? '')) continue;
     for (const [way, end] of Object.entries(ways)) {
-      const sockets = await openMany(rig, node, port);
+      const opened = await openMany(rig, node, port);
       await rig.awaitQuiet();
-      assert.ok(!sockets.some(({ closed }) => closed), `${port.name} has closed a connection too early`);
+      const sockets = opened.filter(({ closed }) => !closed);
+      const keptMin = Math.min(opened.length, port.keptMax ?? Infinity);
+      assert.ok(sockets.length >= keptMin, `${port.name} has closed a connection too early`);
       await rig.measure(`${port.name}: 5,000 connections ${way} at once`, async () => {
         await node.freezeDuring(() => Promise.all(sockets.map((socket) => once(end(socket), 'close'))));
         await port.check();
@@ -43,12 +47,15 @@ async function openMany(rig: Rig, node: MeasuredNode, port: Port): Promise<reado
   const fewMax = 25;
   while ((await countOpen()) > fewMax) await pause(10);
   const sockets: Socket[] = [];
+  const awaitAccepted = async (): Promise<void> => {
+    while ((await countOpen()) < sockets.filter(({ closed }) => !closed).length) await pause(1);
+  };
   // The queue of a port has room for 511.
   for (const first of rig.list(100, (round) => round * 50)) {
     sockets.push(...(await Promise.all(Array.from({ length: 50 }, (_, at) => port.open(first + at)))));
-    if (first % 250 === 0) while ((await countOpen()) < sockets.length) await pause(1);
+    if (first % 250 === 0) await awaitAccepted();
   }
-  while ((await countOpen()) < sockets.length) await pause(1);
+  await awaitAccepted();
   return sockets;
 }
 
@@ -70,7 +77,7 @@ async function listPorts(node: MeasuredNode): Promise<readonly Port[]> {
   const post = (path: string): Promise<unknown> => fetch(new URL(path, http), { method: 'POST', body: '{"a":1}' });
   const write = (path: string): Promise<void> => sendAndClose(tcp, `${path} {"a":1}\n`);
   return [
-    { name: 'console', open: () => open(api), check: askConsole },
+    { name: 'console', open: () => open(api), check: askConsole, keptMax: 1000 },
     { name: 'MQTT', open: () => open(broker), check: visit },
     { name: 'HTTP devices', open: () => open(http), check: () => report(post) },
     { name: 'TCP devices', open: () => open(tcp), check: () => report(write) },

@@ -6,16 +6,18 @@ import { type Stranger, StrangerLimit, type StrangerParts } from '../../io/trans
 
 /** Time of a client to send a whole request. */
 export const requestMs = 30_000;
+/** Connections without a login. Node.js reads all that send at the same moment in one turn of the event loop. */
+const strangersMax = 1000;
 
 /** The connections of a console: where each comes from, and the limits of those that have not logged in. */
 export class ConsolePort {
   readonly #strangers: StrangerLimit;
   readonly #proxies: readonly IpRange[];
-  readonly #places = new Map<object, Stranger | undefined>();
+  readonly #places = new Map<object, Stranger>();
 
   /** `proxies` may name the client in `X-Forwarded-For`. */
   constructor(parts: StrangerParts, proxies: readonly IpRange[]) {
-    this.#strangers = new StrangerLimit(parts, { port: 'console', timeoutMs: requestMs });
+    this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax, timeoutMs: requestMs });
     this.#proxies = proxies;
   }
 
@@ -36,7 +38,7 @@ export class ConsolePort {
       const socket = below(request.socket);
       // Probes and proxies ask without a login on one connection for hours, so each answered request begins a new time.
       response.once('finish', () => {
-        if (this.#places.has(socket)) this.#enter(socket);
+        if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket);
       });
     });
     // WebSocket clients log in later, and have a limit of their own.
@@ -58,10 +60,9 @@ export class ConsolePort {
     const before = socket.bytesRead;
     this.#places.get(socket)?.leave();
     const countBytes = (): number => socket.bytesRead - before;
-    this.#places.set(
-      socket,
-      this.#strangers.enter({ remote: hostOf(socket), drop: () => socket.destroy(), countBytes }),
-    );
+    const place = this.#strangers.enter({ remote: hostOf(socket), drop: () => socket.destroy(), countBytes });
+    if (place === undefined) socket.destroy();
+    else this.#places.set(socket, place);
   }
 }
 

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { EventEmitter } from 'node:events';
+import { Server } from 'node:http';
+import { Socket } from 'node:net';
+import { ConsolePort } from '../../../src/console/access/console-port.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { SpentClock } from '../../spent-clock.js';
+
+function open() {
+  const port = new ConsolePort({ clock: new SpentClock(), logger: silentLogger }, []);
+  const server = new Server().removeAllListeners('connection');
+  port.watch(server, 11_000);
+  const connect = (address: string, bytesRead: number): Socket => {
+    const socket = Object.defineProperties(new Socket(), {
+      remoteAddress: { value: address },
+      bytesRead: { value: 0, configurable: true },
+    });
+    server.emit('connection', socket);
+    return Object.defineProperty(socket, 'bytesRead', { value: bytesRead });
+  };
+  const connectMany = (length: number, bytesRead: number): Socket[] =>
+    Array.from({ length }, () => connect('192.0.2.1', bytesRead));
+  return { port, server, connect, connectMany };
+}
+
+const listOpen = (sockets: readonly Socket[]): number[] =>
+  sockets.flatMap(({ destroyed }, at) => (destroyed ? [] : at));
+const listFrom = (first: number): number[] => Array.from({ length: 1000 }, (_, at) => first + at);
+
+describe('the connections of a console without a login', () => {
+  it('are at most 1,000, and the oldest silent ones go first', () => {
+    assert.deepEqual(listOpen(open().connectMany(1200, 0)), listFrom(200));
+  });
+
+  it('give a place only to another address when all have begun a request', () => {
+    const { connect, connectMany } = open();
+    const sockets = connectMany(1200, 1);
+    assert.deepEqual(listOpen(sockets), listFrom(0));
+    sockets.push(connect('192.0.2.2', 1));
+    assert.deepEqual(listOpen(sockets), [...listFrom(0).slice(1), 1200]);
+  });
+
+  it('do not count after a login', () => {
+    const { port, connectMany } = open();
+    const known = connectMany(1000, 0);
+    for (const socket of known) port.onLogin(socket);
+    assert.equal(listOpen([...known, ...connectMany(1200, 0)]).length, 2000);
+  });
+
+  it('keep their place after an answer, and get no new one after they were closed', () => {
+    const { server, connectMany } = open();
+    const sockets = connectMany(1001, 0);
+    for (const socket of sockets) {
+      const response = new EventEmitter();
+      server.emit('request', { socket }, response);
+      response.emit('finish');
+    }
+    assert.deepEqual(listOpen(sockets), listFrom(1));
+  });
+});
