@@ -19,13 +19,14 @@ import { createDeviceSet, type Labels } from './scope.js';
 export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Labels): Grants {
   const publish = findTopicGrant(rights.publish);
   const subscribe = findTopicGrant(rights.subscribe);
+  const receive = subscribe && withLastAnswer(subscribe);
   const mqttPublish = publish && overMqtt(publish);
   const usesMqtt = [...rights.subscribe, ...rights.publish].some((one) => reachesFilter(one, ['mqtt', '#'], 'some'));
   const spoken = rights.speak && createDeviceSet(rights.speak, labelsOf);
   return {
     publish,
     subscribe,
-    receive: subscribe && (({ topic }) => subscribe(topic)),
+    receive: receive && (({ topic }) => receive(topic)),
     request: findTopicGrant(rights.request),
     answer: findTopicGrant(rights.answer),
     call: findNameGrant(rights.call),
@@ -44,7 +45,7 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
       const wanted = ['mqtt', ...filter.split('/').map(toSegment)];
       return rights.subscribe.some((pattern) => reachesFilter(pattern, wanted, group === undefined ? 'some' : 'all'));
     },
-    'mqtt-read': subscribe && overMqtt(subscribe),
+    'mqtt-read': subscribe && withLastAnswer(overMqtt(subscribe)),
   };
 }
 
@@ -86,6 +87,17 @@ function findTopicGrant(patterns: readonly string[]): ((topic: string) => boolea
     const segments = topicToSegments(normalizeTopic(topic));
     for (const pattern of patterns) if (matchesPattern(pattern, segments)) return true;
     return false;
+  };
+}
+
+/** A message for thousands of clients of one account asks about its topic for each of them. Other rights make new grants. */
+function withLastAnswer(grant: (topic: string) => boolean): (topic: string) => boolean {
+  let lastTopic: string | undefined;
+  let isAllowed = false;
+  return (topic) => {
+    if (topic !== lastTopic) isAllowed = grant(topic);
+    lastTopic = topic;
+    return isAllowed;
   };
 }
 

@@ -36,3 +36,21 @@ describe('a right with alternatives', () => {
     fc.assert(property, { seed: 1, numRuns: 300 });
   });
 });
+
+describe('the right to get a message', () => {
+  it('is matched once for all clients of an account, and again for another topic', () => {
+    let matches = 0;
+    const patterns = new Proxy(['/mqtt/a'], {
+      get(target, name) {
+        if (name === Symbol.iterator) matches += 1;
+        return Reflect.get(target, name);
+      },
+    });
+    const grants = grantsOf(patterns);
+    for (const ask of [grants['mqtt-read'], (name: string) => grants.receive?.({ topic: `/mqtt/${name}`, value: 1 })]) {
+      matches = 0;
+      const answers = ['a', 'a', 'a', 'b', 'b', 'a'].map((name) => ask?.(name));
+      assert.deepEqual([answers, matches], [[true, true, true, false, false, true], 3]);
+    }
+  });
+});
