@@ -32,11 +32,15 @@ export class SpentClock implements Clock {
     this.#ms += ms;
   }
 
+  endTurn(): void {
+    for (let round = 0; round < 2; round += 1) for (const run of this.#runs.splice(0)) run();
+  }
+
   /** Ends turns until nothing is planned. Returns by how much `readTotal` had grown before, and in each turn in which it grew. */
   countTurns(readTotal: () => number): number[] {
     const totals = [readTotal()];
     while (this.#runs.length > 0) {
-      for (let round = 0; round < 2; round += 1) for (const run of this.#runs.splice(0)) run();
+      this.endTurn();
       totals.push(readTotal());
     }
     return totals.map((total, at) => total - (totals[at - 1] ?? 0)).filter((count) => count > 0);

@@ -77,7 +77,11 @@ export class WritingShare {
   mustWait(begunAt: MonotonicMs): boolean {
     if (this.#messagesToLook <= 0) {
       this.#messagesToLook = messagesPerLook;
-      if (this.#clock.now() - begunAt >= makingMsMax) this.#holdSenders();
+      if (this.#clock.now() - begunAt >= makingMsMax) {
+        // This turn is long enough without the writing.
+        this.#planNextTurn();
+        this.#holdSenders();
+      }
     }
     return this.#isBehind;
   }
@@ -117,12 +121,18 @@ export class WritingShare {
     const begunAt = this.#clock.now();
     const hasMore = write() === true;
     this.#spentMs += this.#clock.now() - begunAt;
-    if (this.#spentMs >= writingMsMax) this.#plan();
+    if (this.#spentMs >= writingMsMax) this.#planNextTurn();
     return hasMore;
   }
 
   #plan(): void {
     if (!this.#isPlanned) endTurnWith(this.#clock, this.#runWaiting);
+    this.#isPlanned = true;
+  }
+
+  /** Before the end of a turn, `#plan` would give the same turn a second share. */
+  #planNextTurn(): void {
+    if (!this.#isPlanned) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runWaiting));
     this.#isPlanned = true;
   }
 

@@ -23,6 +23,36 @@ describe('the share of writing to clients', () => {
     assert.deepEqual(written, all);
   });
 
+  it('writes no second share at the end of a turn that has used one', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    let written = 0;
+    for (let count = 0; count < 50; count += 1) write(share, clock, 1, () => (written += 1));
+    clock.endTurn();
+    assert.equal(written, 15);
+    clock.endTurn();
+    assert.equal(written, 30);
+  });
+
+  it('writes nothing in the turn in which a sender has made messages for 25 ms, and then lets it go on', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    const begunAt = clock.now();
+    const log: unknown[] = [];
+    const all = Array.from({ length: 300 }, (_, at) => at);
+    for (const at of all) {
+      share.count(10);
+      clock.afterTurn(() => write(share, clock, 1, () => log.push(at)));
+    }
+    clock.spend(25);
+    assert.ok(share.mustWait(begunAt));
+    share.readLater(() => log.push('read'));
+    clock.endTurn();
+    assert.equal(log.length, 0);
+    clock.countTurns(() => 0);
+    assert.deepEqual(log, [...all, 'read']);
+  });
+
   it('holds senders after 16 MiB until that is written, and then lets them take turns', () => {
     const clock = new SpentClock();
     const share = new WritingShare(clock);
