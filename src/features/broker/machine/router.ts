@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { Delivery, type DeliveryWishes } from './delivery.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
@@ -5,8 +6,18 @@ import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 import type { ClientSession, Subscription } from './session.js';
 
-interface Subscriber {
+/** A session with its subscriptions. */
+interface Client {
   readonly session: ClientSession;
+  readonly subscribers: Map<string, Subscriber>;
+  isRetired: boolean;
+  /** The last search that has found it, and its place in the result. A `Map` of thousands of clients would take longer than the search. */
+  search: number;
+  place: number;
+}
+
+interface Subscriber {
+  readonly client: Client;
   readonly subscription: Subscription;
 }
 
@@ -25,37 +36,39 @@ interface Target {
 /** Finds the clients of a topic and gives them the message. A client with several matching subscriptions gets it once, at their best quality of service. */
 export class Router {
   readonly #tree = new FilterTree<Subscriber>();
-  readonly #subscribers = new Map<ClientSession, Map<string, Subscriber>>();
+  readonly #clients = new Map<ClientSession, Client>();
   /** The clients of topics that were used lately. Every change of a subscription clears it. */
   #known = new Map<string, readonly Target[]>();
+  #searches = 0;
 
   /** Adds a subscription that is not shared, or replaces the one with the same filter. */
   add(session: ClientSession, subscription: Subscription): void {
     this.delete(session, subscription.filter);
-    const subscriber = { session, subscription };
-    const own = this.#subscribers.get(session) ?? new Map<string, Subscriber>();
-    own.set(subscription.filter, subscriber);
-    this.#subscribers.set(session, own);
+    const client = this.#clients.get(session) ?? createClient(session);
+    const subscriber = { client, subscription };
+    client.subscribers.set(subscription.filter, subscriber);
+    this.#clients.set(session, client);
     this.#tree.add(subscription.filter, subscriber);
     this.#forget();
   }
 
   delete(session: ClientSession, filter: string): void {
-    const own = this.#subscribers.get(session);
+    const own = this.#clients.get(session)?.subscribers;
     const subscriber = own?.get(filter);
     if (own === undefined || subscriber === undefined) return;
     own.delete(filter);
-    if (own.size === 0) this.#subscribers.delete(session);
+    if (own.size === 0) this.#clients.delete(session);
     this.#tree.delete(filter, subscriber);
     this.#forget();
   }
 
   /** From now on a session gets no messages. Each step of the result removes one of its filters from the tree. */
   retire(session: ClientSession): Iterable<string> {
-    const own = this.#subscribers.get(session);
-    this.#subscribers.delete(session);
+    const client = this.#clients.get(session);
+    if (client !== undefined) client.isRetired = true;
+    this.#clients.delete(session);
     this.#forget();
-    return this.#remove(own ?? []);
+    return this.#remove(client?.subscribers ?? []);
   }
 
   *#remove(subscribers: Iterable<readonly [string, Subscriber]>): Generator<string> {
@@ -87,16 +100,25 @@ export class Router {
   }
 
   #find(topic: string): readonly Target[] {
-    const found = new Map<ClientSession, Subscription[]>();
+    const search = (this.#searches += 1);
+    const targets: Target[] = [];
+    /** By place, all subscriptions of the clients that have several. */
+    const several = new Map<number, Subscription[]>();
     this.#tree.match(topic, (subscribers) => {
-      for (const { session, subscription } of subscribers) {
-        if (!this.#subscribers.has(session) || subscription.mayRead?.(topic) === false) continue;
-        const known = found.get(session);
-        if (known === undefined) found.set(session, [subscription]);
-        else known.push(subscription);
+      for (const { client, subscription } of subscribers) {
+        if (client.isRetired || subscription.mayRead?.(topic) === false) continue;
+        if (client.search === search) {
+          const all = several.get(client.place) ?? must(targets[client.place], 'a found client').subscriptions.slice();
+          all.push(subscription);
+          several.set(client.place, all);
+          continue;
+        }
+        client.search = search;
+        client.place = targets.length;
+        targets.push(toTarget(client.session, [subscription]));
       }
     });
-    const targets = Array.from(found, ([session, subscriptions]) => toTarget(session, subscriptions));
+    for (const [place, all] of several) targets[place] = toTarget(must(targets[place], 'a found client').session, all);
     if (this.#known.size >= knownTopicsMax) this.#known.clear();
     this.#known.set(topic, targets);
     return targets;
@@ -113,18 +135,28 @@ const knownTopicsMax = 10_000;
 /** What most subscriptions wish. */
 const plainWishes: DeliveryWishes = { retain: false, subscriptionIds: undefined, shared: undefined };
 
+function createClient(session: ClientSession): Client {
+  return { session, subscribers: new Map(), isRetired: false, search: 0, place: 0 };
+}
+
 function toTarget(session: ClientSession, subscriptions: readonly Subscription[]): Target {
-  const ids = subscriptions.flatMap(({ id }) => (id === undefined ? [] : [id]));
+  let ids: number[] | undefined;
+  let seesRetain = false;
+  let hasNoLocal = false;
+  for (const { id, retainAsPublished, noLocal, mayRead, filter } of subscriptions) {
+    if (id !== undefined) (ids ??= []).push(id);
+    seesRetain ||= retainAsPublished;
+    hasNoLocal ||= noLocal || (mayRead !== undefined && filter.endsWith('/#'));
+  }
   const wishes =
-    ids.length === 0
+    ids === undefined
       ? plainWishes
       : { retain: false, subscriptionIds: ids.toSorted((a, b) => a - b), shared: undefined };
-  const seesRetain = subscriptions.some((one) => one.retainAsPublished);
   return {
     session,
     subscriptions,
     qos: bestQos(subscriptions),
-    hasNoLocal: subscriptions.some((one) => one.noLocal || (one.mayRead !== undefined && one.filter.endsWith('/#'))),
+    hasNoLocal,
     plain: wishes,
     retained: seesRetain ? { ...wishes, retain: true } : wishes,
   };
