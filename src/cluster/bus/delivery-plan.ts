@@ -60,6 +60,10 @@ const plansOfOne = new WeakMap<Subscriber, DeliveryPlan>();
  */
 export function buildPlan(subscribers: readonly Subscriber[], topic: string | undefined): DeliveryPlan {
   if (subscribers.length === 0) return emptyPlan;
+  if (subscribers.length > 1 && areAlike(subscribers)) {
+    const recipients = toPlainRecipients(subscribers);
+    return { own: recipients, foreign: recipients };
+  }
   const wanting =
     topic === undefined
       ? subscribers
@@ -74,6 +78,22 @@ export function buildPlan(subscribers: readonly Subscriber[], topic: string | un
     own: buildRecipients(wanting.filter(({ options }) => options.local)),
     foreign: buildRecipients(wanting.filter(({ options }) => options.broker && usesSharedLane(options))),
   };
+}
+
+/** True if all are plain, have one priority and stand in their order. Thousands lie far apart in memory, so each further pass is slow. */
+function areAlike(subscribers: readonly Subscriber[]): boolean {
+  const priority = subscribers[0]?.options.priority;
+  let order = -Infinity;
+  for (const subscriber of subscribers) {
+    if (!subscriber.isPlain || subscriber.options.priority !== priority || subscriber.order < order) return false;
+    order = subscriber.order;
+  }
+  return true;
+}
+
+function toPlainRecipients(plain: readonly Subscriber[]): Recipients {
+  const receipt = Object.freeze({ local: plain.length, nodes: 0, groups: 0, dropped: 0 });
+  return { plain, only: undefined, groups: [], soleMembers: undefined, tiered: false, receipt };
 }
 
 /**

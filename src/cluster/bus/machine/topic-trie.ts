@@ -274,6 +274,8 @@ export class TopicTrie<T extends object, M> {
   }
 
   #matchAll(slot: Slot<T, M> | undefined, topic: string): M {
+    // The values of one place differ already.
+    if (this.#found.length === 0 && slot?.many !== undefined) return this.#build([...slot.many], topic);
     const values = new Set<T>();
     if (slot !== undefined) collect(slot, values);
     for (const found of this.#found) {
