@@ -1,15 +1,11 @@
 import { base64ToBytes } from '../core/base64.js';
 import { isMap } from '../core/data.js';
 import { textToTime, timeToDate } from '../core/date-text.js';
-import { weighInSlices } from '../core/json-size.js';
-import { findAccountValueHeapMax } from '../core/limits.js';
 import { isLongInteger } from '../core/parse-json.js';
-import { parseExactJsonInSlices } from '../core/sliced-json.js';
 import { bytesToText } from '../core/text.js';
 import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
 import type { Sliced } from '../core/time/slices.js';
-import { parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
-import { readHeapLimit } from '../io/nodejs/read-heap.js';
+import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
 import { valueAt } from './value-at.js';
 
 /** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
@@ -112,15 +108,7 @@ function json(value: unknown): unknown {
 
 /** Gives what `json` gives, or `undefined`: then that function decides, and finds the words for an error. */
 export function* readJsonInSlices(payload: string | Uint8Array): Sliced<unknown> {
-  const text = (typeof payload === 'string' ? payload : bytesToText(payload)).trim();
-  yield;
-  if (yield* weighInSlices(text, findAccountValueHeapMax(readHeapLimit()))) return undefined;
-  try {
-    return yield* parseExactJsonInSlices(text);
-  } catch {
-    // It may be JSON with `NaN`, which `json` mends.
-    return undefined;
-  }
+  return yield* findJsonInSlices((typeof payload === 'string' ? payload : bytesToText(payload)).trim());
 }
 
 const earthRadiusM = 6_371_008.8;

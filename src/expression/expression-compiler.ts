@@ -1,5 +1,6 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import { ClusterError, withoutCode } from '../core/errors.js';
+import type { Sliced } from '../core/time/slices.js';
 import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleValue, WallClock } from './api.js';
 import { type Budget, errorSteps } from './budget.js';
 import { countExpression } from './counted-expression.js';
@@ -8,7 +9,7 @@ import { collectNames, compileFast, type FastValue, isShort } from './fast-expre
 import { explainMistake, findDate, repairSpaces } from './expression-mistakes.js';
 import { findUnmetered, meterExpression } from './metered-expression.js';
 import { type Instrument, parseExpression } from './parse-expression.js';
-import { runCounted, runInLibrary } from './run-expression.js';
+import { runCounted, runInLibrary, runWithPauses } from './run-expression.js';
 import type { WorkMeter } from './work-meter.js';
 
 /** What the expressions of one rule or bridge can use. */
@@ -106,6 +107,12 @@ export class ExpressionCompiler {
   /** The same for an expression that must give true or false. Another result fails the message. */
   compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
     return this.#plan(condition, () => this.#compileCondition(condition));
+  }
+
+  /** A correct expression as work that pauses. It is parsed for each message, so use it only for long values. No budget or meter counts it. */
+  toSliced(text: string): RuleValue<Sliced<unknown>> {
+    const expression = { environment: this.#environment, functions: this.#scope.functions, text: repairSpaces(text) };
+    return (message) => runWithPauses(expression, message, this.#clock);
   }
 
   #plan<T>({ text }: PlacedText, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {

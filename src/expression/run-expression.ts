@@ -7,7 +7,7 @@ import { runtimeHint } from './expression-mistakes.js';
 import { toData, toReadable } from './plain-values.js';
 import { SlicedEvaluation, type SlicedExpression } from './sliced-evaluation.js';
 import { countParts, failureSteps } from './work-costs.js';
-import type { StepCounter, WorkMeter } from './work-meter.js';
+import { type StepCounter, WorkMeter } from './work-meter.js';
 
 type Run = (context: Record<string, unknown>) => unknown;
 
@@ -55,6 +55,16 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
       throw meter.toError(text, { expression, finish: () => finishInSlices(expression, message, clock) });
     }
   };
+}
+
+/** Gives what `runInLibrary` gives, with pauses and without limits. */
+export function runWithPauses(
+  expression: Omit<SlicedExpression, 'meter'>,
+  message: RuleMessage,
+  clock: WallClock,
+): Sliced<unknown> {
+  const sliced = { ...expression, meter: new WorkMeter() };
+  return runInSlices(sliced, new SlicedEvaluation(sliced, Infinity), message, clock);
 }
 
 function* finishInSlices(expression: SlicedExpression, message: RuleMessage, clock: WallClock): Sliced<() => unknown> {

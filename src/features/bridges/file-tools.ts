@@ -24,7 +24,10 @@ export function createFileTools(
     );
     const templates = new TemplateCompiler(expressions, throwFault);
     return {
-      expression: (text) => must(expressions.compile(toPlaced(text)), 'an expression'),
+      expression: (text) =>
+        Object.assign(must(expressions.compile(toPlaced(text)), 'an expression'), {
+          inSlices: expressions.toSliced(text),
+        }),
       condition: (text) => must(expressions.compileCondition(toPlaced(text)), 'a condition'),
       text: (text) => must(templates.compileText(toPlaced(text)), 'a template'),
       topic: (text) => must(templates.compileTopic(toPlaced(text)), 'a topic'),

@@ -1,4 +1,4 @@
-import { toHeapBytes } from '../../core/heap-bytes.js';
+import { toHeapBytes, toLiveBytes } from '../../core/heap-bytes.js';
 import { toJson } from '../../core/plain-json.js';
 import { textInto, textToBytes, utf8Length } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
@@ -25,7 +25,7 @@ import type { BridgeMessage } from './api/bridge.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import type { Forward } from './file/read-routes.js';
+import { decodeInSlices, type Forward } from './file/read-routes.js';
 
 type Texts = BusEvent['headers'];
 
@@ -86,10 +86,10 @@ export class Forwards {
   }
 
   /**
-   * Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. A long value gets its payload only
-   * from `addLongPayload`.
+   * Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. For a long value it returns the
+   * work that makes the message, which can throw too.
    */
-  toMessage(record: StreamEvent, origin: string): BridgeMessage {
+  toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
     const mark = readRouteMark(record.headers);
     const { kind, index } = mark;
     const { match, isWhereNew } = this.#follow(record, mark);
@@ -98,18 +98,17 @@ export class Forwards {
       (kind === 'sent' ? findGivenId(record.headers, index) : undefined) ??
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
-    const { route, forward } = match;
-    const event = toEvent({ ...record, headers: withoutHeaders(record.headers, [routeHeader]) }, match, id);
+    const { forward } = match;
     // An earlier release may have taken the record under a file that nobody knows any more.
     const isUnasked = isWhereNew || (mark.among === undefined && !forward.asksTime);
-    if (isUnasked && forward.where?.(event) === false) {
-      throw new Error('it does not meet the where that its forward has now');
-    }
-    const { topic, key, headers } = addressOf(match, event, origin);
-    const value = forward.value === undefined ? event.value : forward.value(event);
-    // Bytes that were decoded only for a condition travel unchanged.
-    const payload = toPayload(forward.value === undefined ? record.value : value);
-    return { id, sequence, timeMs, route, topic, key: record.key ?? key, value, payload, headers, event };
+    const mapping = { record, match, id, origin, isUnasked };
+    if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
+    const message = beginMessage(mapping, decodeValue(forward, record.value));
+    if (forward.value !== undefined) message.value = forward.value(message.event);
+    const payload = findShortPayload(findSent(mapping, message));
+    if (payload === undefined) return addLongPayload(message);
+    message.payload = payload;
+    return message;
   }
 
   #amongOf(topic: string, sequence: number, { kind }: RouteMark): string {
@@ -163,8 +162,11 @@ export function toEvent(
   { forward, captures }: Match,
   messageId: string,
 ): BusEvent {
-  const decoded = forward.decode !== undefined && value instanceof Uint8Array ? forward.decode(value) : value;
-  return { topic, value: decoded, headers, source, captures: { ...captures, messageId } };
+  return { topic, value: decodeValue(forward, value), headers, source, captures: { ...captures, messageId } };
+}
+
+function decodeValue({ decode }: Forward, value: unknown): unknown {
+  return decode !== undefined && value instanceof Uint8Array ? decode(value) : value;
 }
 
 /** Throws if the expression fails. */
@@ -191,16 +193,66 @@ export function findKeptBytes({ value: stored }: StreamEvent, { event, value, pa
   return toHeapBytes(stored) + decodedBytes + (value === event.value ? 0 : toHeapBytes(value));
 }
 
-/** Stands in for the JSON of a long value. */
-const unwritten = new Uint8Array(0);
+/** A record whose forward is known. */
+interface Mapping {
+  readonly record: StreamEvent;
+  readonly match: Match;
+  readonly id: string;
+  readonly origin: string;
+  /** The record may never have met the condition. */
+  readonly isUnasked: boolean;
+}
 
-/** Says whether a message of `toMessage` needs `addLongPayload`. */
-export function lacksPayload({ payload }: BridgeMessage): boolean {
-  return payload === unwritten;
+type BegunMessage = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Name] };
+
+const noPayload = new Uint8Array(0);
+
+/** A value that takes more of the heap is decoded and mapped in slices. As JSON, it takes about ten milliseconds to parse. */
+const mappedAtOnceBytesMax = 524_288;
+
+function isLongToMap(forward: Forward, value: unknown): boolean {
+  if (forward.value === undefined && (forward.decode === undefined || !(value instanceof Uint8Array))) return false;
+  return toLiveBytes(value, mappedAtOnceBytesMax, true) > mappedAtOnceBytesMax;
+}
+
+/** The message with the value of its event, and without a payload. */
+function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: unknown): BegunMessage {
+  const { sequence, timeMs, source } = record;
+  const { route, forward } = match;
+  const captures = { ...match.captures, messageId: id };
+  const event = {
+    topic: record.topic,
+    value,
+    headers: withoutHeaders(record.headers, [routeHeader]),
+    source,
+    captures,
+  };
+  if (isUnasked && forward.where?.(event) === false) {
+    throw new Error('it does not meet the where that its forward has now');
+  }
+  const { topic, key, headers } = addressOf(match, event, origin);
+  return { id, sequence, timeMs, route, topic, key: record.key ?? key, value, payload: noPayload, headers, event };
+}
+
+/** Bytes that were decoded only for a condition travel unchanged. */
+function findSent({ record, match }: Mapping, { value }: BridgeMessage): unknown {
+  return match.forward.value === undefined ? record.value : value;
+}
+
+function* mapInSlices(mapping: Mapping): Sliced<BridgeMessage> {
+  const { record, match } = mapping;
+  const { forward } = match;
+  const message = beginMessage(mapping, yield* decodeInSlices(forward, record.value));
+  if (forward.value !== undefined) message.value = yield* forward.value.inSlices(message.event);
+  yield;
+  const payload = findShortPayload(findSent(mapping, message));
+  if (payload === undefined) return yield* addLongPayload(message);
+  yield;
+  return { ...message, payload };
 }
 
 /** Writes the JSON of a long value in slices. */
-export function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
+function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
   const payload = yield* toJsonBytesInSlices(message.value);
   // `findKeptBytes` follows, and walks through the value.
   yield;
@@ -227,12 +279,13 @@ function isSame(left: Texts, right: Texts): boolean {
   return true;
 }
 
-function toPayload(value: unknown): Uint8Array {
+/** `undefined` if the JSON of the value is long. */
+function findShortPayload(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
   if (typeof value === 'string') return textToPayload(value);
   const json = findShortJson(value);
-  return json === undefined ? unwritten : textToPayload(json);
+  return json === undefined ? undefined : textToPayload(json);
 }
 
 function textToPayload(text: string): Uint8Array {

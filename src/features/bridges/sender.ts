@@ -1,6 +1,7 @@
 import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
+import type { Sliced } from '../../core/time/slices.js';
 import { sleep } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
 import type { Progress } from './machine/progress.js';
@@ -12,7 +13,7 @@ import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
 import { findCodecQueue } from '../../io/codec/codec-queue.js';
-import { addLongPayload, findKeptBytes, Forwards, lacksPayload, type Outgoing } from './forwards.js';
+import { findKeptBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
 /** What a sender gets from its part. */
@@ -120,7 +121,7 @@ export class Sender {
   #take(nowMs: number, record: StreamEvent): Promise<boolean> | undefined {
     try {
       const message = this.#forwards.toMessage(record, this.#origin);
-      if (lacksPayload(message)) return this.#takeLong(record, message);
+      if (!('payload' in message)) return this.#takeLong(record, message);
       this.#add(nowMs, record, message);
     } catch (error) {
       this.#refuse(nowMs, record, error);
@@ -128,12 +129,12 @@ export class Sender {
     return undefined;
   }
 
-  async #takeLong(record: StreamEvent, begun: BridgeMessage): Promise<boolean> {
+  async #takeLong(record: StreamEvent, mapping: Sliced<BridgeMessage>): Promise<boolean> {
     const { clock } = this.#parts;
     // The queue may lose the record at its limit meanwhile.
     const isWanted = (): boolean => !this.#isStopped && record.sequence >= this.window.wanted;
     try {
-      const message = await findCodecQueue(clock).run(addLongPayload(begun));
+      const message = await findCodecQueue(clock).run(mapping);
       if (isWanted()) this.#add(clock.now(), record, message);
     } catch (error) {
       if (isWanted()) this.#refuse(clock.now(), record, error);

@@ -6,7 +6,7 @@ import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { BridgeParts, FoundRetained, QueueHome } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { addLongPayload, Forwards, lacksPayload } from './forwards.js';
+import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
 
 /** The queue of a part, and how far it is sent. */
@@ -108,7 +108,7 @@ async function* readWaiting({ home, progress }: Backlog, cancel: CancelToken): A
 async function findMessage(clock: Clock, forwards: Forwards, record: StreamEvent): Promise<BridgeMessage | undefined> {
   try {
     const message = forwards.toMessage(record, '');
-    return lacksPayload(message) ? await findCodecQueue(clock).run(addLongPayload(message)) : message;
+    return 'payload' in message ? message : await findCodecQueue(clock).run(message);
   } catch {
     // The sender meets the same error, and makes a dead letter.
     return undefined;

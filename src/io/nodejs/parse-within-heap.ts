@@ -1,7 +1,9 @@
 import { ClusterError } from '../../core/errors.js';
-import { hasHeavierParts } from '../../core/json-size.js';
+import { hasHeavierParts, weighInSlices } from '../../core/json-size.js';
 import { findAccountValueHeapMax } from '../../core/limits.js';
 import { parseJson } from '../../core/parse-json.js';
+import { parseExactJsonInSlices } from '../../core/sliced-json.js';
+import type { Sliced } from '../../core/time/slices.js';
 import { readHeapLimit } from './read-heap.js';
 
 /** `parseJson` for a payload that nothing has weighed. Throws `too-large` if its parts would take more of the heap than a value of an account may. */
@@ -9,4 +11,16 @@ export function parseWithinHeap(text: string, heapLimitBytes: number = readHeapL
   const bytesMax = findAccountValueHeapMax(heapLimitBytes);
   if (!hasHeavierParts(text, bytesMax)) return parseJson(text);
   throw new ClusterError('too-large', `the parts of this JSON would take more than ${bytesMax} bytes of memory`);
+}
+
+/** Gives what `parseWithinHeap` gives, with pauses, or `undefined`: then that function decides, and finds the words for an error. */
+export function* findJsonInSlices(text: string): Sliced<unknown> {
+  yield;
+  if (yield* weighInSlices(text, findAccountValueHeapMax(readHeapLimit()))) return undefined;
+  try {
+    return yield* parseExactJsonInSlices(text);
+  } catch {
+    // It may be JSON with `NaN`, which `parseJson` mends.
+    return undefined;
+  }
 }

@@ -85,6 +85,47 @@ describe('the limits of a bridge', function () {
     assert.ok(stringify.mock.calls.every(({ result }) => result !== json));
   });
 
+  describe('with a long value to map', () => {
+    const long = Array.from({ length: 60_000 }, (_, at) => at + 1000.5);
+    const json = JSON.stringify([long, long]);
+
+    /** The payloads and dead letters for a value between two short ones, and the longest text that was parsed at once. */
+    async function send(forward: object, value: unknown, short: unknown) {
+      const lab = await new BridgeLab().open();
+      const batches = await useOwnEnd(lab, { forwards: [{ from: '/a', ...forward }] });
+      const parse = mock.method(JSON, 'parse');
+      for (const one of [short, value, short]) lab.node.bus.publish('/a', one);
+      await lab.cluster.pass(5000).finally(() => mock.restoreAll());
+      const parsedMax = Math.max(...parse.mock.calls.map(({ arguments: [text] }) => text.length));
+      const payloads = batches.flat().map(({ payload }) => Buffer.from(payload).toString());
+      return { payloads, parsedMax, lab };
+    }
+
+    for (const [name, forward, value, short, expected] of [
+      ['json()', { value: 'json(value)' }, json, '1', ['1', json, '1']],
+      ['bytes', { value: 'value[1][0]' }, Buffer.from(json), [0, [1]], ['1', '1000.5', '1']],
+      ['fields', { value: { n: 'size(json(value))' } }, json, '[]', ['{"n":0}', '{"n":2}', '{"n":0}']],
+      ['bytes that travel unchanged', { decode: 'json' }, Buffer.from(` ${json}`), 1, ['1', ` ${json}`, '1']],
+    ] as const) {
+      it(`parses it in pieces, and keeps its place: ${name}`, async () => {
+        const { payloads, parsedMax } = await send(forward, value, short);
+        assert.deepEqual(payloads, expected);
+        assert.ok(parsedMax < 100_000, `${parsedMax} characters at once`);
+      });
+    }
+
+    it('reads bytes that are no JSON as a text', async () => {
+      const { payloads } = await send({ value: 'size(value)' }, Buffer.from('x'.repeat(600_000)), 'a');
+      assert.deepEqual(payloads, ['1', '600000', '1']);
+    });
+
+    it('makes a dead letter if the expression fails', async () => {
+      const { payloads, lab } = await send({ value: 'json(value).a' }, json, '{"a":1}');
+      assert.deepEqual(payloads, ['1', '1']);
+      assert.match((await lab.deadReasons()).join(), /^mapping: .*json\(value\)\.a/);
+    });
+  });
+
   it('shows an end the payload of a long value that waits', async () => {
     const lab = await new BridgeLab().open();
     let findRetained: BridgeContext['findRetained'];

@@ -1,5 +1,6 @@
 /** The kinds of fields that only bridges have. They need the language and the secrets of their file. */
 import { must } from '../../../core/assert.js';
+import type { Sliced } from '../../../core/time/slices.js';
 import { isRecord } from '../../../config/faults.js';
 import type { Field, Reading, ReadOptions } from '../../../config/field.js';
 import { converted, either, lateSecret, lazy, list, map, text } from '../../../config/kinds.js';
@@ -11,12 +12,15 @@ import type { SecretKeeper } from './secret-keeper.js';
 /** A compiled expression or template. */
 export type OfEvent<Value> = (event: BusEvent) => Value;
 
+/** A compiled expression. `inSlices` gives the same with pauses, and is much slower for a short value. */
+export type Expression = OfEvent<unknown> & { readonly inSlices: OfEvent<Sliced<unknown>> };
+
 /** Reads the current value of a secret. */
 export type ReadText = () => Promise<string>;
 
 /** The rule language. Each method throws for a mistake in the text. */
 export interface Language {
-  expression(text: string): OfEvent<unknown>;
+  expression(text: string): Expression;
   condition(text: string): OfEvent<boolean>;
   text(text: string): OfEvent<string>;
   topic(text: string): OfEvent<string>;
@@ -47,14 +51,21 @@ export function orEmpty<F extends Field>(field: F, empty = ''): F {
 }
 
 /** An expression of the rule language, or an object of expressions. */
-export const expression: Field<unknown, OfEvent<unknown>, 'optional'> = converted(
+export const expression: Field<unknown, Expression, 'optional'> = converted(
   either([anyText, map(lazy(() => orEmpty(expression, 'null')))], { expected: 'an expression' }),
-  (given, reading) => {
-    if (!isRecord(given)) return toolsOf(reading).language.expression(given);
-    const parts = Object.entries(given);
-    return (event) => Object.fromEntries(parts.map(([name, read]) => [name, read(event)]));
-  },
+  (given, reading) =>
+    isRecord(given) ? joinFields(Object.entries(given)) : toolsOf(reading).language.expression(given),
 );
+
+function joinFields(parts: readonly (readonly [name: string, read: Expression])[]): Expression {
+  const run: OfEvent<unknown> = (event) => Object.fromEntries(parts.map(([name, read]) => [name, read(event)]));
+  function* inSlices(event: BusEvent): Sliced<unknown> {
+    const results: [string, unknown][] = [];
+    for (const [name, read] of parts) results.push([name, yield* read.inSlices(event)]);
+    return Object.fromEntries(results);
+  }
+  return Object.assign(run, { inSlices });
+}
 
 /** An expression that gives true or false. */
 export const condition = converted(anyText, (given, reading) => toolsOf(reading).language.condition(given));

@@ -1,12 +1,13 @@
-import { parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
+import { findJsonInSlices, parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
 import { bytesToText } from '../../../core/text.js';
+import type { Sliced } from '../../../core/time/slices.js';
 import { parsePattern, type TopicPattern, topicSegment } from '../../../core/topic.js';
 import { isText } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
 import { type RouteTexts, textsToTraits } from '../machine/route-traits.js';
-import type { OfEvent } from './field-kinds.js';
+import type { Expression, OfEvent } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import { fields as declare } from '../../../config/kinds.js';
 
@@ -14,7 +15,7 @@ import { fields as declare } from '../../../config/kinds.js';
 export interface Route {
   readonly decode: ((bytes: Uint8Array) => unknown) | undefined;
   readonly where: OfEvent<boolean> | undefined;
-  readonly value: OfEvent<unknown> | undefined;
+  readonly value: Expression | undefined;
   /** The topic on the other side. */
   readonly topic: OfEvent<string>;
   /** What stored messages know it by. */
@@ -98,6 +99,12 @@ function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'top
 }
 
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
+
+/** What `decode` of a route gives, with pauses in JSON. */
+export function* decodeInSlices({ decode }: Route, value: unknown): Sliced<unknown> {
+  if (decode === undefined || !(value instanceof Uint8Array)) return value;
+  return (decode === decoders.text ? undefined : yield* findJsonInSlices(bytesToText(value))) ?? decode(value);
+}
 
 function decodeJson(bytes: Uint8Array): unknown {
   return parseWithinHeap(bytesToText(bytes));
