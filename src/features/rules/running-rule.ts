@@ -2,7 +2,6 @@ import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { finishNow, type Sliced } from '../../core/time/slices.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
@@ -19,7 +18,7 @@ import { Backlog } from './share/backlog.js';
 import { messageToHeapBytes } from './share/heap-bytes.js';
 import { TenantShare } from './share/tenant-share.js';
 import { answerAlarmRequests } from './state/answer-alarm-requests.js';
-import { endAlarms, finishInTurns } from './state/end-alarms.js';
+import { AlarmEnds } from './state/end-alarms.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
@@ -53,6 +52,7 @@ export class RunningRule {
   readonly #backlog: Backlog<BusEvent> | undefined;
   /** Only for a rule of the operator. */
   readonly #gate: EventGate | undefined;
+  readonly #alarmEnds: AlarmEnds;
   #judge: JudgeEvent = () => false;
   #unlisted: Promise<unknown> | undefined;
   /** Acknowledged events of a rule without state whose outputs are not kept yet. */
@@ -73,6 +73,7 @@ export class RunningRule {
     const { takers, clock } = deps;
     this.#share = rule.budget && TenantShare.of(rule.budget);
     this.monitor = new RuleMonitor(rule.name, deps, this.#share);
+    this.#alarmEnds = new AlarmEnds(deps, this.monitor);
     this.#backlog = this.#share && this.#createBacklog(this.#share);
     const take: EventGateDeps['take'] = (event, id, isOwn) => this.#onEvent(event, id, isOwn);
     const isFull = (): boolean => this.keyed === undefined && this.#running.size >= options.concurrencyMax;
@@ -133,8 +134,7 @@ export class RunningRule {
       joins?.close();
       throw error;
     }
-    // In one step, because the next version may raise the same alarms.
-    if (!stays || next.plan.alarm === undefined) finishNow(this.#clearAlarms(before));
+    const clearing = this.#alarmEnds.run(stays && next.plan.alarm !== undefined ? undefined : before, this.#removed);
     this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));
@@ -144,8 +144,7 @@ export class RunningRule {
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
     this.#fetchLatest(before, cluster);
     this.#subscribe();
-    if (stays) before.state.reload(next.plan);
-    else await before?.erase();
+    await Promise.all([clearing, stays ? before.state.reload(next.plan) : before?.erase()]);
   }
 
   pause(isPaused: boolean): void {
@@ -165,7 +164,7 @@ export class RunningRule {
     const { drainMs } = this.#options;
     this.unsubscribe(reason);
     await (this.#backlog ?? this.#gate)?.drain(isDeleted ? 0 : drainMs);
-    const clearing = isDeleted ? finishInTurns(clock, this.#clearAlarms(this.keyed)) : undefined;
+    const clearing = isDeleted ? this.#alarmEnds.run(this.keyed, this.#removed) : undefined;
     const roles = [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
     const ends = roles.map((role) => (isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed')));
     await Promise.all([clearing, ...ends]);
@@ -225,7 +224,7 @@ export class RunningRule {
       }
       return this.#run(message);
     };
-    const keyed = new KeyedRule({ ...deps, run }, plan, { name: role.name, strict });
+    const keyed = new KeyedRule({ ...deps, run, isHeld: this.#alarmEnds.isRunning }, plan, { name: role.name, strict });
     if (this.#isPaused) keyed.state.pause(true);
     return keyed;
   }
@@ -267,10 +266,6 @@ export class RunningRule {
       const wait = run(event);
       return wait === undefined ? undefined : this.#track(wait);
     };
-  }
-
-  *#clearAlarms(keyed: KeyedRule | undefined): Sliced<void> {
-    if (keyed !== undefined) yield* endAlarms(keyed, this.#deps, this.#removed, this.monitor);
   }
 
   #subscribe(): void {

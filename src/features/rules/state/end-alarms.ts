@@ -1,4 +1,3 @@
-import type { Clock } from '../../../core/clock.js';
 import { countSteps, finishWithPauses, type Sliced } from '../../../core/time/slices.js';
 import { nextTurn } from '../../../core/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -11,11 +10,33 @@ import type { RemovedDevices } from './removed-devices.js';
 /** Work is counted in bytes of records. A slice takes up to about ten milliseconds. */
 const [bytesPerSlice, alarmBytes] = [262_144, 1024];
 
-/**
- * Tells those who show the alarms of a changed or deleted rule that these are over. No action runs, because the cause may still be there.
- * The state of the rule may be erased after the first slice.
- */
-export function* endAlarms(
+/** Tells those who show the alarms of a changed or deleted rule that these are over. No action runs, because the cause may still be there. */
+export class AlarmEnds {
+  readonly #deps: RuleRunnerDeps;
+  readonly #monitor: RuleMonitor;
+  #runningCount = 0;
+
+  constructor(deps: RuleRunnerDeps, monitor: RuleMonitor) {
+    this.#deps = deps;
+    this.#monitor = monitor;
+  }
+
+  /** The outputs of the next version MUST wait while this is true, because it may raise the same alarms. */
+  readonly isRunning = (): boolean => this.#runningCount > 0;
+
+  /** Runs the first slice now, and each further one in a turn of its own. The state of the rule may be changed or erased after this call. */
+  async run(keyed: KeyedRule | undefined, removed: RemovedDevices): Promise<void> {
+    if (keyed === undefined) return;
+    this.#runningCount += 1;
+    try {
+      await finishWithPauses(endAlarms(keyed, this.#deps, removed, this.#monitor), () => nextTurn(this.#deps.clock));
+    } finally {
+      this.#runningCount -= 1;
+    }
+  }
+}
+
+function* endAlarms(
   keyed: KeyedRule,
   deps: RuleRunnerDeps,
   removed: RemovedDevices,
@@ -42,9 +63,4 @@ export function* endAlarms(
       monitor.outputFailed(error);
     }
   }
-}
-
-/** Runs the first slice of `endAlarms` now, and each further one in a turn of its own. */
-export function finishInTurns(clock: Clock, ending: Sliced<void>): Promise<void> {
-  return finishWithPauses(ending, () => nextTurn(clock));
 }

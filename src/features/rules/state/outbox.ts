@@ -26,6 +26,8 @@ export interface OutboxDeps {
   run(output: KeyOutput): Promise<void> | undefined;
   /** Under the switch `copies`: the record of an output stays until all that its actions have sent is kept. */
   readonly createOutputs?: (() => KeptOutputs) | undefined;
+  /** No output begins while this is true. */
+  readonly isHeld?: (() => boolean) | undefined;
   /** `sweep` has work. */
   finished(): void;
 }
@@ -159,7 +161,8 @@ export class Outbox {
   }
 
   #mustWait(): boolean {
-    const { share, outputPacer } = this.#deps;
+    const { share, outputPacer, isHeld } = this.#deps;
+    if (isHeld?.() === true) return true;
     if (outputPacer !== undefined) return outputPacer.isPausing;
     return share !== undefined && (share.budget.isLowFor('work') || (this.#runningCount > 0 && share.hasBusySteps));
   }

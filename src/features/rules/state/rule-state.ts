@@ -22,7 +22,7 @@ import { remedies } from './state-room.js';
 
 /** What the state of a rule needs. */
 export interface RuleStateDeps
-  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer'> {
+  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer' | 'isHeld'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
   readonly pacer?: RulePacer | undefined;

@@ -75,6 +75,29 @@ describe('the large alarms of a deleted rule', () => {
   });
 });
 
+describe('the large alarms of a changed rule', () => {
+  const [value, keys] = ['x'.repeat(10_000), Array.from({ length: 60 }, (_, at) => `d${at}`).toSorted()];
+  const cleared = keys.map((key) => `${key} cleared`);
+
+  for (const [name, fields, expected] of [
+    ['before the next version raises one again', "strict: true\nalarm: { raise: 'true' }", [...cleared, 'd9 raised']],
+    ['if the next version keeps the state', "where: 'previous == 1'\nto: /out/a", cleared],
+  ] as const) {
+    it(`end over several turns, ${name}`, async () => {
+      const rule = await LocalRule.start(`${head}alarm: { raise: 'true' }`, { turnMs: 1 });
+      for (const key of keys) rule.send(key, value);
+      await rule.pass(1000);
+      const turns = new Set<number>();
+      rule.bus.subscribe('/alarm/*/*', () => void turns.add(rule.simulator.now()));
+      const replacing = rule.replace(head + fields);
+      await rule.simulator.runAsync(0);
+      rule.send('d9', 1);
+      const [changes] = await Promise.all([rule.changes(1000), replacing]);
+      assert.deepEqual([turns.size > 3, changes], [true, expected]);
+    });
+  }
+});
+
 describe('a device whose clock is reset', () => {
   const hot = `${head}time: value[0]\nalarm: { raise: 'value[1] > 80' }`;
 
