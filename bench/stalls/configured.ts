@@ -1,4 +1,4 @@
-/** Heavy values of an edge in work that the operator has set up, and that has parts which cannot pause. */
+/** Heavy values of an edge in work that the operator has set up. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -8,6 +8,8 @@ import type { ClusterNode } from '../../src/index.js';
 import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
 
 const copy = `'value.map(r, {"t": r.at, "v": r.value})'`;
+/** About 10 kB. A key of a rule keeps at most 16 KiB of one value. */
+export const largeParts = Array.from({ length: 500 }, (_, at) => ({ at, id: 'boiler-1' }));
 
 export async function configured(rig: Rig, hub: MeasuredNode): Promise<void> {
   const hall = await rig.startEdge(hub);
@@ -21,21 +23,28 @@ export async function configured(rig: Rig, hub: MeasuredNode): Promise<void> {
   }
 }
 
-async function applyRule(hub: MeasuredNode, name: string, fields: string): Promise<void> {
+export async function applyRule(hub: MeasuredNode, name: string, fields: string): Promise<void> {
   await askApi(hub, 'resources/apply?timeoutMs=60000', { text: `{ kind: rule, name: ${name}, ${fields} }` });
   while (!(await askApi(hub, 'rules')).includes(`"${name}"`)) await pause(30);
 }
 
-async function readCounter(hub: MeasuredNode, rule: string, name: string): Promise<number> {
+export async function readCounter(hub: MeasuredNode, rule: string, name: string): Promise<number> {
   return Number(readField(readField(JSON.parse(await askApi(hub, `rules/info?name=${rule}`)), 'counters'), name));
+}
+
+export async function applyBridge(rig: Rig, hub: MeasuredNode, name: string, fields: string): Promise<void> {
+  await askApi(hub, 'resources/apply?timeoutMs=60000', { text: `{ kind: bridge, name: ${name}, ${fields} }` });
+  while (!(await askApi(hub, 'bridges')).includes(`"${name}"`)) await pause(30);
+  await rig.awaitQuiet();
 }
 
 async function endAlarms(rig: Rig, hub: MeasuredNode, hall: ClusterNode): Promise<void> {
   await applyRule(hub, 'hot', "from: /hall/hot, each: value.key, alarm: { raise: 'true' }");
-  const parts = Array.from({ length: 500 }, (_, at) => ({ at, id: 'boiler-1' }));
   await rig.measure('raise 5,000 alarms of 10 kB', async () => {
     for (const first of rig.list(100, (round) => round * 50)) {
-      for (let at = first; at < first + 50; at += 1) hall.bus.publish('/hall/hot', { key: `k${at}`, parts });
+      for (let at = first; at < first + 50; at += 1) {
+        hall.bus.publish('/hall/hot', { key: `k${at}`, parts: largeParts });
+      }
       while ((await readCounter(hub, 'hot', 'in')) < first + 50) await pause(5);
     }
   });
@@ -65,14 +74,12 @@ async function convertInBridges(rig: Rig, hub: MeasuredNode, hall: ClusterNode):
   const cases = [
     ['map', copy, listReadings(rig)],
     ['json', 'json(value)', JSON.stringify(listReadings(rig))],
+    ['decode', 'value', Buffer.from(JSON.stringify(listReadings(rig)))],
   ] as const;
   try {
     for (const [name, expression, value] of cases) {
       const forward = `{ from: /hall/${name}, value: ${expression} }`;
-      const text = `{ kind: bridge, name: ${name}, server: '${url}', forwards: [${forward}] }`;
-      await askApi(hub, 'resources/apply?timeoutMs=60000', { text });
-      while (!(await askApi(hub, 'bridges')).includes(`"${name}"`)) await pause(30);
-      await rig.awaitQuiet();
+      await applyBridge(rig, hub, name, `server: '${url}', forwards: [${forward}]`);
       await rig.measure(`${name} of 130,000 readings in a bridge`, () => {
         hall.bus.publish(`/hall/${name}`, value);
         return once(server, 'posted');

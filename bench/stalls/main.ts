@@ -12,11 +12,14 @@ import { expressions } from './expressions.js';
 import { fans } from './fans.js';
 import { applies, cancels, readers } from './heap.js';
 import { history } from './history.js';
+import { keptCommands } from './kept-commands.js';
 import { passed } from './passed.js';
 import { patterns, products, rules } from './resources.js';
 import { returned } from './returned.js';
 import { endIdleProcesses, Rig, type Row } from './rig.js';
+import { ruleStates } from './rule-states.js';
 import { fullSlot, retained, sessions, slots } from './sessions.js';
+import { statements } from './statements.js';
 import { frames, logins, ports } from './strangers.js';
 
 const goalMs = 100;
@@ -42,6 +45,9 @@ const groups = {
   fans,
   history,
   configured,
+  states: ruleStates,
+  kept: keptCommands,
+  statements,
   ...withProgram,
 };
 const words = process.argv.slice(2);
