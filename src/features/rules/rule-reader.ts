@@ -7,7 +7,7 @@ import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, Rule
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
 import { findRuleDoubts } from './check/rule-doubts.js';
-import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
+import { type CreateNode, type FlowPlan, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { outlastsOutputs, waitOfStep } from './flow/flow-waits.js';
@@ -138,7 +138,8 @@ export class RuleReader {
     const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
     if (!weight.add(baseBytes + bytesPerCharacter * textOf(rule).length + later.heapBytes)) return undefined;
     yield* later.finish();
-    const memory = reader.finish(name);
+    const hasProgramFilter = usesProgramFilter(unplanned, field);
+    const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter));
     const read = { node: rule.node, patterns, plan: memory.plan };
     return {
       ...memory,
@@ -150,7 +151,7 @@ export class RuleReader {
       filters: budget === undefined ? filters : filters.map((create) => meterFilter(create, budget)),
       budget,
       meter,
-      mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
+      mayWait: outlastsOutputs(flow) || hasProgramFilter,
       capturesOf: createCaptureReader(patterns),
       buildActions: (context, fail, pacer) =>
         buildFlow(pacer && meter ? paceFlow(running, pacer, meter) : running, context, fail),
@@ -280,6 +281,15 @@ function readSteps(steps: readonly NamedStep[], field: RuleMap['optional']): Cre
 
 function isUsed({ name, step }: NamedStep, field: RuleMap['optional']): boolean {
   return field(name) !== undefined || step.default !== undefined;
+}
+
+function usesProgramFilter(filters: readonly NamedStep[], field: RuleMap['optional']): boolean {
+  return filters.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none');
+}
+
+/** Apart from expressions. The result of a named filter or delay is the value of its message. */
+function mayReadValue({ hasProgramStep, names }: FlowPlan, hasProgramFilter: boolean): boolean {
+  return hasProgramFilter || hasProgramStep || names.length > 0;
 }
 
 /** What an alarm without `to` does besides its other actions. */

@@ -52,12 +52,12 @@ export class PlanReader {
   readonly #fields: RuleMap;
   readonly #find: RuleMap['optional'];
   #expressions: ExpressionCompiler;
-  readonly #plan: Omit<RulePlan, 'name' | 'shape' | 'keeps' | 'everyMs'>;
+  readonly #plan: Omit<RulePlan, 'name' | 'shape' | 'keeps' | 'showsCauseValue' | 'everyMs'>;
   readonly #each: RuleValue<string> | undefined;
   readonly #joins: readonly JoinPlan[];
   readonly #meaning: unknown[] = [];
   readonly #hasNames: boolean;
-  /** The names that the expressions up to `aggregate` use. */
+  /** The names that the expressions up to `aggregate` use; in an alarm without a window, all before the actions. */
   #usedEarly: readonly string[] = [];
   #isWhereFirst = false;
   readonly #later: LaterExpressions;
@@ -95,11 +95,15 @@ export class PlanReader {
     if (this.#plan.alarm?.silentMs !== undefined) {
       find('window')?.refuse('a rule of its own for silent', 'a window beside it');
     }
+    if (this.#plan.alarm !== undefined && this.#plan.window === undefined) this.#endEarlyNames();
     this.outputExpressions = this.#addNames(this.#plan.alarm === undefined ? [] : ['alarm']);
   }
 
-  /** To be called after all expressions were compiled, because a key remembers only what some expression names. */
-  finish(name: string): RuleMemory {
+  /**
+   * To be called after all expressions were compiled, because a key remembers only what some expression names. `readsValue`: a step may read
+   * the value of its message without an expression.
+   */
+  finish(name: string, readsValue: boolean): RuleMemory {
     const { alarm, window, time, nextAt } = this.#plan;
     const keeps = this.#findKeeps();
     const joins = this.#joins.map((join) => ({ ...join, isWatched: join.isWatched && alarm?.silentMs !== undefined }));
@@ -108,7 +112,9 @@ export class PlanReader {
       (alarm ?? window ?? time ?? nextAt ?? everyMs) !== undefined ||
       Object.values(keeps).includes(true) ||
       joins.some(({ kind }) => kind === 'latest');
-    const plan = { ...this.#plan, name, keeps, everyMs, shape: hashText(JSON.stringify(this.#meaning)) >>> 0 };
+    const showsCauseValue = readsValue || this.#expressions.used.has('value');
+    const shape = hashText(JSON.stringify(this.#meaning)) >>> 0;
+    const plan = { ...this.#plan, name, keeps, showsCauseValue, everyMs, shape };
     return { plan, each: this.#each, joins, isWhereFirst: this.#isWhereFirst, role: this.#readRole(name, hasState) };
   }
 
@@ -170,12 +176,17 @@ export class PlanReader {
       meaning,
       aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
     );
-    const { used } = this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
+    this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
+    this.#endEarlyNames();
+    return { ...ends, aggregates, having: this.#fields.get('having') };
+  }
+
+  #endEarlyNames(): void {
+    const { used } = this.#expressions;
     this.#later.afterEarlier(() => {
       this.#usedEarly = [...used];
       used.clear();
     });
-    return { ...ends, aggregates, having: this.#fields.get('having') };
   }
 
   #readAt(): RulePlan['nextAt'] {

@@ -10,6 +10,8 @@ export interface FlowPlan {
   readonly onFailure: readonly StepPlan[] | undefined;
   /** The names of all named steps. */
   readonly names: readonly string[];
+  /** True if the program has defined one of the steps. */
+  readonly hasProgramStep: boolean;
 }
 
 /** One step with what stands around its work. */

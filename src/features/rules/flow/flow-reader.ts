@@ -35,6 +35,7 @@ class FlowReader {
   #visible: readonly string[] = [];
   /** The `retry` of the nearest step or rule that has one. */
   #retry: Retry | undefined;
+  #hasProgramStep = false;
 
   constructor(steps: RuleSteps) {
     this.#steps = steps;
@@ -52,7 +53,7 @@ class FlowReader {
       }
       actions.push({
         path,
-        work: { kind: 'action', create: readStep(path, step, field), ...describeStep(step) },
+        work: { kind: 'action', create: readStep(path, step, field), ...this.#describe(step) },
         retry: this.#retry,
       });
     }
@@ -63,7 +64,14 @@ class FlowReader {
       actions.push({ path: kind, work: { kind, steps: yield* this.#readList(field, kind) } });
     }
     this.#visible = [...this.#names];
-    return { actions, onFailure: yield* this.#readFailurePath(findOwn('onFailure'), 'onFailure'), names: this.#names };
+    const onFailure = yield* this.#readFailurePath(findOwn('onFailure'), 'onFailure');
+    return { actions, onFailure, names: this.#names, hasProgramStep: this.#hasProgramStep };
+  }
+
+  #describe(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
+    const isOfProgram = !Object.values(builtInSteps).includes(step);
+    this.#hasProgramStep ||= isOfProgram;
+    return { wait: waitOfStep(step), isOfProgram };
   }
 
   /** Steps that run side by side cannot use each other's results. */
@@ -127,7 +135,7 @@ class FlowReader {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
     if (step !== undefined) {
-      return { kind: step.role ?? 'action', create: readStep(kind, step, field), ...describeStep(step) };
+      return { kind: step.role ?? 'action', create: readStep(kind, step, field), ...this.#describe(step) };
     }
     return { kind: kind === 'parallel' ? kind : 'steps', steps: yield* this.#readList(field, `${path}.${kind}`) };
   }
@@ -170,10 +178,6 @@ const computeValue: StepWork = {
     handle: (message, output) => output({ ...message, value: selectedValue(context, message) }),
   }),
 };
-
-function describeStep(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
-  return { wait: waitOfStep(step), isOfProgram: !Object.values(builtInSteps).includes(step) };
-}
 
 function readRetry(field: FileField | undefined): Retry | undefined {
   if (field === undefined) return undefined;

@@ -22,6 +22,8 @@ export interface RulePlan {
   readonly nextAt: ((afterMs: number) => number) | undefined;
   /** What expressions name, and a key therefore remembers. `event` is the last event of a window. */
   readonly keeps: Readonly<Record<'previous' | 'elapsed' | 'published' | 'event', boolean>>;
+  /** False if no action can see the value of `KeyState.cause`. An active alarm then need not store a newer one. */
+  readonly showsCauseValue: boolean;
 }
 
 /** When windows end, and what is kept of them. Limits that a window does not have are `Infinity`. */

@@ -1,6 +1,7 @@
 import { ByteWriter, sameBytes } from '../../../core/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
+import type { RuleMessage } from '../api.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
@@ -15,13 +16,22 @@ export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePla
   return (window ?? time ?? nextAt ?? alarm?.silentMs) === undefined && !keeps.elapsed;
 }
 
-/** Compares a key with a flat copy from before an event, apart from the time of its last use. */
-export function isSameState(before: object, after: KeyState, codec: Codec): boolean {
+/** Compares a key with a flat copy from before an event, apart from the time of its last use, and from a value that no action can see. */
+export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
     const now: unknown = Reflect.get(after, name);
-    if (now !== value && name !== 'usedMs' && (name !== 'previous' || !isStoredAlike(now, value, codec))) return false;
+    if (now === value || name === 'usedMs' || name === 'cause') continue;
+    if (name !== 'previous' || !isStoredAlike(now, value, codec)) return false;
   }
-  return true;
+  if (before.cause === after.cause) return true;
+  // Until the alarm is raised, its cause decides what value it will have.
+  return after.alarm?.active === true && isStoredAlike(toShown(before.cause, plan), toShown(after.cause, plan), codec);
+}
+
+function toShown(cause: RuleMessage | undefined, { showsCauseValue }: RulePlan): unknown {
+  if (cause === undefined) return null;
+  const { topic, value, headers, source, captures, variables } = cause;
+  return [topic, showsCauseValue ? value : null, headers, source, captures, variables];
 }
 
 function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
@@ -78,7 +88,7 @@ export class DryRun {
       const outcome = this.#machine.take(state, event, Math.max(nowMs, state.usedMs));
       if (outcome === 'out' || outcome === 'late' || outcome === 'failed') return undefined;
       if (this.#effectCount > effectCount) return undefined;
-      if (before !== undefined) return isSameState(before, state, this.#codec) ? outcome : undefined;
+      if (before !== undefined) return isSameState(before, state, this.plan, this.#codec) ? outcome : undefined;
       return state.isBlank && this.#machine.dueMs(state) === Infinity ? outcome : undefined;
     } catch {
       // The real run fails too, and reports it.

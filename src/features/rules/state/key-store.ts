@@ -39,6 +39,8 @@ export interface FrozenKey {
 /** A key remembers no value that takes more heap. */
 const keptBytesMax = valueBytesMax * decodedFactor;
 const blockBytes = 32_768;
+/** The record of an active alarm is behind its last use by less than this. It MUST be well below `lateMs` of `MissedRemovals`. */
+const alarmUseMs = 30_000;
 
 /** The keys of a rule on this node. A key is decoded when something happens to it, and is only a record again after the next write. */
 export class KeyStore {
@@ -108,9 +110,18 @@ export class KeyStore {
     return { bytes: record?.length ?? 0, read };
   }
 
-  /** True if the last use of a stored key need not be written. A merge needs that time, and so does the search for the alarms of removed devices. */
-  mayOmitUse(state: KeyState): boolean {
-    return this.#deps.placed.isStrict && state.alarm?.active !== true && this.memory === undefined;
+  /** True if this use of a stored key need not be written. A merge needs that time, and the search for the alarms of removed devices a recent one. */
+  mayOmitUse(state: KeyState, nowMs: number): boolean {
+    const { placed } = this.#deps;
+    if (!placed.isStrict || this.memory !== undefined) return false;
+    if (state.alarm?.active !== true) return true;
+    const record = placed.read(state.key);
+    return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseMs;
+  }
+
+  /** The latest time at which a key with an active alarm can have had an event. An earlier owner may not have written it. */
+  findUsedMsMax({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {
+    return this.#deps.placed.isStrict ? Math.max(usedMs, Math.min(usedMs + alarmUseMs, ownedMs)) : usedMs;
   }
 
   /** Finds a key, or makes room for it. Throws `overloaded`. */
@@ -206,14 +217,13 @@ export class KeyStore {
     }
   }
 
-  /** Forgets what it has in memory of a slot. */
+  /** Forgets what it has in memory of a slot, except for the last uses, which reading the keys takes over. */
   unload(slot: OwnedSlot): void {
     this.#count(slot, -slot.keyCount);
     this.changedCount -= slot.changed.size;
     slot.changed.clear();
     slot.alarms.clear();
     for (const key of slot.largeKeys.keys()) this.#setSize(slot, key, 0);
-    slot.usedMs.clear();
     this.memory?.unload(slot);
     if (this.size === 0) this.wakes = new WakeList();
   }
@@ -227,7 +237,8 @@ export class KeyStore {
     this.#count(slot, 1);
     this.memory?.set(slot, key, record.length);
     try {
-      const state = this.#convert(key, record, shiftMs ?? 0);
+      const state = this.#convert(key, record, shiftMs ?? 0, slot.usedMs.get(key));
+      slot.usedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
       state.wakeMs = undefined;
       this.save(slot, state);
@@ -263,11 +274,13 @@ export class KeyStore {
     else largeKeys.set(key, largeBytes);
   }
 
-  #convert(key: string, record: Uint8Array, shiftMs: number): KeyState {
+  #convert(key: string, record: Uint8Array, shiftMs: number, usedMs?: number): KeyState {
     const { codec, cluster } = this.#deps;
     const { plan } = this.machine;
     const { shape, clock } = readRecordHead(record);
     const state = readKeyRecord(key, record, codec);
+    // Another version of the rule may count `within` from the last use.
+    if (usedMs !== undefined && state.alarm?.active === true) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
     return adaptState(plan, state, shape);
   }

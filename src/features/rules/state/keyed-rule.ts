@@ -181,10 +181,11 @@ export class KeyedRule {
     });
   }
 
-  /** The state of a key, if this node serves it. */
-  findOwn(key: string): KeyState | undefined {
+  /** The state of a key, if this node serves it. See `KeyStore.findUsedMsMax`. */
+  findOwn(key: string): { readonly state: KeyState; readonly usedMsMax: number } | undefined {
     const slot = this.serves(key) ? this.state.slot(this.#role.placed.slotOf(key)) : undefined;
-    return slot && this.state.store.find(slot, key);
+    const state = slot && this.state.store.find(slot, key);
+    return slot && state && { state, usedMsMax: this.state.store.findUsedMsMax(slot, state) };
   }
 
   /** The first keys with an active alarm behind a key. */

@@ -54,7 +54,7 @@ export class MissedRemovals {
     const keys = keyed?.findAlarmKeys(this.#afterKey, alarmsMax) ?? [];
     this.#afterKey = keys.length < alarmsMax ? '' : (keys.at(-1) ?? '');
     return keys.flatMap((key) => {
-      const state = keyed?.findOwn(key);
+      const state = keyed?.findOwn(key)?.state;
       const device = state && removed.findDevice(state);
       return state === undefined || device === undefined ? [] : [{ ...device, key, usedMs: state.usedMs }];
     });
@@ -66,9 +66,10 @@ export class MissedRemovals {
     const { keyed } = this.#deps.current();
     await Promise.all(
       devices.map(async ({ key, topic, usedMs }, at) => {
+        const own = keyed?.findOwn(key);
         // The device may have come back since the directory has answered.
-        if (keyed?.findOwn(key)?.usedMs !== usedMs) return;
-        if (usedMs <= (timesMs[at] ?? -Infinity) + lateMs) await keyed.forget(key, topic);
+        if (own?.state.usedMs !== usedMs) return;
+        if (own.usedMsMax <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
       }),
     );
   }

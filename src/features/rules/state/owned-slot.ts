@@ -34,6 +34,8 @@ export class OwnedSlot {
   unread: Map<string, number> | undefined = undefined;
   /** Timers wait until then, so that the events which waited for the slot go first. */
   quietUntilMs: number = 0;
+  /** When this node began to read it. It knows the last use of each key that had an event since. */
+  ownedMs: number = 0;
   keyCount: number = 0;
   outputCount: number = 0;
   /** The keys that changed since the last write. All others exist only as records. */

@@ -108,11 +108,11 @@ export class RuleState {
     const { store } = this;
     const { monitor, codec, pacer } = this.#deps;
     let state: KeyState | undefined;
-    let before: object | undefined;
+    let before: KeyState | undefined;
     try {
       if (id === undefined) this.checkRoom(1);
       state = this.#open(slot, key, event, takenMs);
-      if (this.#mayStay(slot, state)) before = Object.assign({}, state);
+      if (this.#mayStay(slot, state, takenMs)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
       pacer?.open();
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
@@ -123,7 +123,7 @@ export class RuleState {
       monitor.failed(error, event);
     }
     if (state !== undefined) store.onTaken(state, event.value);
-    if (state !== undefined && before !== undefined && isSameState(before, state, codec)) {
+    if (state !== undefined && before !== undefined && isSameState(before, state, store.machine.plan, codec)) {
       slot.usedMs.set(key, state.usedMs);
     } else if (state !== undefined) store.save(slot, state);
     this.planWrite();
@@ -136,9 +136,10 @@ export class RuleState {
     const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
-    if (state.isStored && !store.mayOmitUse(state)) return null;
+    const nowMs = this.time.now();
+    if (state.isStored && !store.mayOmitUse(state, nowMs)) return null;
     pacer?.open();
-    const outcome = this.#useDryRun().judge(state, event, this.time.now());
+    const outcome = this.#useDryRun().judge(state, event, nowMs);
     pacer?.close();
     if (outcome !== undefined && state.isStored) slot.usedMs.set(key, state.usedMs);
     return outcome ?? null;
@@ -266,10 +267,10 @@ export class RuleState {
     return this.#dryRun;
   }
 
-  #mayStay(slot: OwnedSlot, state: KeyState): boolean {
+  #mayStay(slot: OwnedSlot, state: KeyState, nowMs: number): boolean {
     const { store } = this;
     if (!state.isStored || !mayStayUnchanged(store.machine.plan)) return false;
-    return store.mayOmitUse(state) && !slot.changed.has(state.key);
+    return !slot.changed.has(state.key) && store.mayOmitUse(state, nowMs);
   }
 
   readonly #loadSome = (bytesMax: number): number => {
@@ -309,6 +310,7 @@ export class RuleState {
     const unread = new Map<string, number>();
     let bytes = 0;
     slot.phase = 'loaded';
+    if (isNew) slot.ownedMs = this.time.now();
     if (isNew && cluster !== undefined) slot.quietUntilMs = this.time.now() + quietMs;
     for (const [key, record] of placed.records(slot.index)) {
       if (isStateKey(key)) unread.set(key, slot.shiftMs + (slot.unread?.get(key) ?? 0));
@@ -385,6 +387,7 @@ export class RuleState {
     if (this.#pausedMs !== undefined) this.#pausedMs += stepMs;
     for (const slot of this.#deps.slots.values()) {
       slot.quietUntilMs += stepMs;
+      slot.ownedMs += stepMs;
       this.store.omitStep(slot, stepMs);
     }
     this.reload(this.store.machine.plan, stepMs);

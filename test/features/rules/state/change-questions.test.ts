@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
+import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
+import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
@@ -9,8 +11,12 @@ const head = 'name: r\nfrom: /in/{device}\neach: device\n';
 const alarm = `${head}alarm: { raise: value > 80 }`;
 
 /** The node `b` owns the key of `device`. */
-async function start(text: string) {
-  const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock), node: withCopies(names) });
+async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost> = {}) {
+  const rules = new SimRules(1, names, {
+    rules: (clock) => textToRules(text, clock, steps),
+    node: withCopies(names),
+    host,
+  });
   const { cluster } = rules;
   await rules.start(...names);
   await cluster.pass(6000);
@@ -138,4 +144,89 @@ describe('a report that changes nothing in a rule', function () {
     assert.ok(await report('a', 20));
     assert.deepEqual(outcomes, ['held']);
   });
+});
+
+describe('a report that leaves an alarm active', function () {
+  this.timeout(120_000);
+
+  it('is stored once in 30 s, and when it comes through another node @slow', async () => {
+    const { cluster, report, sum } = await start(`${head}alarm: { raise: value > 80, repeat: 1h }\nselect: value + 1`);
+    assert.ok(await report('a', 90, 3000));
+    const storedAt: number[] = [];
+    for (let second = 4; second <= 72; second += 4) {
+      await cluster.pass(1000);
+      const before = cluster.disk('b').counts.syncs;
+      assert.ok(await report(second < 72 ? 'a' : 'c', 90 + second, 400));
+      if (cluster.disk('b').counts.syncs > before) storedAt.push(second);
+      await cluster.pass(2600);
+    }
+    assert.deepEqual([storedAt, sum('held'), sum('out')], [[32, 64, 72], 18, 1]);
+  });
+
+  const seen: unknown[] = [];
+  const note = { read: () => undefined, compile: () => (message: RuleMessage) => void seen.push(message.value) };
+  const readers = [
+    ['an expression', 'steps: [{ select: value, to: /out }]', {}],
+    ['a template', 'steps: [{ to: "/out/{value}" }]', {}],
+    ['a named filter', "steps: [{ name: passed, where: 'true' }, { select: passed, to: /out }]", {}],
+    ['an action of the program', 'steps: [{ note: true }]', { note }],
+    ['a filter of the program', 'note: true', { note: { ...note, role: 'filter' } }],
+  ] as const;
+  for (const [reader, actions, steps] of readers) {
+    it(`survives the owner if ${reader} reads its value @slow`, async () => {
+      const { cluster, report } = await start(`${head}alarm: { raise: value > 80, repeat: 1m }\n${actions}`, steps);
+      cluster.node('a').bus.subscribe('/out', ({ value }) => void seen.push(value));
+      cluster.node('a').bus.subscribe('/out/*', ({ topic }) => void seen.push(Number(topic.slice(5))));
+      for (const value of [90, 91, 92]) assert.ok(await report('a', value, 1000));
+      cluster.kill('b', 'reset');
+      await cluster.pass(60_000);
+      assert.deepEqual(seen.splice(0), [90, 92]);
+    });
+  }
+
+  it('is stored while the alarm waits, because it gives the alarm its value @slow', async () => {
+    const { rules, cluster, device, report } = await start(`${head}alarm: { raise: value > 80, for: 10s }`);
+    for (const value of [90, 91, 92]) assert.ok(await report('a', value, 1000));
+    await cluster.pass(10_000);
+    assert.equal((await cluster.settle(rules.runner('a').describeKey('r', device)))?.alarm?.value, 92);
+  });
+
+  it('is the last hit for a version of the rule that counts hits @slow', async () => {
+    const { rules, cluster, device, report } = await start(alarm);
+    assert.deepEqual([await report('a', 90, 20_000), await report('a', 91)], [true, true]);
+    const next = `${head}alarm: { raise: value > 80, times: 2, within: 10s }`;
+    const replace = (name: string) =>
+      rules.runner(name).replace(must(textToRules(next, cluster.simulator)[0], 'a rule'));
+    await cluster.settle(Promise.all(names.map(replace)));
+    const active: unknown[] = [];
+    for (const waitMs of [8000, 3000]) {
+      await cluster.pass(waitMs);
+      active.push((await cluster.settle(rules.runner('a').describeKey('r', device)))?.alarm?.active);
+    }
+    assert.deepEqual(active, [true, false]);
+  });
+
+  for (const [afterMs, isKilled, stays] of [
+    [61_000, false, true],
+    [59_000, false, false],
+    [61_000, true, true],
+    [29_000, true, false],
+  ] as const) {
+    const what = `${stays ? 'keeps' : 'does not keep'} the alarm of a device that was removed ${afterMs} ms before`;
+    it(`${what}${isKilled ? ', when the owner dies' : ''} @slow`, async () => {
+      let removedMs = -Infinity;
+      const text = 'name: r\nfrom: /device/boiler/{device}/report\neach: device\nalarm: { raise: value > 80 }';
+      const { rules, cluster, device } = await start(text, {}, { findRemovals: async () => [removedMs] });
+      const report = () =>
+        cluster.settle(must(keeperOf(cluster.node('a')), 'the keeper').keep(`/device/boiler/${device}/report`, 90));
+      await report();
+      await cluster.pass(25_000);
+      await report();
+      removedMs = cluster.node('a').parts.clock.wallMs() - afterMs;
+      if (isKilled) cluster.kill('b', 'reset');
+      await cluster.pass(45_000);
+      const key = await cluster.settle(rules.runner('a').describeKey('r', device));
+      assert.equal(key?.alarm?.active === true, stays);
+    });
+  }
 });
