@@ -1,5 +1,5 @@
 import type { CancelTimer, Clock, MonotonicMs } from '../../../core/clock.js';
-import { atGrid } from '../../../core/time/grid.js';
+import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 
 /** What `DeferredSlots` asks and tells. */
 export interface DeferredUser {
@@ -13,10 +13,12 @@ const tickMs = 250;
 /** So each of 1,024 slots has its turn within 32 s. */
 const slotsPerTick = 8;
 const namesPerTick = 250;
+/** The slots of all ticks of this time go at its beginning, so that they share their writes to peers and their syncs. */
+const roundMs = 1000;
 
 /**
  * The devices whose values a backup has. Their slots take turns, so that one write stores all devices of a slot, and the number of writes does not
- * grow with the reports. While few slots wait, each has its turn after a second.
+ * grow with the reports. While few slots wait, each has its turn after about a second.
  */
 export class DeferredSlots {
   readonly #clock: Clock;
@@ -24,6 +26,7 @@ export class DeferredSlots {
   /** In the order of their turns. */
   readonly #slots = new Map<number, { readonly since: MonotonicMs; readonly names: Set<string> }>();
   #cancel: CancelTimer | undefined;
+  #roundEnd = -Infinity;
 
   constructor(clock: Clock, user: DeferredUser) {
     this.#clock = clock;
@@ -52,15 +55,24 @@ export class DeferredSlots {
 
   readonly #tick = (): void => {
     const now = this.#clock.now();
-    let slotRoom = this.#user.mayWait() ? slotsPerTick : Infinity;
+    if (!this.#user.mayWait()) this.#sendDue(now, Infinity);
+    else if (now >= this.#roundEnd) {
+      this.#roundEnd = nextOnGrid(this.#clock, roundMs);
+      for (let at: number = now; at < this.#roundEnd; at += tickMs) this.#sendDue(at, slotsPerTick);
+    }
+    this.#cancel = this.#slots.size > 0 ? atGrid(this.#clock, tickMs, this.#tick) : undefined;
+  };
+
+  /** Sends the slots whose turn is the tick at this time. */
+  #sendDue(at: number, slotsMax: number): void {
+    let slotRoom = slotsMax;
     let nameRoom = namesPerTick;
     for (const [slot, { since, names }] of this.#slots) {
-      if (slotRoom === 0 || nameRoom <= 0 || now - since < delayMs) break;
+      if (slotRoom === 0 || nameRoom <= 0 || at - since < delayMs) break;
       slotRoom -= 1;
       nameRoom -= names.size;
       this.#slots.delete(slot);
       for (const name of names) this.#user.send(name);
     }
-    this.#cancel = this.#slots.size > 0 ? atGrid(this.#clock, tickMs, this.#tick) : undefined;
-  };
+  }
 }
