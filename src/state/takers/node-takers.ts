@@ -253,8 +253,8 @@ export class NodeTakers implements Takers, TakerDirectory {
       takers = found.takers;
       deliveries = this.#toDeliveries(takers, draft, kept, keeping);
       if (!deliveries.some(Boolean)) return found;
-      later = this.#beat.begin() ? this.#beat.later : undefined;
-      keeping.onEnd = this.#beat.end;
+      keeping.onEnd = this.#beat.begin();
+      later = this.#beat.isOn ? this.#beat.later : undefined;
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     };
     const { topic, value, options } = kept;

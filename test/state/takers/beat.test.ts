@@ -6,39 +6,57 @@ function open() {
   const cluster = new SimCluster(1, []);
   const beat = new Beat(cluster.simulator);
   const sent: string[] = [];
-  const begin = (name: string): void => {
-    if (beat.begin()) beat.later(() => sent.push(name));
+  const begin = (name: string): (() => void) => {
+    const end = beat.begin();
+    if (beat.isOn) beat.later(() => sent.push(name));
     else sent.push(name);
+    return end;
   };
-  return { cluster, beat, sent, begin };
+  return { cluster, sent, begin };
 }
 
 describe('the beat of reports', () => {
   it('holds nothing of a sender that waits for the answers to each batch', async () => {
-    const { cluster, beat, sent, begin } = open();
+    const { cluster, sent, begin } = open();
     for (let batch = 1; batch <= 3; batch += 1) {
-      begin('first');
-      begin('second');
+      const ends = [begin('first'), begin('second')];
       assert.equal(sent.length, 2 * batch);
       await cluster.pass(1);
-      beat.end();
-      beat.end();
+      for (const end of ends) end();
     }
   });
 
   it('holds reports that overlap for one beat at most, and ends when they do', async () => {
-    const { cluster, beat, sent, begin } = open();
+    const { cluster, sent, begin } = open();
+    const ends: (() => void)[] = [];
     for (const name of ['a', 'b', 'c']) {
-      begin(name);
+      ends.push(begin(name));
       await cluster.pass(0.01);
     }
     assert.deepEqual(sent, ['a']);
     await cluster.pass(beatMs);
     assert.deepEqual(sent, ['a', 'b', 'c']);
-    for (const _ of sent) beat.end();
+    for (const end of ends) end();
     await cluster.pass(beatMs);
     begin('d');
     assert.equal(sent.at(-1), 'd');
+  });
+
+  it('begins behind an event that has been open for 99 ms, but not for 200 ms', async () => {
+    for (const firstMs of [0, 50, 99, 150]) {
+      for (const [openMs, isHeld] of [
+        [99, true],
+        [200, false],
+      ] as const) {
+        const { cluster, sent, begin } = open();
+        begin('ended')();
+        await cluster.pass(firstMs);
+        begin('open');
+        await cluster.pass(openMs);
+        begin('next');
+        assert.equal(!sent.includes('next'), isHeld, `${firstMs} ms and ${openMs} ms`);
+      }
+    }
   });
 
   it('lets a large batch go at the end of its turn', async () => {

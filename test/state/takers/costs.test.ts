@@ -67,6 +67,25 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
   });
 
+  it('do not wait for an output whose taker is stuck @slow', async () => {
+    const cluster = await startPlant();
+    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    const claim = keeper.claim({
+      kind: 'bridge',
+      name: 'stuck',
+      patterns: ['/stuck'],
+      group: 'stuck',
+      isLocalFirst: true,
+      take: () => new Promise(() => undefined),
+    });
+    await cluster.settle(claim.known());
+    const ends: KeepOutcome[] = [];
+    void keeper.keepOutput('/stuck', 20, { id: 'stuck' }).outcome.then((end) => ends.push(end));
+    await cluster.pass(1000);
+    const loneMs = await cluster.settle(reportAlone(cluster));
+    assert.ok(ends.length === 0 && loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
+  });
+
   it('do not wait for an output that the bus has refused @slow', async () => {
     const cluster = await startPlant();
     const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
