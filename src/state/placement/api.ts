@@ -24,6 +24,8 @@ export interface Placement {
   call(request: KeyCall): Promise<Uint8Array>;
   /** Who owns a key, as this node knows it, and why. */
   explain(role: string, key: string): KeyPlacement;
+  /** Only the `owner` of `explain`. It is cheap enough for each event. The placement of a node has it. */
+  findOwner?(role: string, key: string): string | undefined;
   /** The roles of this node, with the number of slots in each state. */
   info(): readonly RoleInfo[];
 }

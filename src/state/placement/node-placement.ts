@@ -244,8 +244,14 @@ export class NodePlacement implements Placement {
     const view = this.#findView(role);
     const slot = keyToSlot(key, view?.slots ?? slotsDefault);
     const ranked = (home ?? view)?.rankedFor(slot) ?? [];
-    const owner = home?.owns(key) === true ? this.#self : view?.directory.ownerOf(slot)?.node;
+    const owner = this.findOwner(role, key);
     return { role, slot, owner, copy: home?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
+  }
+
+  findOwner(role: string, key: string): string | undefined {
+    if (this.#homes.get(role)?.owns(key) === true) return this.#self;
+    const view = this.#findView(role);
+    return view?.directory.ownerOf(keyToSlot(key, view.slots))?.node;
   }
 
   info(): readonly RoleInfo[] {

@@ -302,7 +302,6 @@ export class RoleHome implements PlacedRole {
   }
 
   rankedFor(slot: number): readonly string[] {
-    // A rule asks for each report, and `flatMap` is slow.
     const order = this.#machine.context.ranking.orderOf(slot);
     return order.filter(({ isCopyOnly }) => isCopyOnly !== true).map(({ name }) => name);
   }

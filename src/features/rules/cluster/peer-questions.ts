@@ -52,7 +52,7 @@ export class PeerQuestions implements RuleQuestions {
   }
 
   findOwner(role: string, key: string): string | undefined {
-    const { owner } = this.#placement.explain(role, key);
+    const owner = this.#placement.findOwner?.(role, key);
     return owner !== undefined && this.#answering.has(owner) ? owner : undefined;
   }
 
