@@ -19,7 +19,10 @@ export async function announceCarrier(host: FeatureHost, edge: string): Promise<
 
 /** Closes the links of an edge to this node that do not answer. The others stay, because both halves of a split edge have a carrier. */
 export function closeSilentLinks(host: FeatureHost, edge: string): void {
-  for (const link of host.clusterParts.links.connectionsOf(edge)) void closeIfSilent(host, link);
+  for (const link of host.clusterParts.links.connectionsOf(edge)) {
+    // An RSocket client can have the same account. It is quiet for as long as its own keep-alive period says.
+    if (link.peer.role === 'guest') void closeIfSilent(host, link);
+  }
 }
 
 async function closeIfSilent({ environment: { clock }, stopAsked }: FeatureHost, link: RsocketLink): Promise<void> {
