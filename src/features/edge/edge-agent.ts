@@ -23,8 +23,10 @@ export interface EdgeAgentParts extends StoppageParts {
   readonly compressor: Compressor;
 }
 
-/** First and longest pause between two tries to reach a hub. With the 5 s of a failed dial, an edge is back within 15 s after a cut. */
+/** First and longest pause between two tries to reach a hub. */
 const redial: Backoff = { backoffMs: 500, backoffMaxMs: 10_000 };
+/** A try that fails and its pause last at most this time together. Each silent address takes 5 s of it, so more than three take longer. */
+const roundMs = 15_000;
 /**
  * The pause after a connection that has worked. Its node may only have stopped, and another one takes the records at once. The pause grows while
  * connections end early, so that a fleet does not overload a hub that answers and then fails.
@@ -140,7 +142,8 @@ export class EdgeAgent {
   }
 
   async #connect(): Promise<void> {
-    const { dial, logger } = this.#parts;
+    const { dial, logger, clock } = this.#parts;
+    const fromMs = clock.now();
     try {
       const hub = await dial();
       if (this.#isStopped) {
@@ -159,9 +162,9 @@ export class EdgeAgent {
     this.#cancelDecision();
     this.#hub?.close();
     this.#hub = undefined;
-    this.#awaySinceMs ??= this.#parts.clock.wallMs();
+    this.#awaySinceMs ??= clock.wallMs();
     this.#offered = undefined;
-    this.#redial();
+    this.#redial(clock.now() - fromMs);
   }
 
   /** Offers the streams and follows the answers. Resolves with true when there is something else to offer; the connection stays then. */
@@ -201,14 +204,16 @@ export class EdgeAgent {
     });
   }
 
-  #redial(): void {
+  #redial(triedMs: number): void {
     if (this.#isStopped) return;
     const { clock, random } = this.#parts;
     const sinceMs = this.#workingSinceMs;
     this.#workingSinceMs = undefined;
     if (sinceMs !== undefined && clock.now() - sinceMs >= steadyMs) this.#losses = 0;
     const hasWorked = sinceMs !== undefined;
-    const pause = retryDelayMs(hasWorked ? redialSoon : redial, hasWorked ? this.#losses : this.#tries, random);
+    const pause = hasWorked
+      ? retryDelayMs(redialSoon, this.#losses, random)
+      : Math.min(retryDelayMs(redial, this.#tries, random), Math.max(0, roundMs - triedMs));
     if (hasWorked) this.#losses += 1;
     this.#tries += 1;
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
