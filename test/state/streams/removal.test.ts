@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { textToBytes } from '../../../src/core/text.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { HolderCluster } from './holder-cluster.js';
@@ -40,6 +41,15 @@ async function missRemoval(others: readonly string[] = []): Promise<void> {
   await nodes.start('b');
   await nodes.cluster.pass(11_000);
   assert.equal((await nodes.info('b')).home, 'b');
+}
+
+const notesOf = (node: string) =>
+  nodes.cluster.node(node).parts.storage?.state.table('removed streams') ?? assert.fail();
+
+/** Gives a node the note of a removal by an earlier release. That release stores it empty; this one adds its own name. */
+async function noteEarlierRemoval(node: string, id: string, by: string): Promise<void> {
+  notesOf(node).put(id, textToBytes(by));
+  await nodes.cluster.pass(500);
 }
 
 async function assertGone(settings: StreamSettings): Promise<void> {
@@ -244,6 +254,56 @@ describe('the removal of a stream', () => {
     await nodes.start('b', 'c');
     await nodes.cluster.pass(3000);
     await assertGone({ copies: 2 });
+  });
+
+  for (const [kind, by, others] of [
+    ['an earlier release has noted it too', '', ['a']],
+    ['an earlier release has removed it, and only a node that was no holder knows that', 'd', []],
+  ] as const) {
+    it(`spares later records whose home has crashed, if ${kind}`, async () => {
+      await missRemoval(['d']);
+      const id = (await nodes.info('b')).id ?? assert.fail();
+      await nodes.append('b', 'since');
+      nodes.killAll();
+      await nodes.start('d', ...others);
+      await noteEarlierRemoval('d', id, by);
+      await nodes.start('b');
+      await nodes.cluster.pass(15_000);
+      assert.deepEqual((await nodes.read('b')).slice(1), ['since']);
+    });
+  }
+
+  it('by an earlier release reaches a home with old records through a node that was no holder', async () => {
+    await begin({ copies: 2 }, ['d']);
+    const id = (await nodes.info('a')).id ?? assert.fail();
+    nodes.killAll();
+    await nodes.start('d');
+    await noteEarlierRemoval('d', id, 'd');
+    await nodes.start('a');
+    await nodes.cluster.pass(15_000);
+    assert.deepEqual(nodes.holders(), []);
+  });
+
+  it('in a partition spares a record that got its receipt when the home went on alone', async () => {
+    await begin({ copies: 2 });
+    nodes.cluster.network.faults.partition(['a'], ['b']);
+    assert.equal((await nodes.append('a', 'waiting')).copies, 1);
+    await nodes.cluster.pass(20_000);
+    await remove('b');
+    nodes.cluster.network.faults.heal();
+    await nodes.cluster.pass(30_000);
+    assert.deepEqual((await nodes.read('b')).slice(1), ['waiting']);
+  });
+
+  it('takes the place of the oldest of 10,000 notes, also after a restart', async () => {
+    await begin({ copies: 2 });
+    const id = (await nodes.info('a')).id ?? assert.fail();
+    for (let left = 10_000; left > 0; left -= 1) notesOf('a').put(String(left), new Uint8Array());
+    await nodes.stop('a', 'b');
+    await nodes.start('a', 'b');
+    await remove();
+    const notes = notesOf('a');
+    assert.deepEqual([notes.size, notes.has('10000'), notes.has(id)], [10_000, false, true]);
   });
 
   it('frees the room, but fails, while a holder is away and no disk can note it', async () => {

@@ -10,6 +10,9 @@ import type { DropAnswer, Removal, RemovalNote, StreamIdentity } from './copy-pe
 import type { HeldRow, HeldStream } from './held-stream.js';
 import { StrictEntry } from './strict-entry.js';
 
+/** Above this, the oldest note is deleted. A holder that has been away since then brings its stream back. */
+const notesMax = 10_000;
+
 /** The ids of removed streams with copies. Without them, a node that was away would bring such a stream back. */
 export class RemovedStreams {
   readonly #parts: CopyParts;
@@ -36,6 +39,9 @@ export class RemovedStreams {
   /** It counts at once, also if the disk refuses it. */
   add({ stream, id, by = this.#parts.self, history }: Removal): void {
     if (!this.has(id)) this.#ids.put(id, textToBytes(history === undefined ? by : `${by}\n${history}`));
+    if (this.#table.size > notesMax) {
+      for (const [oldest] of [...this.#ids.entries()].slice(0, -notesMax)) this.#ids.delete(oldest);
+    }
     this.#parts.directory.forgetHome(stream);
   }
 
@@ -121,12 +127,18 @@ export class RemovedStreams {
   #isInUse({ row, history: own }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
     const isStrict = row.definition.strict === true;
     if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
-    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history);
+    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
     // Only the terms here can tell. The home has all records that its copies have.
-    const later = own.terms[own.terms.findLastIndex((term) => holdersOfTerm(term).includes(by)) + 1];
-    const wasWriter = isServing || findTerm(own.terms, own.next - 1)?.home === this.#parts.self;
-    return wasWriter && later !== undefined && later.first < own.next;
+    const hasWrittenWithout = (node: string): boolean => {
+      const later = own.terms[own.terms.findLastIndex((term) => holdersOfTerm(term).includes(node)) + 1];
+      return later !== undefined && later.first < own.next;
+    };
+    if (isServing) return hasWrittenWithout(by);
+    // A node that was no holder has only heard of the removal, so any holder may have made it.
+    const holders = own.terms.flatMap(holdersOfTerm);
+    const removers = holders.includes(by) ? [by] : holders;
+    return findTerm(own.terms, own.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout);
   }
 
   /** True for a home that has just stepped down for a new stream of that name. */
@@ -148,4 +160,15 @@ export class RemovedStreams {
     }
     await this.#parts.store.stored();
   }
+}
+
+/** Those notes of one removal that say most about the records of a holder. A note that knows less must not outvote them. */
+export function chooseNotes(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
+  const holders = new Set(terms.flatMap(holdersOfTerm));
+  const choices = [
+    notes.filter(({ history }) => history !== undefined),
+    notes.filter(({ by }) => by !== undefined && holders.has(by)),
+    notes.filter(({ by }) => by !== undefined),
+  ];
+  return choices.find((choice) => choice.length > 0) ?? notes;
 }

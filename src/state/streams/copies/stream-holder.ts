@@ -23,7 +23,7 @@ import { isDiskError, isDiskFull } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { askOthers } from './other-holders.js';
 import { Standby } from './recording-handover.js';
-import type { RemovedStreams } from './removed-streams.js';
+import { chooseNotes, type RemovedStreams } from './removed-streams.js';
 import { isNextHome, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { giveUpTail } from './tail.js';
@@ -349,7 +349,7 @@ export class StreamHolder {
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await askOthers(this.row, this.#candidate, this.#parts);
-    if (others.removals.length > 0) return this.#removeUnlessInUse(others.removals);
+    if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
     const { isProven, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
     if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;

@@ -1,7 +1,16 @@
 /** The note of a removal names the terms that the removing node knew. So a holder that has missed it can tell old records from later ones. */
-import { findFork, holdersOfTerm, isTailUnconfirmed, type Term, type TermHistory } from './term-history.js';
+import {
+  type ConfirmedMark,
+  findConfirmedEnd,
+  findFork,
+  findTerm,
+  holdersOfTerm,
+  isTailUnconfirmed,
+  type Term,
+  type TermHistory,
+} from './term-history.js';
 
-/** Each node keeps the note for ever, so it has only the newest terms, and the beginnings of their ids. */
+/** Each node keeps thousands of notes, so each has only the newest terms, and the beginnings of their ids. */
 const termsMax = 64;
 const idLength = 8;
 
@@ -18,15 +27,21 @@ export function termsToHistory(terms: readonly Term[], remover: string): string 
 }
 
 /** True if a holder has records that may have got a receipt, and that the removing node never saw. `undefined` if the note does not reach back so far. */
-export function hasUnseenRecords({ terms, next }: TermHistory, history: string): boolean | undefined {
+export function hasUnseenRecords(
+  { terms, next }: TermHistory,
+  history: string,
+  confirmed?: ConfirmedMark,
+): boolean | undefined {
   const seen = readHistory(history);
   const [oldest] = seen?.terms ?? [];
   if (seen === undefined || oldest === undefined) return undefined;
-  const own = terms.map((term) => Object.assign({}, term, { id: cut(term.id) }));
-  const written = own.filter(({ first }) => first < next);
-  const last = written.at(-1);
-  if (last === undefined || findFork({ terms: own, next }, seen) >= next) return false;
-  return last.number < oldest.number ? undefined : !isTailUnconfirmed({ terms: written, next }, seen);
+  const own = { terms: terms.map((term) => Object.assign({}, term, { id: cut(term.id) })), next };
+  const last = findTerm(terms, next - 1);
+  const fork = findFork(own, seen);
+  if (last === undefined || fork >= next) return false;
+  if (last.number < oldest.number) return undefined;
+  // A term without records counts too: it confirms those that waited, and the mark follows seconds later.
+  return !isTailUnconfirmed(own, seen) || fork < findConfirmedEnd({ terms, next }, confirmed);
 }
 
 /** The id with which a stream goes on after a removal that it has missed. Its holders come to the same one without asking each other. */

@@ -12,7 +12,16 @@ describe('the history in the note of a removal', () => {
 
   it('covers old records, and those that got no receipt', () => {
     for (const next of [1, 5, 7]) assert.equal(hasUnseenRecords({ terms: [shared], next }, history), false);
-    assert.equal(hasUnseenRecords({ terms: [shared, term(2, 7, 'b')], next: 7 }, history), false);
+    assert.equal(hasUnseenRecords({ terms: [shared, term(2, 5, 'b')], next: 5 }, history), false);
+  });
+
+  it('does not cover waiting records that the next term has confirmed, even before they are marked', () => {
+    assert.equal(hasUnseenRecords({ terms: [shared, term(2, 7, 'b')], next: 7 }, history), true);
+  });
+
+  it('does not cover records that are marked as confirmed', () => {
+    const judge = (next: number) => hasUnseenRecords({ terms: [shared], next: 7 }, history, { term: shared.id, next });
+    assert.deepEqual([judge(5), judge(6)], [false, true]);
   });
 
   it('does not cover the records of another term, or those that a home confirmed alone', () => {
