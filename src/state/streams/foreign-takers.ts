@@ -1,5 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Claim, Takers } from '../takers/api.js';
 import type { StreamDirectory } from './stream-directory.js';
@@ -18,17 +19,21 @@ export class ForeignTakers {
   readonly #forgetRemoved: (name: string) => Promise<void>;
   /** The streams whose homes are being asked. */
   readonly #asked = new Set<string>();
+  /** The streams whose homes were seen without them. */
+  readonly #missing = new Set<string>();
+  readonly #logger: Logger;
 
   /** `forgetRemoved` asks the home of a stream, and never rejects. */
   constructor(
     directory: StreamDirectory,
     takers: Takers,
-    clock: Clock,
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     forgetRemoved: (name: string) => Promise<void>,
   ) {
     this.#forgetRemoved = forgetRemoved;
     this.#directory = directory;
     this.#takers = takers;
+    this.#logger = logger;
     this.#unlisten = [
       directory.listen((name) => this.#look(name)),
       directory.listenToNodes(() => this.#lookAtAll()),
@@ -52,6 +57,7 @@ export class ForeignTakers {
   #askHome(name: string, home: string): void {
     if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === home)) return;
     this.#asked.add(name);
+    this.#missing.add(name);
     void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
   }
 
@@ -60,6 +66,11 @@ export class ForeignTakers {
     const known = this.#claims.get(name);
     // A stream counts also while its home is away.
     if (place?.present === false) return known && this.#askHome(name, place.home);
+    if (this.#missing.delete(name) && place === undefined) {
+      const text =
+        'reports wait for a stream no more, because its home is back without it: if nobody has removed it, give that node its data folder again';
+      this.#logger.warn(text, { stream: name });
+    }
     const patterns = place?.definition.topics;
     if (patterns === undefined) {
       if (this.#claims.delete(name)) void this.#takers.remove('stream', name);

@@ -79,7 +79,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   isStarting = false;
   extension.start(codec);
   const takers = keeperOf(host);
-  const foreignTakers = takers && new ForeignTakers(directory, takers, clock, (name) => streams.forgetRemoved(name));
+  const foreignTakers =
+    takers && new ForeignTakers(directory, takers, environment, (name) => streams.forgetRemoved(name));
   const stop = async (): Promise<void> => {
     foreignTakers?.stop();
     scheduler?.stop();

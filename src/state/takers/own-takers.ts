@@ -39,6 +39,8 @@ export interface OwnTakersDeps {
 export const unclaimedMaxMs = 60_000;
 /** The time that other nodes have to start a bridge or rule that has moved to them. */
 const handOverMs = 10_000;
+/** Two homes of one name in a partition may both reach the registry. Each leaves the entry of the other for this time. */
+const replacedMaxMs = 10_000;
 const waitMaxMs = leaseMs + 2000;
 const writesMax = 32;
 
@@ -46,6 +48,8 @@ interface Own {
   readonly claim: TakerClaim;
   readonly entry: TakerEntry;
   readonly path: string;
+  /** Since when the entry is that of another stream of this name. */
+  replacedSinceMs?: number | undefined;
 }
 
 interface Ending {
@@ -64,7 +68,7 @@ export class OwnTakers {
   readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnTakersDeps;
   readonly #own = new Map<string, Own>();
-  /** Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for ever. */
+  /** Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for ever. For two streams see `replacedMaxMs`. */
   readonly #new = new Set<Own>();
   /** By the id of the taker: the entries to delete. */
   readonly #ending = new Map<string, Ending>();
@@ -316,7 +320,10 @@ export class OwnTakers {
     if (this.#own.get(id) !== own) return false;
     if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
     // Another stream of this name has replaced the entry, and has given way since or will do so.
-    if (entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId) return true;
+    const isReplaced = entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId;
+    const nowMs = this.#deps.clock.now();
+    own.replacedSinceMs = isReplaced ? (own.replacedSinceMs ?? nowMs) : undefined;
+    if (nowMs - (own.replacedSinceMs ?? nowMs) >= replacedMaxMs) return true;
     const isSame = (other: TakerEntry | undefined): boolean =>
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
     return this.#new.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { must } from '../../../src/core/assert.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
@@ -13,6 +14,23 @@ async function begin(settings: StreamSettings): Promise<void> {
   await nodes.start(...names);
   await nodes.define('a', { topics, ...settings });
   await nodes.cluster.pass(1000);
+}
+
+/** Only the home runs without the switch. */
+async function beginWithPlainHome(): Promise<void> {
+  nodes = new HolderCluster(names);
+  await nodes.start('a');
+  nodes.options = { copies: 3 };
+  await nodes.start('b', 'c');
+  await nodes.define('a', { topics });
+  await nodes.cluster.pass(1000);
+  assert.equal(isNeeded('b'), true);
+}
+
+/** Returns a function that counts the warnings of node b about reports, from now on. */
+function watchWarnings(): () => number {
+  const warn = mock.method(nodes.cluster.node('b').parts.logger, 'warn');
+  return () => warn.mock.calls.filter((call) => call.arguments[0].includes('reports wait')).length;
 }
 
 async function keep(node: string, topic = '/in/x'): Promise<string> {
@@ -32,7 +50,10 @@ async function interruptRemoval(): Promise<void> {
 }
 
 describe('the entry of a stream among the takers', () => {
-  afterEach(() => nodes.killAll());
+  afterEach(() => {
+    mock.restoreAll();
+    nodes.killAll();
+  });
 
   for (const [kind, settings] of [
     ['without copies', { copies: 1 }],
@@ -79,13 +100,7 @@ describe('the entry of a stream among the takers', () => {
   });
 
   it('ends when a home without the switch is back from a removal that nobody saw', async () => {
-    nodes = new HolderCluster(names);
-    await nodes.start('a');
-    nodes.options = { copies: 3 };
-    await nodes.start('b', 'c');
-    await nodes.define('a', { topics });
-    await nodes.cluster.pass(1000);
-    assert.equal(isNeeded('b'), true);
+    await beginWithPlainHome();
     nodes.cluster.network.faults.partition(['a'], ['b', 'c']);
     await interruptRemoval();
     nodes.cluster.network.faults.heal();
@@ -93,6 +108,40 @@ describe('the entry of a stream among the takers', () => {
     await nodes.start('a');
     await nodes.cluster.pass(8000);
     assert.equal(await keep('b'), 'kept');
+  });
+
+  it('ends with a warning when a home without the switch has an empty data folder, until it has its own again', async () => {
+    await beginWithPlainHome();
+    const countWarnings = watchWarnings();
+    const disk = nodes.cluster.disk('a');
+    const backup = disk.backUp();
+    nodes.options = {};
+    for (const isEmpty of [true, false]) {
+      nodes.cluster.kill('a', 'reset');
+      if (isEmpty) disk.erase();
+      else disk.restore(backup);
+      await nodes.start('a');
+      await nodes.cluster.pass(5000);
+      assert.deepEqual([countWarnings(), isNeeded('b')], [1, !isEmpty]);
+    }
+    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
+    await nodes.cluster.pass(3000);
+    assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
+  });
+
+  it('changes at most every 10 s while two homes in a partition reach the registry', async () => {
+    nodes = new HolderCluster(names, { copies: 3 });
+    await nodes.start(...names);
+    nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
+    await nodes.cluster.pass(30_000);
+    for (const home of ['a', 'b']) await nodes.define(home, { copies: 1, topics });
+    const { registry } = nodes.cluster.node('c');
+    const revisions = new Set<number | undefined>();
+    for (let second = 0; second < 20; second += 1) {
+      revisions.add((await nodes.cluster.settle(registry.get('/takers/stream/jobs')))?.revision);
+      await nodes.cluster.pass(1000);
+    }
+    assert.ok(!revisions.has(undefined) && revisions.size <= 3, [...revisions].join());
   });
 
   it('gets the topics of the stream that keeps the name, after another one has given way', async () => {
