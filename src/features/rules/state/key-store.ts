@@ -11,6 +11,7 @@ import type { RecordSide } from '../../../state/placement/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { KeyMemory } from '../share/key-memory.js';
 import type { TenantShare } from '../share/tenant-share.js';
+import { mayStayUnchanged } from './dry-run.js';
 import { type IdleKey, IdleKeys } from './idle-keys.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
@@ -112,16 +113,18 @@ export class KeyStore {
 
   /** True if this use of a stored key need not be written. A merge needs that time, and the search for the alarms of removed devices a recent one. */
   mayOmitUse(state: KeyState, nowMs: number): boolean {
-    const { placed } = this.#deps;
-    if (!placed.isStrict || this.memory !== undefined) return false;
+    const { placed, monitor } = this.#deps;
+    if (!this.#mayOmitUses()) return false;
     if (state.alarm?.active !== true) return true;
+    // A watcher sees the last hit of an alarm when the actions run.
+    if (monitor.watchers.size > 0) return false;
     const record = placed.read(state.key);
     return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseMs;
   }
 
   /** The latest time at which a key with an active alarm can have had an event. An earlier owner may not have written it. */
-  findUsedMsMax({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {
-    return this.#deps.placed.isStrict ? Math.max(usedMs, Math.min(usedMs + alarmUseMs, ownedMs)) : usedMs;
+  findUsedMsMax(slot: OwnedSlot, state: KeyState): number {
+    return this.#mayOmitUses() && mayStayUnchanged(this.machine.plan) ? toLatestUseMs(slot, state) : state.usedMs;
   }
 
   /** Finds a key, or makes room for it. Throws `overloaded`. */
@@ -237,7 +240,7 @@ export class KeyStore {
     this.#count(slot, 1);
     this.memory?.set(slot, key, record.length);
     try {
-      const state = this.#convert(key, record, shiftMs ?? 0, slot.usedMs.get(key));
+      const state = this.#convert(slot, key, record, shiftMs ?? 0);
       slot.usedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
       state.wakeMs = undefined;
@@ -266,6 +269,10 @@ export class KeyStore {
     return record;
   }
 
+  #mayOmitUses(): boolean {
+    return this.#deps.placed.isStrict && this.memory === undefined;
+  }
+
   #setSize({ largeKeys }: OwnedSlot, key: string, bytes: number): void {
     const largeBytes = bytes > smallRecordBytes ? bytes : 0;
     if (largeBytes === 0 && largeKeys.size === 0) return;
@@ -274,14 +281,19 @@ export class KeyStore {
     else largeKeys.set(key, largeBytes);
   }
 
-  #convert(key: string, record: Uint8Array, shiftMs: number, usedMs?: number): KeyState {
+  #convert(slot: OwnedSlot, key: string, record: Uint8Array, shiftMs: number): KeyState {
     const { codec, cluster } = this.#deps;
     const { plan } = this.machine;
     const { shape, clock } = readRecordHead(record);
     const state = readKeyRecord(key, record, codec);
-    // Another version of the rule may count `within` from the last use.
-    if (usedMs !== undefined && state.alarm?.active === true) state.usedMs = usedMs;
+    const isActive = state.alarm?.active === true;
+    const usedMs = slot.usedMs.get(key);
+    if (isActive && usedMs !== undefined) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
+    // A version that begins to count hits counts `within` from the last use. In doubt the alarm clears late, and never early.
+    if (isActive && this.#mayOmitUses() && plan.alarm?.times !== undefined && plan.time === undefined) {
+      state.hits ??= [usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
+    }
     return adaptState(plan, state, shape);
   }
 
@@ -345,4 +357,8 @@ export class KeyStore {
     this.#deps.monitor.forgot(key);
     return true;
   }
+}
+
+function toLatestUseMs({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {
+  return Math.max(usedMs, Math.min(usedMs + alarmUseMs, ownedMs));
 }

@@ -206,17 +206,40 @@ describe('a report that leaves an alarm active', function () {
     assert.deepEqual(active, [true, false]);
   });
 
-  for (const [afterMs, isKilled, stays] of [
+  it('keeps the alarm when a new owner gets a version that counts hits @slow', async () => {
+    const { rules, cluster, device, report } = await start(alarm);
+    assert.deepEqual([await report('a', 90, 20_000), await report('a', 91)], [true, true]);
+    cluster.kill('b', 'reset');
+    await cluster.pass(4000);
+    const next = `${head}alarm: { raise: value > 80, times: 2, within: 15s }`;
+    const replace = (name: string) =>
+      rules.runner(name).replace(must(textToRules(next, cluster.simulator)[0], 'a rule'));
+    await cluster.settle(Promise.all(['a', 'c'].map(replace)));
+    await cluster.pass(2000);
+    assert.equal((await cluster.settle(rules.runner('a').describeKey('r', device)))?.alarm?.active, true);
+  });
+
+  it('is stored while somebody watches the rule @slow', async () => {
+    const { rules, cluster, report } = await start(`${head}alarm: { raise: value > 80, repeat: 1m }\nto: /out`);
+    const fired: unknown[] = [];
+    rules.runner('b').watch('r', ({ outcome, message }) => void (outcome === 'fired' && fired.push(message.value)));
+    for (const value of [90, 91, 92]) assert.ok(await report('a', value, 1000));
+    await cluster.pass(60_000);
+    assert.deepEqual(fired, [92]);
+  });
+
+  for (const [afterMs, isKilled, stays, more = ''] of [
     [61_000, false, true],
     [59_000, false, false],
     [61_000, true, true],
     [29_000, true, false],
+    [59_000, true, false, '\nwhere: elapsedMs != 1'],
   ] as const) {
-    const what = `${stays ? 'keeps' : 'does not keep'} the alarm of a device that was removed ${afterMs} ms before`;
+    const what = `${stays ? 'keeps' : 'does not keep'} the alarm of a device that was removed ${afterMs} ms before${more && ', in a rule that stores each event'}`;
     it(`${what}${isKilled ? ', when the owner dies' : ''} @slow`, async () => {
       let removedMs = -Infinity;
       const text = 'name: r\nfrom: /device/boiler/{device}/report\neach: device\nalarm: { raise: value > 80 }';
-      const { rules, cluster, device } = await start(text, {}, { findRemovals: async () => [removedMs] });
+      const { rules, cluster, device } = await start(text + more, {}, { findRemovals: async () => [removedMs] });
       const report = () =>
         cluster.settle(must(keeperOf(cluster.node('a')), 'the keeper').keep(`/device/boiler/${device}/report`, 90));
       await report();
