@@ -92,6 +92,24 @@ describe(`${recordedRelease} and today`, function mixedCluster() {
         }
       });
 
+      it('store each record once that the other node appends in a batch', async () => {
+        for (const [home, other] of bothWays()) {
+          const name = `batches-of-${home.name}`;
+          await home.streams.define(name, { copies: 2 });
+          const stream = await other.streams.define(name, { copies: 2 });
+          const sequences: number[] = [];
+          for (const batch of [
+            [1, 2, 3],
+            [4, 5],
+          ]) {
+            const receipts = await Promise.all(batch.map((value) => stream.append(value)));
+            sequences.push(...receipts.map(({ sequence }) => sequence));
+          }
+          assert.deepEqual(sequences, [1, 2, 3, 4, 5]);
+          assert.deepEqual(await readValues(home, name), sequences);
+        }
+      });
+
       it('keep no stream in a way that the old node cannot read', async () => {
         const { streams } = isOldFirst ? plant.b : plant.a;
         await streams.define('changed', { copies: 2 });

@@ -1,6 +1,7 @@
 import type { RpcStream, ServiceClient } from '../../cluster/rpc/service-types.js';
 import { begun, ClusterError, isErrorCode, withoutCode } from '../../core/errors.js';
 import { type Chunk, chunkToBytes, readChunk } from './machine/chunk.js';
+import { packRecords } from './machine/packed-records.js';
 import type { ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
 import type {
@@ -23,11 +24,14 @@ import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './st
 const chunksAhead = 2;
 /** Messages of a home that may be on their way to a member. The member's own credit limits the events in them. */
 const messagesAhead = 64;
+/** A home that has not read packed records gets this number of appends in the old form. It may have been upgraded by then. */
+const plainCalls = 1000;
 
 /** The streams that live on another node. */
 export class RemoteStreams implements StreamHost {
   readonly #client: ServiceClient<StreamMethods>;
   readonly #node: string;
+  #plainCallsLeft = 0;
 
   constructor(client: ServiceClient<StreamMethods>, node: string) {
     this.#client = client;
@@ -35,8 +39,16 @@ export class RemoteStreams implements StreamHost {
   }
 
   async append(stream: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
-    const results = await this.#ask(this.#client.append({ stream, records, beatOf }, { node: this.#node }));
-    return results.map(toResult);
+    const options = { node: this.#node };
+    // A lone record gains nothing, and it may be too large to copy it once more.
+    if (records.length > 1 && this.#plainCallsLeft === 0) {
+      const packed = packRecords(records);
+      const results = await this.#ask(this.#client.append({ stream, records: [], packed, beatOf }, options));
+      if (results.length > 0) return results.map(toResult);
+      this.#plainCallsLeft = plainCalls;
+    }
+    this.#plainCallsLeft = Math.max(0, this.#plainCallsLeft - 1);
+    return (await this.#ask(this.#client.append({ stream, records, beatOf }, options))).map(toResult);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {

@@ -24,6 +24,8 @@ export type HomeMessage =
 interface SentAppend {
   readonly stream: string;
   readonly records: readonly NewRecord[];
+  /** In place of `records`, see `packRecords`. A home that cannot read it stores nothing and gives no results, and so do earlier releases. */
+  readonly packed?: Uint8Array;
   /** Earlier releases neither send nor read it. */
   readonly beatOf?: string | undefined;
 }

@@ -1,20 +1,12 @@
 import type { ClusterError } from '../../core/errors.js';
-import type { RecordHead } from './machine/record-head.js';
+import type { NewRecord } from './machine/packed-records.js';
 import type { Chunk } from './machine/chunk.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import type { ConsumerSettings } from './consumers/consumer-options.js';
 import type { Life } from './lives/log-lives.js';
 import type { StartPoint } from './reading/start-point.js';
 
-/** A record before it has a sequence. */
-export interface NewRecord {
-  readonly topic: string;
-  readonly head: RecordHead;
-  /** The encoded value. */
-  readonly value: Uint8Array;
-  /** The newest sequence that the writer knows of the topic. */
-  readonly expect?: number | undefined;
-}
+export type { NewRecord };
 
 /** A part of another log on its way into a stream. */
 export interface Transfer extends Chunk {

@@ -2,6 +2,7 @@ import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError, mayHaveRun, readField } from '../../core/errors.js';
 import type { Takers } from '../takers/api.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
+import { findPackedRecords } from './machine/packed-records.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ChunkSource, MemberPort } from './stream-host.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
@@ -10,8 +11,9 @@ import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './st
 /** Serves the streams of this node to others. */
 export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHandlers<StreamMethods> {
   return {
-    append: async ({ stream, records, beatOf }) => {
-      const results = await local.append(stream, records, beatOf);
+    append: async ({ stream, records, packed, beatOf }) => {
+      const given = packed === undefined ? records : findPackedRecords(packed);
+      const results = given === undefined ? [] : await local.append(stream, given, beatOf);
       return results.map((result) => ('error' in result ? errorToResult(result.error) : result));
     },
     read: async (request) => chunksOf(await local.read(request)),

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import {
+  findPackedRecords,
+  type NewRecord,
+  packRecords,
+} from '../../../../src/state/streams/machine/packed-records.js';
+import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
+
+const text = fc.string({ unit: 'grapheme', maxLength: 10 });
+const option = fc.option(text, { nil: undefined });
+const plain = { noNullPrototype: true };
+const head = fc.record(
+  {
+    source: fc.constantFrom('a', 'b'),
+    id: option,
+    key: option,
+    edge: fc.constant(undefined),
+    headers: fc.dictionary(text, text, { ...plain, maxKeys: 2 }),
+    missed: fc.constant(undefined),
+  },
+  plain,
+);
+const records: fc.Arbitrary<readonly NewRecord[]> = fc.array(
+  fc.record(
+    {
+      topic: fc.constantFrom('/a', '/b', `/${'水'.repeat(1023)}`),
+      head,
+      value: fc.uint8Array({ maxLength: 300 }),
+      expect: fc.option(fc.constantFrom(0, 1, Number.MAX_SAFE_INTEGER), { nil: undefined }),
+    },
+    plain,
+  ),
+  { minLength: 1 },
+);
+
+describe('packed records', () => {
+  it('are read as they were given', () => {
+    const isSame = (given: readonly NewRecord[]): void =>
+      assert.deepEqual(findPackedRecords(packRecords(given)), given);
+    fc.assert(fc.property(records, isSame), fuzzRuns());
+  });
+
+  it('are refused as a whole if the last byte is missing', () => {
+    const isRefused = (given: readonly NewRecord[]): boolean =>
+      findPackedRecords(packRecords(given).subarray(0, -1)) === undefined;
+    fc.assert(fc.property(records, isRefused), fuzzRuns());
+  });
+
+  it('give no record without a topic, and no more bytes than they have, if some bytes are wrong', () => {
+    const isSound = (bytes: Uint8Array): boolean => {
+      const found = findPackedRecords(bytes) ?? [];
+      const valueBytes = found.reduce((sum, { value }) => sum + value.length, 0);
+      return found.every(({ topic }) => topic !== '') && valueBytes < bytes.length;
+    };
+    fc.assert(fc.property(mutated(records.map(packRecords)), isSound), fuzzRuns());
+  });
+});
