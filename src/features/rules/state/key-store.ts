@@ -240,7 +240,7 @@ export class KeyStore {
     this.#count(slot, 1);
     this.memory?.set(slot, key, record.length);
     try {
-      const state = this.#convert(slot, key, record, shiftMs ?? 0);
+      const state = this.#convert(key, record, shiftMs ?? 0, slot);
       slot.usedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
       state.wakeMs = undefined;
@@ -281,18 +281,19 @@ export class KeyStore {
     else largeKeys.set(key, largeBytes);
   }
 
-  #convert(slot: OwnedSlot, key: string, record: Uint8Array, shiftMs: number): KeyState {
+  /** A merge has no slot. */
+  #convert(key: string, record: Uint8Array, shiftMs: number, slot?: OwnedSlot): KeyState {
     const { codec, cluster } = this.#deps;
     const { plan } = this.machine;
     const { shape, clock } = readRecordHead(record);
     const state = readKeyRecord(key, record, codec);
     const isActive = state.alarm?.active === true;
-    const usedMs = slot.usedMs.get(key);
+    const usedMs = slot?.usedMs.get(key);
     if (isActive && usedMs !== undefined) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
     // A version that begins to count hits counts `within` from the last use. In doubt the alarm clears late, and never early.
     if (isActive && this.#mayOmitUses() && plan.alarm?.times !== undefined && plan.time === undefined) {
-      state.hits ??= [usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
+      state.hits ??= [slot !== undefined && usedMs === undefined ? toLatestUseMs(slot, state) : state.usedMs];
     }
     return adaptState(plan, state, shape);
   }
