@@ -24,7 +24,7 @@ export interface SecretHolder {
 
 /** What the cluster decides about the keys of a node. */
 export interface KeyChoice {
-  /** The id of the key for new values; `undefined` while a member could not read them. */
+  /** The id of the key for new values; `undefined`, with a warning, while a member could not read them. */
   keyToWrite(): string | undefined;
   /** A value with this key exists, so nothing may be plain text from now on. */
   onUsed(key: string): void;

@@ -1,6 +1,7 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
+import { FaultLog } from '../../core/fault-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { KeyChoice } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -13,15 +14,41 @@ const contract = defineService('scalebus.data-keys', {
 
 /** The table of the state that has the keys `used` and `erased`. */
 export const secretsTable = 'secrets';
-/** A member that has gone may only be restarting or cut off. Its keys count for this time. */
+/** A member that has gone may only be restarting or cut off. If it has had a link, its keys count for this time. */
 export const absenceMs = 3_600_000;
 const membersMax = 10_000;
+
+const plainText =
+  'resources or secrets of devices are stored as plain text although this node has a data key, because some members lack it, or their key is not known: give all nodes the same dataKey, and check their links';
+
+type Announced = 'keys' | 'converted' | 'used';
+
+/** What is known about one member. */
+interface Seen {
+  readonly epoch: number;
+  /** `undefined` while it has neither had a link nor named a key in gossip. */
+  readonly ids: readonly string[] | undefined;
+  /** Only then can it hold a stored value. */
+  readonly wasLinked: boolean;
+  readonly atMs: number;
+}
+
+/** The members that keep this node from using its data key. */
+export interface OtherMembers {
+  /** They have another key, or none. */
+  readonly different: readonly string[];
+  readonly unknown: readonly string[];
+}
 
 /** What this node knows about the data keys of all members. */
 export class KeyAgreement implements KeyChoice {
   readonly #host: FeatureHost;
   readonly #ids: readonly string[];
-  readonly #seen = new BoundedMap<string, { readonly ids: readonly string[]; readonly atMs: number }>(membersMax);
+  readonly #seen = new BoundedMap<string, Seen>(membersMax);
+  /** The first key of each member. Gossip brings it also without a link. */
+  readonly #gossiped = new BoundedMap<string, { readonly epoch: number; readonly hash: number }>(membersMax);
+  readonly #faults: FaultLog;
+  #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted, also before a restart. */
   #used: string | undefined;
   #isUsedStored: boolean;
@@ -33,13 +60,28 @@ export class KeyAgreement implements KeyChoice {
     const stored = host.storage?.state.table(secretsTable).get('used');
     this.#isUsedStored = stored !== undefined;
     this.#used = stored && bytesToText(stored);
+    this.#faults = new FaultLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
+    this.#announceUse();
+    const digest = { revision: 0, hash: Number.parseInt(ids[0] ?? '', 16) };
+    host.clusterParts.membership.attachDigest(contract.name, {
+      own: () => digest,
+      heard: ({ name, epoch }, { hash }) => this.#gossiped.set(name, { epoch, hash }),
+    });
   }
 
-  /** The newest key that all have. Once a value is encrypted, a member without the key does not bring plain text back. If this node itself lacks that key, `seal` refuses. */
+  /**
+   * The newest key that all have. Once a member has encrypted a value, a member without the key does not bring plain text back. If this node
+   * itself lacks that key, `seal` refuses. Warns if there is no key.
+   */
   keyToWrite(): string | undefined {
     const all = [...this.#keysOfMembers().values()];
-    return this.#ids.find((id) => all.every((ids) => ids.includes(id))) ?? this.#used;
+    const key =
+      this.#ids.find((id) => all.every((ids) => ids?.includes(id))) ??
+      this.#used ??
+      [...this.#read('used').values()].find((id) => id !== undefined);
+    if (key === undefined) this.#faults.warn(plainText, '', { ...this.findOthers() });
+    return key;
   }
 
   onUsed(key: string): void {
@@ -48,16 +90,20 @@ export class KeyAgreement implements KeyChoice {
     this.#isUsedStored = false;
   }
 
-  /** Notes over a restart that encryption has begun. Throws like a change of the state. */
+  /** Tells the members, and notes over a restart, that encryption has begun. Throws like a change of the state. */
   store(): void {
+    this.#announceUse();
     if (this.#isUsedStored || this.#used === undefined) return;
     this.#host.storage?.state.table(secretsTable).put('used', textToBytes(this.#used));
     this.#isUsedStored = true;
   }
 
-  /** The members whose data key is not that of this node. */
-  findOthers(): readonly string[] {
-    return [...this.#keysOfMembers()].flatMap(([name, [first]]) => (first === this.#ids[0] ? [] : name));
+  findOthers(): OtherMembers {
+    const all = [...this.#keysOfMembers()];
+    return {
+      different: all.flatMap(([name, ids]) => (ids === undefined || ids[0] === this.#ids[0] ? [] : name)),
+      unknown: all.flatMap(([name, ids]) => (ids === undefined ? name : [])),
+    };
   }
 
   /** Tells the members that this node has converted its share, or with `undefined` that it has not. `mark` changes with each conversion. */
@@ -72,21 +118,45 @@ export class KeyAgreement implements KeyChoice {
     return this.#read('converted');
   }
 
-  #keysOfMembers(): ReadonlyMap<string, readonly string[]> {
+  #keysOfMembers(): ReadonlyMap<string, Seen['ids']> {
+    const { membership, links } = this.#host.clusterParts;
     const atMs = this.#host.parts.clock.now();
-    for (const [name, text] of this.#read('keys')) {
-      const ids = text?.split(',') ?? [];
-      this.#seen.set(name, { ids, atMs });
+    const announced = this.#read('keys');
+    for (const { name, epoch } of membership.members()) {
+      const before = this.#seen.get(name);
+      const isLinked = links.findLink(name)?.peer.epoch === epoch;
+      const ids =
+        announced.get(name)?.split(',') ?? this.#findEarlierKeys(name, epoch) ?? (isLinked ? [] : before?.ids);
+      this.#seen.set(name, { epoch, ids, wasLinked: isLinked || before?.wasLinked === true, atMs });
     }
-    const recent = [...this.#seen].filter(([, seen]) => atMs - seen.atMs < absenceMs);
-    return new Map(recent.map(([name, { ids }]) => [name, ids]));
+    const counting = [...this.#seen].filter(
+      ([name, seen]) => announced.has(name) || (seen.wasLinked && atMs - seen.atMs < absenceMs),
+    );
+    return new Map(counting.map(([name, { ids }]) => [name, ids]));
   }
 
-  #announce(id: 'keys' | 'converted', value: string): ServiceRegistration {
+  /** For a member whose announcement has not come yet, or was withdrawn because it stops. Keys change only with the epoch. */
+  #findEarlierKeys(name: string, epoch: number): Seen['ids'] {
+    const seen = this.#seen.get(name);
+    const gossiped = this.#gossiped.get(name);
+    const ids = seen?.epoch === epoch && seen.ids?.length ? seen.ids : undefined;
+    if (gossiped?.epoch !== epoch) return ids;
+    const first = gossiped.hash.toString(16).padStart(8, '0');
+    return ids?.[0] === first ? ids : [first];
+  }
+
+  #announceUse(): void {
+    const key = this.#used;
+    if (key === undefined || key === this.#announcedUse?.key) return;
+    this.#announcedUse?.registration.stop();
+    this.#announcedUse = { key, registration: this.#announce('used', key) };
+  }
+
+  #announce(id: Announced, value: string): ServiceRegistration {
     return this.#host.clusterParts.rpc.register(contract, { ids: () => this.#ids }, { id, tags: { value } });
   }
 
-  #read(id: 'keys' | 'converted'): ReadonlyMap<string, string | undefined> {
+  #read(id: Announced): ReadonlyMap<string, string | undefined> {
     const instances = this.#host.clusterParts.rpc.instances(contract.name).filter((one) => one.id === id);
     const values = new Map(instances.map(({ node, epoch, tags }) => [`${node} ${epoch}`, tags['value']]));
     return new Map(

@@ -5,7 +5,7 @@ import { every } from '../../core/time/every.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { type KeyAgreement, secretsTable } from './key-agreement.js';
+import { type KeyAgreement, type OtherMembers, secretsTable } from './key-agreement.js';
 
 /** What the conversion works with. `key` is the id of this node's data key. */
 export interface ConverterParts {
@@ -58,7 +58,13 @@ export class SecretConverter {
     if (this.#isRunning || this.#host.state !== 'running') return;
     this.#isRunning = true;
     try {
-      this.#report(await this.#advance());
+      const obstacle = await this.#advance();
+      // Also if there was no secret to convert: the operator is now told that all are encrypted.
+      if (obstacle === undefined) {
+        this.#parts.agreement.onUsed(this.#parts.key);
+        this.#parts.agreement.store();
+      }
+      this.#report(obstacle);
     } catch (error) {
       this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is tried again']);
     }
@@ -70,12 +76,11 @@ export class SecretConverter {
     const wasConverted = this.#wasConverted;
     this.#wasConverted = false;
     agreement.store();
-    const others = agreement.findOthers();
-    if (others.length > 0) {
+    const disagreement = findDisagreement(key, agreement.findOthers());
+    if (disagreement !== undefined) {
       this.#agreedAt = undefined;
       agreement.setConverted(undefined);
-      const remedy = 'update these nodes and give them the same dataKey; a node that has gone counts for an hour';
-      return [`some are not encrypted with the data key ${key}, which is not that of ${others.join(', ')}`, remedy];
+      return disagreement;
     }
     const now = this.#host.parts.clock.now();
     this.#agreedAt ??= now;
@@ -130,4 +135,15 @@ export class SecretConverter {
     const subject = `secrets of node ${this.#host.name}`;
     this.#clearConcern = concernsOf(this.#host).raise({ kind: 'at-risk', subject, message, remedy });
   }
+}
+
+function findDisagreement(key: string, { different, unknown }: OtherMembers): Obstacle | undefined {
+  const start = `some are not encrypted with the data key ${key}`;
+  if (different.length > 0) {
+    const remedy = 'update these nodes and give them the same dataKey; a node that has gone counts for an hour';
+    return [`${start}, which is not that of ${different.join(', ')}`, remedy];
+  }
+  if (unknown.length === 0) return undefined;
+  const remedy = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
+  return [`${start}, because the key of ${unknown.join(', ')} is not known`, remedy];
 }

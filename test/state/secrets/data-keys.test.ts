@@ -17,7 +17,7 @@ class Vault extends SimCluster {
   readonly lines: string[] = [];
 
   static async of(nodes: Readonly<Record<string, NodeOptions>>): Promise<Vault> {
-    const vault = new Vault(1, ['a', 'b']);
+    const vault = new Vault(1, ['a', 'b', 'x']);
     for (const [name, options] of Object.entries(nodes)) await vault.restart(name, options);
     return vault;
   }
@@ -33,6 +33,23 @@ class Vault extends SimCluster {
     const logger = { ...silentLogger, warn: note, error: note };
     const node = await this.start(name, { data: 'data', logger, registry: name === 'a', ...options });
     await node.devices.count();
+  }
+
+  /** Starts the node `x`, which gossips but gets no link. */
+  async joinUnlinked(options: NodeOptions): Promise<void> {
+    this.network.faults.cutStreams('x');
+    await this.settle(this.start('x', options));
+    await this.pass(5000);
+    assert.ok(
+      this.node('a')
+        .members()
+        .some(({ name }) => name === 'x'),
+    );
+  }
+
+  async applyAccount(secret: string, name = 'a'): Promise<void> {
+    await this.settle(this.node(name).resources.apply([{ file: 'x', text: accountOf(secret) }]));
+    await this.pass(1000);
   }
 
   async plant(secret: string): Promise<void> {
@@ -202,6 +219,48 @@ describe('the data key @slow', () => {
     await vault.plant('PLANTED-1');
     await vault.restart('b', {});
     await vault.settle(vault.node('a').resources.apply([{ file: 'x', text: accountOf('PLANTED-2') }]));
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('is used while a member without a link has it too, and after that member has gone', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.joinUnlinked({ dataKey: first });
+    await vault.applyAccount('PLANTED-1');
+    assert.doesNotMatch(vault.concerns().join(), /not that of/);
+    await vault.settle(vault.stop('x'));
+    await vault.plant('PLANTED-2');
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('waits for a member of unknown key that never had a link only while it is there, and warns', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.joinUnlinked({});
+    assert.match(vault.concerns().join(), /because the key of x is not known/);
+    await vault.applyAccount('PLANTED-1');
+    assert.equal(vault.lines.filter((line) => line.includes('plain text although')).length, 1);
+    await vault.settle(vault.stop('x'));
+    await vault.pass(3000);
+    await vault.plant('LATER');
+    assert.deepEqual(vault.find('LATER'), []);
+    await vault.complete();
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('is still used after a complete conversion that has found no secret', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.complete();
+    await vault.joinUnlinked({});
+    await vault.applyAccount('PLANTED-1');
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('is still used by a new node that has not read a secret yet', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.settle(vault.node('a').devices.put('boiler/b1', { secrets: { password: 'PLANTED-1' } }));
+    await vault.joinUnlinked({});
+    await vault.settle(vault.start('b', { dataKey: first }));
+    await vault.pass(3000);
+    await vault.applyAccount('PLANTED-2', 'b');
     assert.deepEqual(vault.find('PLANTED'), []);
   });
 
