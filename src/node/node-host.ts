@@ -22,6 +22,7 @@ import { usageOf } from '../host/node-usage.js';
 import { StopSteps } from '../host/stop-steps.js';
 import { streams } from '../state/streams/feature.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
+import { raiseCertificateConcerns } from './certificate-concerns.js';
 import { features } from './features.js';
 import { serveGuests } from './guests/guest-service.js';
 import type { TopicMeter } from './guests/topic-meter.js';
@@ -167,6 +168,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
+      raiseCertificateConcerns(parts, concernsOf(this));
       parts.guesses.listen(({ way, ...refused }) => {
         auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
       });

@@ -5,6 +5,7 @@ import { connect } from 'node:net';
 import { call, type ClusterNode, createNode, defineService, type Logger } from 'scalebus';
 import { must } from '../../src/core/assert.js';
 import { findAddress } from '../../src/core/address.js';
+import { concernsOf } from '../../src/host/concerns.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { eventually } from './process-fixture.js';
 
@@ -75,6 +76,25 @@ describe('nodes with certificates, over TCP', () => {
     await assert.rejects(b.rpc.whenAvailable(hello, { timeoutMs: 1500 }), { code: 'deadline-exceeded' });
     await warned(/TLS certificate of the other side is not valid here.*UNABLE_TO_VERIFY_LEAF_SIGNATURE/);
   });
+
+  for (const [certificate, expected] of [
+    ['stranger', /UNABLE_TO_VERIFY_LEAF_SIGNATURE/],
+    ['node-b', /does not contain its name/],
+  ] as const) {
+    it(`have a concern that names a member with the certificate of ${certificate}, until it has gone`, async () => {
+      const a = await start('node-a', 'node-a', []);
+      const x = await start('x', certificate, [a.address]);
+      const find = (): string | undefined =>
+        concernsOf(a)
+          .list()
+          .find(({ subject }) => subject === 'link from node-a to x')?.message;
+      await eventually('the concern', () => find() !== undefined);
+      assert.match(find() ?? '', expected);
+      await warned(new RegExp(`there is no link to a node.*${expected.source}`));
+      await x.stop();
+      await eventually('the end of the concern', () => find() === undefined);
+    });
+  }
 
   it('log nothing when a load balancer checks the port', async () => {
     const { address } = await start('node-a', 'node-a', []);

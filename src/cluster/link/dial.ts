@@ -1,6 +1,7 @@
 import { type Address, findAddress } from '../../core/address.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import type { Connection, Connections, DialFault } from '../../io/transport/connections.js';
+import { findTlsFault } from '../../io/transport/tls-faults.js';
 import type { LinkPeer } from './api.js';
 import { ClusterError } from '../../core/errors.js';
 import { HelloDialer, type HelloDeps, type HelloIntent, type HelloOutcome, type HelloRefusal } from './hello-dialer.js';
@@ -10,7 +11,7 @@ import type { RsocketLink } from './rsocket-link.js';
 /** How one dial ended. On `'welcome'` the link is not up yet: the owner decides what to do with it. */
 export type DialOutcome =
   | { readonly kind: 'welcome'; readonly link: RsocketLink; readonly peer: LinkPeer }
-  | { readonly kind: 'unreachable'; readonly fault: DialFault }
+  | { readonly kind: 'unreachable'; readonly fault: DialFault; readonly tlsReason?: string | undefined }
   | { readonly kind: 'refused'; readonly why: HelloRefusal };
 
 /** One dial: connects, runs hello, and reports the outcome once, never inside `start`. */
@@ -37,7 +38,7 @@ export class Dial {
     this.#deps.hub.metrics.count('dialed');
     this.#deps.connections.dial(address, { timeoutMs }).then(
       (connection) => this.#onConnected(connection),
-      (error: unknown) => this.#settle({ kind: 'unreachable', fault: toFault(error) }),
+      (error: unknown) => this.#settle({ kind: 'unreachable', fault: toFault(error), tlsReason: findTlsReason(error) }),
     );
   }
 
@@ -99,4 +100,8 @@ export function toAddress(text: string): Address | undefined {
 function toFault(error: unknown): DialFault {
   const details = error instanceof ClusterError ? error.details : undefined;
   return details === 'refused' || details === 'silent' ? details : 'failed';
+}
+
+function findTlsReason(error: unknown): string | undefined {
+  return error instanceof ClusterError ? findTlsFault(error.cause)?.reason : undefined;
 }

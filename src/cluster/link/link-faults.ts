@@ -1,12 +1,22 @@
 import type { Clock } from '../../core/clock.js';
 import { FaultLog } from '../../core/fault-log.js';
+import { Listeners } from '../../core/listeners.js';
 import type { LogFields, Logger } from '../../core/logger.js';
 
 /** Faults of links that a person must repair. */
 export type LinkFault = keyof typeof texts;
 
+/** A fault of the link to one node. */
+export interface LinkFaultReport {
+  readonly fault: LinkFault;
+  readonly node: string;
+  readonly fields: LogFields;
+}
+
 /** Logs why nodes have no link, with cause and remedy. */
 export class LinkFaults {
+  /** Gets every report, also those that the log leaves out. */
+  readonly reports: Listeners<LinkFaultReport> = new Listeners();
   readonly #log: FaultLog;
 
   constructor(clock: Clock, logger: Logger) {
@@ -16,6 +26,7 @@ export class LinkFaults {
   /** `node` is the name of the other node, or its address if the name is not known. */
   report(fault: LinkFault, node: string, fields: LogFields = {}): void {
     this.#log.warn(texts[fault], node, { node, ...fields });
+    this.reports.tell({ fault, node, fields });
   }
 }
 
@@ -25,6 +36,8 @@ const texts = {
   'wrong-key': 'there is no link to a node, because it has another cluster key: give all nodes the same key',
   'wrong-certificate':
     'there is no link to a node, because its TLS certificate does not contain its name: give it a certificate for this name',
+  'tls-failed':
+    'there is no link to a node, because its TLS handshake fails: give it the option tls with a valid certificate of an authority in tls.ca, or stop it',
   refused:
     'there is no link to a node, because it refuses this one: give both the same key, and this node a TLS certificate for its own name',
   'held-back':

@@ -52,6 +52,7 @@ export class LinkManager implements Links {
   readonly self: Introduction;
   readonly direct: DirectLinks;
   readonly watch: LinkWatch;
+  readonly faults: LinkFaults;
   readonly #deps: LinkManagerDeps;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
@@ -60,7 +61,6 @@ export class LinkManager implements Links {
   readonly #exchanger: Exchanger;
   readonly #acceptor: LinkAcceptor;
   readonly #drain: StreamDrain;
-  readonly #faults: LinkFaults;
   readonly #dialers = new Map<string, PeerDialer>();
   #unlisten: Unlisten | undefined;
   /** Connections from before the last change of this node's epoch. Their hello may have named the old one. */
@@ -95,9 +95,9 @@ export class LinkManager implements Links {
     });
     this.direct = new DirectLinks(this.#dialDeps, (peer) => this.watch.findRelay(peer));
     this.#exchanger = new Exchanger(this.#dialDeps, options);
-    this.#faults = new LinkFaults(deps.clock, deps.logger);
+    this.faults = new LinkFaults(deps.clock, deps.logger);
     this.#acceptor = new LinkAcceptor(
-      { ...deps, hub: this.#hub, hello: this.#hello, faults: this.#faults },
+      { ...deps, hub: this.#hub, hello: this.#hello, faults: this.faults },
       {
         isLeaving: () => this.#isLeaving,
         isDialing: (peer) => this.#dialers.get(peer)?.isDialing ?? false,
@@ -278,7 +278,9 @@ export class LinkManager implements Links {
         this.#report(target, 'refused');
         this.watch.refused(target.name);
       }
-      this.#onUnreachable(target, outcome.fault);
+      const { tlsReason: reason } = outcome;
+      if (reason === undefined) this.#onUnreachable(target, outcome.fault);
+      else this.faults.report('tls-failed', target.name, { address: target.address, reason });
     } else if (outcome.why !== 'duplicate') {
       this.#onRefused(target, outcome.why);
     }
@@ -291,19 +293,19 @@ export class LinkManager implements Links {
   #onUnreachable({ name, address }: Omit<DialTarget, 'epoch'>, fault: DialFault | HelloRefusal): void {
     const isAlive = this.#deps.membership.findMember(name)?.status === 'alive';
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
-    if (isAlive && failingMs >= unreachableMs) this.#faults.report('unreachable', name, { address, fault });
+    if (isAlive && failingMs >= unreachableMs) this.faults.report('unreachable', name, { address, fault });
   }
 
   #onRefused({ name, address }: DialTarget, why: HelloRefusal): void {
     const fault = refusalFaults[why];
     if (fault !== undefined) {
-      this.#faults.report(fault, name, { address });
+      this.faults.report(fault, name, { address });
       return;
     }
     this.#deps.logger.info('hello refused', { node: name, address, why });
     // A node whose clock was set back is refused once, and then has a higher epoch.
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
-    if (why === 'stale' && failingMs >= unreachableMs) this.#faults.report('same-name', name, { address });
+    if (why === 'stale' && failingMs >= unreachableMs) this.faults.report('same-name', name, { address });
     if (why === 'no-node' || why === 'silent' || why === 'reset') this.#onUnreachable({ name, address }, why);
   }
 
