@@ -1,7 +1,7 @@
 import type { Unlisten } from '../../core/listeners.js';
+import type { DeviceLabels } from './device-labels.js';
 import type { Principal } from './principal.js';
 import type { Revocations, RevokedSignal } from './revocations.js';
-import type { Labels } from './scope.js';
 import type { Quotas } from './machine/quotas.js';
 import type { Tenant } from './tenant.js';
 
@@ -40,7 +40,7 @@ export interface Access extends FixedAccess {
   /** By the name of the account. */
   readonly revocations: Revocations;
   /** The labels of the devices that accounts select by a label, by `product/id`. The devices feature fills it. */
-  readonly labels: Map<string, Labels>;
+  readonly labels: DeviceLabels;
   /** Says whether the cluster has a history. The history feature sets it when the node has joined; until then it is true. */
   hasHistory: () => boolean;
   /** An account as it is now. Each change revokes it. An unknown account may do nothing, and neither may that of a tenant, unless the way in translates. */

@@ -1,6 +1,7 @@
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { hasAllRights, rightsToGrants } from './account-grants.js';
 import type { Access, FixedAccess, Rights } from './api.js';
+import { DeviceLabels } from './device-labels.js';
 import { mergeRights, type Role } from './options.js';
 import { Principal } from './principal.js';
 import { type LateChange, type Revocation, Revocations, type RevokedSignal } from './revocations.js';
@@ -15,7 +16,7 @@ export class LiveAccess implements Access {
   /** The accounts of the options. */
   readonly fixed: FixedAccess;
   readonly revocations: Revocations = new Revocations();
-  readonly labels: Map<string, Labels> = new Map();
+  readonly labels: DeviceLabels = new DeviceLabels();
   hasHistory = mayHaveHistory;
   readonly #names: Set<string>;
   /** They stay when their account goes, because its events may still be on their way. */

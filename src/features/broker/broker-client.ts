@@ -246,6 +246,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return !isEcho && this.#deps.principal.allows('mqtt-read', topic);
   }
 
+  hasLostGroup(): boolean {
+    const { principal } = this.#deps;
+    if (principal.scope.devices === undefined) return false;
+    const all = [...(this.#entry?.session.subscriptions.values() ?? [])];
+    return all.some((one) => one.group !== undefined && !principal.allows('mqtt-subscribe', one));
+  }
+
   /** Disconnects the client with a reason. */
   close(code: number, why: string, properties: Properties = {}): void {
     if (!this.#isOver && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {

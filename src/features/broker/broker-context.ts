@@ -57,6 +57,8 @@ export interface ConnectedClient extends ClientFacts {
   readonly scheme: string;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
+  /** Says whether it has a shared subscription to a device that has left its scope. */
+  hasLostGroup(): boolean;
   /** Disconnects the client without its will. */
   revoke(revocation: Revocation): void;
 }

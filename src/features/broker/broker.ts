@@ -118,6 +118,11 @@ export class Broker implements PacketOwner {
     this.#parts.busRoutes.followTenants();
   }
 
+  /** What a client may read has changed without a revocation. */
+  forgetReaders(): void {
+    this.#parts.busRoutes.forgetReaders();
+  }
+
   /** The clients that are connected. */
   get clients(): ReadonlySet<ConnectedClient> {
     return this.#clients;

@@ -125,6 +125,11 @@ export class BusRoutes {
     }
   }
 
+  /** What a client may read has changed. */
+  forgetReaders(): void {
+    this.#router.forget();
+  }
+
   /** Gives a message to the clients of this node only. */
   publishHere(message: Message): void {
     this.#router.route(message, this.#deps.clock.now());

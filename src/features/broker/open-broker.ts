@@ -1,5 +1,6 @@
 import { must } from '../../core/assert.js';
 import type { ClientGate } from './access/client-gate.js';
+import { followLabelChanges } from './access/follow-label-changes.js';
 import { openGates } from './access/open-gates.js';
 import { Broker } from './broker.js';
 import type { BrokerCounters } from './broker-counters.js';
@@ -91,6 +92,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(() => service.stop());
   onStop(() => broker.stop());
   onStop(parts.access.whenTenants(() => broker.followTenants()));
+  onStop(followLabelChanges(parts, broker));
   // The ports close first, so that clients and load balancers turn to another node.
   onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
   await broker.whenReady();

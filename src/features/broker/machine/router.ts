@@ -37,7 +37,7 @@ interface Target {
 export class Router {
   readonly #tree = new FilterTree<Subscriber>();
   readonly #clients = new Map<ClientSession, Client>();
-  /** The clients of topics that were used lately. Every change of a subscription clears it. */
+  /** The clients of topics that were used lately. Every change of a subscription or of what a client may read clears it. */
   #known = new Map<string, readonly Target[]>();
   #searches = 0;
 
@@ -49,7 +49,7 @@ export class Router {
     client.subscribers.set(subscription.filter, subscriber);
     this.#clients.set(session, client);
     this.#tree.add(subscription.filter, subscriber);
-    this.#forget();
+    this.forget();
   }
 
   delete(session: ClientSession, filter: string): void {
@@ -59,7 +59,7 @@ export class Router {
     own.delete(filter);
     if (own.size === 0) this.#clients.delete(session);
     this.#tree.delete(filter, subscriber);
-    this.#forget();
+    this.forget();
   }
 
   /** From now on a session gets no messages. Each step of the result removes one of its filters from the tree. */
@@ -67,7 +67,7 @@ export class Router {
     const client = this.#clients.get(session);
     if (client !== undefined) client.isRetired = true;
     this.#clients.delete(session);
-    this.#forget();
+    this.forget();
     return this.#remove(client?.subscribers ?? []);
   }
 
@@ -124,7 +124,8 @@ export class Router {
     return targets;
   }
 
-  #forget(): void {
+  /** MUST be called when the `mayRead` of a subscription may give other answers. */
+  forget(): void {
     if (this.#known.size > 0) this.#known = new Map();
   }
 }

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import type { IClientOptions, MqttClient } from 'mqtt';
+import { eventually } from '../process-fixture.js';
+import { Site } from './site.js';
+
+describe('an MQTT client whose account names a label', function suite() {
+  this.timeout(60_000);
+  let site: Site;
+  before(async () => {
+    site = new Site();
+    await site.start();
+  });
+  after(() => site.stop());
+
+  async function connect(options: IClientOptions = {}): Promise<MqttClient> {
+    const username = site.nextName();
+    await site.putAccount(username, { devices: ['site=north'], subscribe: ['/mqtt/**'] });
+    return site.connect({ username, ...options });
+  }
+
+  async function move(device: string, place: string): Promise<void> {
+    await site.node.devices.put(device, { labels: { site: place } });
+    const { labels } = site.node.parts.access;
+    await eventually('the node knows the label', () => (labels.get(device) !== undefined) === (place === 'north'));
+  }
+
+  it('gets the messages of the devices that have the label now', async () => {
+    const client = await connect();
+    await move('boiler/leaves', 'north');
+    await move('boiler/joins', 'south');
+    await client.subscribeAsync(['boiler/+/report', 'last']);
+    const got: string[] = [];
+    client.on('message', (topic) => got.push(topic));
+    const send = async (): Promise<string[]> => {
+      for (const topic of ['boiler/leaves/report', 'boiler/joins/report', 'last']) {
+        site.node.bus.publish(`/mqtt/${topic}`, 'x');
+      }
+      await eventually('the last message has come', () => got.includes('last'));
+      return got.splice(0).slice(0, -1);
+    };
+    assert.deepEqual(await send(), ['boiler/leaves/report']);
+    await move('boiler/leaves', 'south');
+    assert.deepEqual(await send(), []);
+    await move('boiler/joins', 'north');
+    assert.deepEqual(await send(), ['boiler/joins/report']);
+  });
+
+  it('takes no messages from the others of a group after the device has lost the label', async () => {
+    const member = await connect({ clientId: 'member', clean: false, properties: { sessionExpiryInterval: 1000 } });
+    const bystander = await connect();
+    const other = await site.connect({ username: 'admin' });
+    await move('pump/leaves', 'north');
+    await move('pump/stays', 'north');
+    for (const client of [member, other]) await client.subscribeAsync('$share/g/pump/leaves/report', { qos: 1 });
+    await bystander.subscribeAsync(['$share/g/pump/stays/report', 'pump/leaves/report']);
+    await move('pump/leaves', 'south');
+    await eventually('the member is disconnected', () => !member.connected);
+    let count = 0;
+    other.on('message', () => (count += 1));
+    for (const value of 'abcd')
+      site.node.bus.publish('/mqtt/pump/leaves/report', value, { headers: { 'mqtt-qos': '1' } });
+    await eventually('the other member has all messages', () => count === 4);
+    assert.equal(bystander.connected, true);
+  });
+});
