@@ -72,7 +72,9 @@ export class Principal {
   require(right: Right, name: string): void {
     if (this.allows(right, name)) return;
     if (right === 'publish' && isReport(name, this)) throw refuseReport();
-    throw this.#refuse(right, name, this.#token?.maker.allows(right, name));
+    if (right === 'edge-publish' && isTenantReport(name, this)) throw refuseReport();
+    // An account gets `edge-publish` from its right `publish`.
+    throw this.#refuse(right === 'edge-publish' ? 'publish' : right, name, this.#token?.maker.allows(right, name));
   }
 
   /** Throws `unauthorized` unless it may subscribe to a pattern, and `invalid-topic`. With wildcards it gets only the events that it may receive. */
@@ -128,11 +130,7 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   view: (area) => area,
   manage: (area) => area,
   edge: (name) => name,
-  // The tenants of an edge are not those of its hub.
-  'edge-publish': (topic, principal) =>
-    isReportTopic(topic) && `${principal.scope.prefix ?? ''}${topic}`.startsWith('/$tenant/')
-      ? undefined
-      : findWritable(topic, principal),
+  'edge-publish': (topic, principal) => (isTenantReport(topic, principal) ? undefined : findWritable(topic, principal)),
   // A hub may collect the audit logs of its edges. A record is not published, so no node acts on it.
   record: (record, { scope }) => {
     const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
@@ -200,6 +198,11 @@ function isReport(topic: string, { scope }: Principal): boolean {
     scope.prefix === undefined &&
     listEdgePrefixes(scope, topic).some(({ length }) => isReportTopic(topic.slice(length)))
   );
+}
+
+/** The tenants of an edge are not those of its hub. */
+function isTenantReport(topic: string, { scope }: Principal): boolean {
+  return isReportTopic(topic) && `${scope.prefix ?? ''}${topic}`.startsWith('/$tenant/');
 }
 
 /** The topic gets the prefix of the principal after this check. */

@@ -157,8 +157,7 @@ export class LiveLink {
     const { bus, logger, principal } = this.#parts;
     try {
       const own = normalizeTopic(topic);
-      // The refusal names the right that the account lacks.
-      if (principal?.allows('edge-publish', own) === false) principal.require('publish', own);
+      principal?.require('edge-publish', own);
       this.#parts.quotas?.takeMessage(value);
       const passed = this.#withVia(headers);
       const options: PackedPublishOptions = {

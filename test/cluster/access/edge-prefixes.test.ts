@@ -72,6 +72,14 @@ describe('the right "devices" at a hub whose edges have prefixes', () => {
     assert.equal(edge.allows('edge-publish', '/$tenant/acme/device/boiler/b1/unregistered'), false);
   });
 
+  it('tells an edge whether a wider right would let it send a report', () => {
+    const edge = new LiveAccess(toAccess({ hall: { key, publish: ['/door/*'] } })).principalOf('hall');
+    const send = (topic: string) => () => edge.require('edge-publish', topic);
+    send('/door/front')();
+    assert.throws(send('/device/boiler/b1/online'), /hall lacks the right publish for "\/device\/boiler\/b1\/online"/);
+    assert.throws(send('/$tenant/acme/device/boiler/b1/online'), /only nodes say what has/);
+  });
+
   it('leaves the edge its own names', () => {
     const edge = createHub().principalOf('hall1');
     assert.equal(edge.allows('edge-publish', '/device/boiler/b1/online'), true);
