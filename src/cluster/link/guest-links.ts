@@ -22,6 +22,8 @@ import { connectionErrorCodes } from './machine/frame.js';
 export interface GuestLinksDeps {
   /** The guest's name. It must differ from the names of all members. */
   readonly self: NodeId;
+  /** True if the guest proves the key of the account with its name, and not the cluster key. */
+  readonly isAccount?: boolean;
   /** Where the process listens, if it does. */
   readonly address?: string;
   readonly clock: Clock;
@@ -35,6 +37,7 @@ export interface GuestLinksDeps {
 export class GuestLinks implements Links {
   readonly self: NodeId;
   readonly direct: DirectLinks;
+  readonly #account: string | undefined;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
   readonly #dialDeps: DialDeps;
@@ -46,6 +49,7 @@ export class GuestLinks implements Links {
 
   constructor(deps: GuestLinksDeps, options: LinkOptions) {
     this.self = deps.self;
+    this.#account = deps.isAccount === true ? deps.self.name : undefined;
     this.#options = options;
     this.#hub = new LinkHub(deps, options, {
       onSetup: () => ({ code: connectionErrorCodes.rejectedSetup, text: 'a guest takes no connections' }),
@@ -87,7 +91,7 @@ export class GuestLinks implements Links {
           this.#hub.bringUp(outcome.link, outcome.peer, true);
           resolve(outcome.link);
         } else {
-          reject(toError(address, outcome));
+          reject(toError(address, outcome, this.#account));
         }
       });
       dial.start(address, timeoutMs);
@@ -156,7 +160,11 @@ function stoppedError(): ClusterError {
   return new ClusterError('stopped', 'these links were stopped', { ran: false });
 }
 
-function toError(address: string, outcome: Exclude<DialOutcome, { readonly kind: 'welcome' }>): ClusterError {
+function toError(
+  address: string,
+  outcome: Exclude<DialOutcome, { readonly kind: 'welcome' }>,
+  account: string | undefined,
+): ClusterError {
   if (outcome.kind === 'unreachable') {
     return new ClusterError('unavailable', `no node answers at ${address}`, { details: outcome.fault });
   }
@@ -165,11 +173,15 @@ function toError(address: string, outcome: Exclude<DialOutcome, { readonly kind:
     return new ClusterError('unavailable', `what listens at ${address} ${strangeAnswers[why]}`, { details: why });
   }
   if (why === 'unauthorized' || why === 'wrong-key') {
-    const text = `the node at ${address} refuses this guest: it has another cluster key, or needs one`;
-    return new ClusterError('unauthorized', text);
+    const refusal =
+      account === undefined
+        ? 'this guest: it has another cluster key, or needs one'
+        : `the account ${account}: check that its cluster has this account, with the same key`;
+    return new ClusterError('unauthorized', `the node at ${address} refuses ${refusal}`);
   }
   if (why === 'held-back') {
-    const text = `the node at ${address} refuses this guest after too many wrong keys: check the key, and wait a minute`;
+    const who = account === undefined ? 'this guest' : `the account ${account}`;
+    const text = `the node at ${address} refuses ${who} after too many wrong keys: check the key, and wait a minute`;
     return new ClusterError('unauthorized', text);
   }
   if (why === 'incompatible') {

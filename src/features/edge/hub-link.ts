@@ -40,7 +40,7 @@ export async function openHubLink(
   const { clock, random, secrets, connections, logger, metrics } = host.environment;
   const self = { name, epoch: clock.wallMs() };
   const links = new GuestLinks(
-    { self, clock, secrets, connections, logger, metrics },
+    { self, isAccount: true, clock, secrets, connections, logger, metrics },
     resolveLinkOptions({
       helloTimeoutMs: dialMs,
       keys: [key],

@@ -46,7 +46,10 @@ describe('a transfer that needs a person', () => {
     await pair.start();
     await pair.define('edge', 'readings');
     assert.deepEqual(stoppedAt(pair, 'edge'), ['connection of this edge with its hub']);
-    assert.match((await pair.info('edge', 'readings')).upstream?.[0]?.stopped ?? '', /unauthorized/);
+    assert.match(
+      (await pair.info('edge', 'readings')).upstream?.[0]?.stopped ?? '',
+      /unauthorized.*account edge1.*key/,
+    );
     await pair.stop();
   });
 
