@@ -187,6 +187,17 @@ describe('MQTT clients of tenants', function suite() {
       assert.deepEqual([own.take(), own.closed], [[], false]);
       for (const client of [own, other]) await leave(client);
     });
+
+    it(`give a message of ${user} for such a name to no subscriber`, async () => {
+      const reader = await site.connect(user, 'reader');
+      await subscribe(reader, '#', '$p2p/#');
+      const sender = await site.connect(user, 'sender');
+      for (const topic of ['$p2p/tenant--acme.target/x', 'x/p2p/tenant--acme.target', 'last']) {
+        await publish(sender, topic, 'x');
+      }
+      assert.match(reader.take().join(), /^publish last q\d x$/);
+      for (const client of [reader, sender]) await leave(client);
+    });
   }
 
   it('share their messages with the programs of the cluster', async () => {

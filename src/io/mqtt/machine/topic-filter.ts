@@ -110,7 +110,9 @@ export function findRecipient(topic: string, hasParents: boolean): string | unde
   const levels = topic.split('/');
   const tenant = isTenantMqttTopic(topic) ? levels.splice(0, 2)[1] : undefined;
   const clientId = findNamedClient(levels, hasParents);
-  return clientId === undefined || findTenant(clientId) !== undefined ? undefined : toClusterName(tenant, clientId);
+  if (clientId === undefined) return undefined;
+  // No client can connect with such an id, and none keeps an empty one.
+  return findTenant(clientId) === undefined ? toClusterName(tenant, clientId) : '';
 }
 
 function findNamedClient([first, second, ...rest]: readonly string[], hasParents: boolean): string | undefined {
