@@ -23,6 +23,26 @@ describe('a hub that gets a record with too many parts for its heap', () => {
   });
 });
 
+describe('a hub that collects records on the topics of a tenant', () => {
+  it('keeps them in the collecting stream, away from the streams and subscribers of that tenant', async () => {
+    const pair = new EdgePair(1);
+    await pair.start();
+    const { bus } = pair.cluster.node('hub');
+    const topic = '/$tenant/acme/device/fan/f1/message/property/report';
+    const seen: unknown[] = [];
+    bus.subscribe('/$tenant/acme/**', ({ value }) => void seen.push(value));
+    await pair.define('hub', 'tenant--acme.own', { topics: ['/$tenant/acme/**'] });
+    await pair.define('hub', 'all', { sources });
+    await pair.define('edge', 'kept');
+    await pair.append('edge', 'kept', ['of the edge'], topic);
+    bus.publish(topic, 'of the tenant');
+    await pair.cluster.pass(3000);
+    assert.deepEqual(await pair.values('hub', 'all'), ['of the edge']);
+    assert.deepEqual([seen, await pair.values('hub', 'tenant--acme.own')], [['of the tenant'], ['of the tenant']]);
+    await pair.stop();
+  });
+});
+
 describe('a hub that collects from an edge with the right devices', () => {
   it('keeps the records of a labelled device after a restart at which nothing has started its directory', async () => {
     const pair = new EdgePair(1, { account: { devices: ['site=north'] } });

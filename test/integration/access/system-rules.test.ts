@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { hashSync } from 'bcryptjs';
 import type { Role } from '../../../src/cluster/access/options.js';
+import { readField } from '../../../src/core/errors.js';
 import { checkSourceTopics } from '../../../src/features/edge/source-topics.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { type AlarmPage, createMqttBroker, startRules } from '../../../src/index.js';
@@ -111,6 +112,24 @@ describe('the rules for every principal', function suite() {
     assert.equal(await client.status('alarms/clear', { rule: 'hot', key: 'north' }), 200);
     await node.devices.put('fan/north', { labels: { site: 'south' } });
     await eventually('the label is gone', async () => !(await mayPublish('north')));
+  });
+
+  it('let a reader tell the log lines of nodes from those of an edge and of the console', async () => {
+    const marks = new Map<string, unknown>();
+    const subscription = site.node.bus.subscribe('/logging/error/*', ({ value, headers }) => {
+      marks.set(String(readField(value, 'text')), [headers['trace-topic'] === '', 'via' in headers]);
+    });
+    const name = site.nextName();
+    const edge = await startEdge(site, name, { publish: ['/logging/**'] });
+    const [topic, headers] = ['/logging/error/hub', { 'trace-topic': '' }];
+    await site.console.as(name).status('publish', { topic, value: { text: 'console' }, headers });
+    await eventually('all lines have come', () => {
+      edge.bus.publish(topic, { text: 'edge' }, { headers });
+      site.node.parts.logger.error('node');
+      return marks.has('edge') && marks.has('node');
+    });
+    subscription.stop();
+    assert.deepEqual(Object.fromEntries(marks), { node: [true, false], edge: [true, true], console: [false, false] });
   });
 
   it('keep a stored session when its account only gains a right', async () => {
