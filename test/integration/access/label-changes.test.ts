@@ -57,8 +57,8 @@ describe('an MQTT client whose account names a label', function suite() {
     await eventually('the member is disconnected', () => !member.connected);
     let count = 0;
     other.on('message', () => (count += 1));
-    for (const value of 'abcd')
-      site.node.bus.publish('/mqtt/pump/leaves/report', value, { headers: { 'mqtt-qos': '1' } });
+    const headers = { 'mqtt-qos': '1' };
+    for (const value of 'abcd') site.node.bus.publish('/mqtt/pump/leaves/report', value, { headers });
     await eventually('the other member has all messages', () => count === 4);
     assert.equal(bystander.connected, true);
   });

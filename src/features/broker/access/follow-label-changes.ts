@@ -25,8 +25,8 @@ export function followLabelChanges(
   const checkGroups = (): void => {
     cancelCheck = undefined;
     for (const client of broker.clients) {
-      if (client.hasLostGroup())
-        client.close(codes.notAuthorized, 'the device of its shared subscription has lost a label');
+      if (!client.hasLostGroup()) continue;
+      client.close(codes.notAuthorized, 'the device of its shared subscription has lost a label');
     }
   };
   const unlisten = access.labels.listen(() => {
