@@ -2,7 +2,7 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import type { IpRange } from '../../core/ip-range.js';
 import { findForwardedHost } from '../../io/transport/forwarded-for.js';
-import { type Stranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
+import { type MovableStranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
 
 /** Time of a client to send a whole request. */
 export const requestMs = 30_000;
@@ -13,7 +13,7 @@ const strangersMax = 1000;
 export class ConsolePort {
   readonly #strangers: StrangerLimit;
   readonly #proxies: readonly IpRange[];
-  readonly #places = new Map<object, Stranger>();
+  readonly #places = new Map<object, MovableStranger>();
 
   /** `proxies` may name the client in `X-Forwarded-For`. */
   constructor(parts: StrangerParts, proxies: readonly IpRange[]) {
@@ -27,7 +27,7 @@ export class ConsolePort {
     server.on('connection', (socket: Socket) => {
       if (open >= connectionsMax && !this.#strangers.makeRoom(hostOf(socket))) return void socket.destroy();
       open += 1;
-      this.#enter(socket);
+      this.#enter(socket, hostOf(socket));
       socket.once('close', () => {
         open -= 1;
         this.onLogin(socket);
@@ -36,9 +36,13 @@ export class ConsolePort {
     });
     server.on('request', (request, response) => {
       const socket = below(request.socket);
+      const place = this.#places.get(socket);
+      if (place === undefined) return;
+      const client = this.findClient(request);
+      place.moveTo(client);
       // Probes and proxies ask without a login on one connection for hours, so each answered request begins a new time.
       response.once('finish', () => {
-        if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket);
+        if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket, client);
       });
     });
     // WebSocket clients log in later, and have a limit of their own.
@@ -56,11 +60,11 @@ export class ConsolePort {
     return findForwardedHost(hostOf(socket), headers['x-forwarded-for'], this.#proxies);
   }
 
-  #enter(socket: Socket): void {
+  #enter(socket: Socket, remote: string): void {
     const before = socket.bytesRead;
     this.#places.get(socket)?.leave();
     const countBytes = (): number => socket.bytesRead - before;
-    const place = this.#strangers.enter({ remote: hostOf(socket), drop: () => socket.destroy(), countBytes });
+    const place = this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes });
     if (place === undefined) socket.destroy();
     else this.#places.set(socket, place);
   }

@@ -37,6 +37,12 @@ export interface Stranger {
   leave(): void;
 }
 
+/** A stranger whose address may become known later. */
+export interface MovableStranger extends Stranger {
+  /** Counts it for another address, which a proxy has named. Its bytes and its deadline stay. */
+  moveTo(remote: string): void;
+}
+
 /** A new connection. */
 export interface Newcomer {
   readonly remote: string;
@@ -53,7 +59,7 @@ const countEveryMs = 100;
 
 interface Entry {
   readonly newcomer: Newcomer;
-  readonly source: Source;
+  source: Source;
   bytes: number;
   cancelTimer: CancelTimer | undefined;
 }
@@ -90,17 +96,13 @@ export class StrangerLimit {
   }
 
   /** Gives a connection a place. Without one it returns `undefined`, and the caller closes the connection. */
-  enter(newcomer: Newcomer): Stranger | undefined {
+  enter(newcomer: Newcomer): MovableStranger | undefined {
     const { clock } = this.#parts;
     const { connectionsMax = Infinity, timeoutMs } = this.#options;
     if (this.#size >= connectionsMax && !this.makeRoom(newcomer.remote)) return undefined;
-    const name = remoteToSource(newcomer.remote);
-    const source = this.#sources.get(name) ?? { name, all: new Set(), silent: new Set() };
+    const source = this.#toSource(newcomer.remote);
     const entry: Entry = { newcomer, source, bytes: 0, cancelTimer: undefined };
-    this.#sources.set(name, source);
-    source.all.add(entry);
-    source.silent.add(entry);
-    this.#resize(source, 1);
+    this.#join(entry, true);
     if (timeoutMs !== undefined) {
       entry.cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#drop(entry, 'late'));
     }
@@ -108,7 +110,11 @@ export class StrangerLimit {
       this.#counted.add(entry);
       this.#cancelCounting ??= every(clock, countEveryMs, () => this.#countAll());
     }
-    return { hear: (bytes) => this.#hear(entry, entry.bytes + bytes), leave: () => void this.#remove(entry) };
+    return {
+      hear: (bytes) => this.#hear(entry, entry.bytes + bytes),
+      moveTo: (remote) => this.#move(entry, remote),
+      leave: () => void this.#remove(entry),
+    };
   }
 
   /** Closes one stranger for a connection from `remote`. Returns false if all have as good a claim: then the new one has to go. */
@@ -128,6 +134,37 @@ export class StrangerLimit {
   /** Says whether another address has many times more strangers than this one. */
   isOutnumbered(remote: string): boolean {
     return 16 * (this.#sources.get(remoteToSource(remote))?.all.size ?? 0) < this.#largestSize;
+  }
+
+  #toSource(remote: string): Source {
+    const name = remoteToSource(remote);
+    return this.#sources.get(name) ?? { name, all: new Set(), silent: new Set() };
+  }
+
+  #join(entry: Entry, isSilent: boolean): void {
+    const { source } = entry;
+    this.#sources.set(source.name, source);
+    source.all.add(entry);
+    if (isSilent) source.silent.add(entry);
+    this.#resize(source, 1);
+  }
+
+  /** Returns false if the entry has no place any more. */
+  #leaveSource(entry: Entry): boolean {
+    const { source } = entry;
+    if (!source.all.delete(entry)) return false;
+    source.silent.delete(entry);
+    this.#resize(source, -1);
+    if (source.all.size === 0) this.#sources.delete(source.name);
+    return true;
+  }
+
+  #move(entry: Entry, remote: string): void {
+    const source = this.#toSource(remote);
+    const isSilent = entry.source.silent.has(entry);
+    if (source === entry.source || !this.#leaveSource(entry)) return;
+    entry.source = source;
+    this.#join(entry, isSilent);
   }
 
   #findSilent({ silent }: Source): Entry | undefined {
@@ -163,11 +200,7 @@ export class StrangerLimit {
   }
 
   #remove(entry: Entry): boolean {
-    const { source } = entry;
-    if (!source.all.delete(entry)) return false;
-    source.silent.delete(entry);
-    this.#resize(source, -1);
-    if (source.all.size === 0) this.#sources.delete(source.name);
+    if (!this.#leaveSource(entry)) return false;
     this.#large.delete(entry);
     this.#extraBytes -= extraOf(entry.bytes);
     entry.cancelTimer?.();

@@ -2,12 +2,16 @@ import assert from 'node:assert/strict';
 import { EventEmitter } from 'node:events';
 import { Server } from 'node:http';
 import { Socket } from 'node:net';
-import { ConsolePort } from '../../../src/console/access/console-port.js';
+import { ConsolePort, requestMs } from '../../../src/console/access/console-port.js';
+import { must } from '../../../src/core/assert.js';
+import type { Clock } from '../../../src/core/clock.js';
+import { findIpRange, type IpRange } from '../../../src/core/ip-range.js';
 import { silentLogger } from '../../../src/core/logger.js';
+import { Simulator } from '../../../src/testing/index.js';
 import { SpentClock } from '../../spent-clock.js';
 
-function open() {
-  const port = new ConsolePort({ clock: new SpentClock(), logger: silentLogger }, []);
+function open(proxies: readonly IpRange[] = [], clock: Clock = new SpentClock()) {
+  const port = new ConsolePort({ clock, logger: silentLogger }, proxies);
   const server = new Server().removeAllListeners('connection');
   port.watch(server, 11_000);
   const connect = (address: string, bytesRead: number): Socket => {
@@ -52,9 +56,39 @@ describe('the connections of a console without a login', () => {
     const sockets = connectMany(1001, 0);
     for (const socket of sockets) {
       const response = new EventEmitter();
-      server.emit('request', { socket }, response);
+      server.emit('request', { socket, headers: {} }, response);
       response.emit('finish');
     }
     assert.deepEqual(listOpen(sockets), listFrom(1));
+  });
+});
+
+describe('the connections of a named proxy without a login', () => {
+  const proxies = [must(findIpRange('192.0.2.1'), 'a range')];
+  const headers = { 'x-forwarded-for': '198.51.100.7' };
+
+  for (const isAnswered of [false, true]) {
+    it(`count for the client that sends a slow body, ${isAnswered ? 'after' : 'before'} the answer`, () => {
+      const { server, connectMany } = open(proxies);
+      const sockets = connectMany(1000, 1);
+      for (const socket of sockets) {
+        const response = new EventEmitter();
+        server.emit('request', { socket, headers }, response);
+        if (isAnswered) response.emit('finish');
+        Object.defineProperty(socket, 'bytesRead', { value: 2 });
+      }
+      assert.deepEqual(listOpen([...sockets, ...connectMany(10, 1)]), listFrom(10));
+    });
+  }
+
+  it('keep their deadline when a request names the client', () => {
+    const simulator = new Simulator({ seed: 1 });
+    const { server, connect } = open(proxies, simulator);
+    const socket = connect('192.0.2.1', 1);
+    simulator.run(requestMs - 1000);
+    server.emit('request', { socket, headers }, new EventEmitter());
+    assert.equal(socket.destroyed, false);
+    simulator.run(2000);
+    assert.equal(socket.destroyed, true);
   });
 });
