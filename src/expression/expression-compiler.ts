@@ -109,10 +109,15 @@ export class ExpressionCompiler {
     return this.#plan(condition, () => this.#compileCondition(condition));
   }
 
-  /** A correct expression as work that pauses. It is parsed for each message, so use it only for long values. No budget or meter counts it. */
+  /** A correct expression as work that pauses. Unless it is simple and gives a short result, it is parsed for each message, so use it only for long values. No budget or meter counts it. */
   toSliced(text: string): RuleValue<Sliced<unknown>> {
     const expression = { environment: this.#environment, functions: this.#scope.functions, text: repairSpaces(text) };
-    return (message) => runWithPauses(expression, message, this.#clock);
+    const fast = compileFast(this.parse(text), (name) => this.#nameToValue(name));
+    const clock = this.#clock;
+    return function* (message) {
+      const result = fast?.(message);
+      return isShort(result) ? result : yield* runWithPauses(expression, message, clock);
+    };
   }
 
   #plan<T>({ text }: PlacedText, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {

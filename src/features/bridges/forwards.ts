@@ -207,12 +207,16 @@ type BegunMessage = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Nam
 
 const noPayload = new Uint8Array(0);
 
-/** A value that takes more of the heap is decoded and mapped in slices. As JSON, it takes about ten milliseconds to parse. */
-const mappedAtOnceBytesMax = 524_288;
+/** A text or bytes that take more memory are decoded and mapped in slices. As JSON, they take about ten milliseconds to parse. */
+const encodedAtOnceBytesMax = 524_288;
+/** The same for a decoded value, whose estimated heap is many times the length of its JSON. */
+const decodedAtOnceBytesMax = 10 * encodedAtOnceBytesMax;
 
 function isLongToMap(forward: Forward, value: unknown): boolean {
   if (forward.value === undefined && (forward.decode === undefined || !(value instanceof Uint8Array))) return false;
-  return toLiveBytes(value, mappedAtOnceBytesMax, true) > mappedAtOnceBytesMax;
+  const isEncoded = typeof value === 'string' || value instanceof Uint8Array;
+  const bytesMax = isEncoded ? encodedAtOnceBytesMax : decodedAtOnceBytesMax;
+  return toLiveBytes(value, bytesMax, true) > bytesMax;
 }
 
 /** The message with the value of its event, and without a payload. */

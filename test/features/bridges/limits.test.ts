@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import { Environment } from '@marcbachmann/cel-js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
 import { finishNow } from '../../../src/core/time/slices.js';
@@ -94,11 +95,12 @@ describe('the limits of a bridge', function () {
       const lab = await new BridgeLab().open();
       const batches = await useOwnEnd(lab, { forwards: [{ from: '/a', ...forward }] });
       const parse = mock.method(JSON, 'parse');
+      const clone = mock.method(Environment.prototype, 'clone');
       for (const one of [short, value, short]) lab.node.bus.publish('/a', one);
       await lab.cluster.pass(5000).finally(() => mock.restoreAll());
       const parsedMax = Math.max(...parse.mock.calls.map(({ arguments: [text] }) => text.length));
       const payloads = batches.flat().map(({ payload }) => Buffer.from(payload).toString());
-      return { payloads, parsedMax, lab };
+      return { payloads, parsedMax, lab, slicedCount: clone.mock.calls.length };
     }
 
     for (const [name, forward, value, short, expected] of [
@@ -111,6 +113,18 @@ describe('the limits of a bridge', function () {
         const { payloads, parsedMax } = await send(forward, value, short);
         assert.deepEqual(payloads, expected);
         assert.ok(parsedMax < 100_000, `${parsedMax} characters at once`);
+      });
+    }
+
+    for (const [length, value, slicedCount] of [
+      [3000, 'size(value.readings) > 0 ? value.t : 0.0', 0],
+      [30_000, 'size(value.readings) > 0 ? value.t : 0.0', 1],
+      [30_000, 'value.t', 0],
+    ] as const) {
+      it(`evaluates ${value} ${slicedCount === 0 ? 'at once' : 'in slices'} for ${length} decoded readings`, async () => {
+        const readings = Array.from({ length }, (_, at) => ({ id: `d${at}`, at, value: 0.5 }));
+        const sent = await send({ value }, { t: 2, readings }, { t: 1, readings: [0] });
+        assert.deepEqual([sent.payloads, sent.slicedCount], [['1', '2', '1'], slicedCount]);
       });
     }
 
