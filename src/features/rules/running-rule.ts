@@ -134,7 +134,8 @@ export class RunningRule {
       joins?.close();
       throw error;
     }
-    const clearing = this.#alarmEnds.run(stays && next.plan.alarm !== undefined ? undefined : before, this.#removed);
+    const ended = stays && next.plan.alarm !== undefined ? undefined : before;
+    const clearing = this.#alarmEnds.run(ended, this.#removed, this.keyed);
     this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));

@@ -25,11 +25,15 @@ export class AlarmEnds {
   readonly isRunning = (): boolean => this.#runningCount > 0;
 
   /** Runs the first slice now, and each further one in a turn of its own. The state of the rule may be changed or erased after this call. */
-  async run(keyed: KeyedRule | undefined, removed: RemovedDevices): Promise<void> {
+  async run(keyed: KeyedRule | undefined, removed: RemovedDevices, next?: KeyedRule): Promise<void> {
     if (keyed === undefined) return;
     this.#runningCount += 1;
     try {
-      await finishWithPauses(endAlarms(keyed, this.#deps, removed, this.#monitor), () => nextTurn(this.#deps.clock));
+      const work = endAlarms(keyed, this.#deps, removed, this.#monitor);
+      const clearing = finishWithPauses(work, () => nextTurn(this.#deps.clock));
+      // Another node may own a key of the next version, and would raise its alarm before this node has cleared it.
+      if (next !== keyed) next?.holdEvents(clearing);
+      await clearing;
     } finally {
       this.#runningCount -= 1;
     }

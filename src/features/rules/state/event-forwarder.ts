@@ -52,7 +52,7 @@ export class EventForwarder {
   #isTimerSet = false;
   #bytes = 0;
   /** Events wait here until it resolves. */
-  gate: Promise<void> | undefined = undefined;
+  #gate: Promise<void> | undefined = undefined;
 
   constructor(deps: ForwarderDeps) {
     this.#deps = deps;
@@ -62,14 +62,20 @@ export class EventForwarder {
     return this.#lines.size === 0;
   }
 
+  /** Lets events wait until this work and that of earlier calls has ended. The caller handles its error. */
+  holdDuring(work: Promise<unknown>): void {
+    const gate: Promise<void> = Promise.allSettled([this.#gate, work]).then(() => this.#openGate(gate));
+    this.#gate = gate;
+  }
+
   /** True if the next event of a slot must wait behind others. */
   isBusy(slot: number): boolean {
-    return this.gate !== undefined || (this.#lines.size > 0 && this.#lines.has(slot));
+    return this.#gate !== undefined || (this.#lines.size > 0 && this.#lines.has(slot));
   }
 
   /** True if the next event of a key must wait behind others. */
   holds(slot: number, key: string): boolean {
-    if (this.gate !== undefined) return true;
+    if (this.#gate !== undefined) return true;
     const line = this.#lines.get(slot);
     return line !== undefined && [...line.sent, ...line.batches].some(({ keys }) => keys.has(key));
   }
@@ -107,7 +113,7 @@ export class EventForwarder {
 
   /** Resolves when the events that wait for a slot now have reached its owner, or are given up. */
   async drain(slot: number): Promise<void> {
-    await this.gate;
+    await this.#gate;
     const line = this.#lines.get(slot);
     if (line === undefined) return;
     this.#send(line);
@@ -122,9 +128,13 @@ export class EventForwarder {
     return new ClusterError('overloaded', 'too many events wait for the owners of their keys');
   }
 
+  #openGate(gate: Promise<void>): void {
+    if (this.#gate === gate) this.#gate = undefined;
+  }
+
   async #open(line: Line): Promise<void> {
     this.#lines.set(line.slot, line);
-    await this.gate;
+    await this.#gate;
     this.#send(line);
   }
 

@@ -158,9 +158,12 @@ export class KeyedRule {
       const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
       for (const [name, record] of records) this.#deps.joins().latest?.adopt(undefined, name, record);
     });
-    this.#forwarder.gate = Promise.all(fetches)
-      .catch((error: unknown) => this.#deps.monitor.report(error))
-      .then(() => void (this.#forwarder.gate = undefined));
+    this.holdEvents(Promise.all(fetches).catch((error: unknown) => this.#deps.monitor.report(error)));
+  }
+
+  /** The events that this node gets reach no owner until the work has ended. The caller handles its error. */
+  holdEvents(work: Promise<unknown>): void {
+    this.#forwarder.holdDuring(work);
   }
 
   async describe(key: string): Promise<RuleKeyInfo | undefined> {

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { must } from '../../../../src/core/assert.js';
+import { after as later } from '../../../../src/core/clock.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { head, LocalRule } from './local-rule.js';
 
 const hourMs = 3_600_000;
@@ -96,6 +100,33 @@ describe('the large alarms of a changed rule', () => {
       assert.deepEqual([turns.size > 3, changes], [true, expected]);
     });
   }
+
+  it('end before an added node raises one again for an event of the old node @slow', async () => {
+    let text = `${head}placement: one\nalarm: { raise: 'true' }`;
+    const node = { data: '/data', registry: must(withCopies(['a']).registry, 'a registry') };
+    const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock), node });
+    const { cluster } = rules;
+    await rules.start('a');
+    await cluster.settle(cluster.start('b', node));
+    await rules.calm();
+    const { bus, parts } = cluster.node('a');
+    for (let at = 0; at < 600; at += 1) bus.publish(`/in/d${at}`, value);
+    await cluster.pass(1000);
+    text += '\nstrict: true';
+    await cluster.settle(rules.startRules('b'));
+    await cluster.pass(6000);
+    const changes: string[] = [];
+    bus.subscribe('/alarm/r/d99', (event) => void changes.push((event.value as Alarm).change));
+    await cluster.pass(1000);
+    const { clock } = parts;
+    const slowTurns = mock.method(clock, 'afterTurn', (run: () => void) => clock.setTimer(later(clock.now(), 20), run));
+    const replacing = rules.runner('a').replace(must(textToRules(text, clock)[0], 'a rule'));
+    await cluster.pass(1);
+    bus.publish('/in/d99', 1);
+    await cluster.pass(5000).finally(() => slowTurns.mock.restore());
+    await cluster.settle(replacing);
+    assert.deepEqual(changes, ['cleared', 'raised']);
+  });
 });
 
 describe('a device whose clock is reset', () => {
