@@ -17,6 +17,7 @@ interface Port {
   readonly keptMax?: number;
 }
 
+const keptAlive = 'console with a login';
 const request = 'GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n';
 const ways = {
   'are reset': (socket: Socket) => socket.resetAndDestroy(),
@@ -34,12 +35,54 @@ export async function ends(rig: Rig, node: MeasuredNode): Promise<void> {
       const sockets = opened.filter(({ closed }) => !closed);
       const keptMin = Math.min(opened.length, port.keptMax ?? Infinity);
       assert.ok(sockets.length >= keptMin, `${port.name} has closed a connection too early`);
-      await rig.measure(`${port.name}: 5,000 connections ${way} at once`, async () => {
-        await node.freezeDuring(() => Promise.all(sockets.map((socket) => once(end(socket), 'close'))));
-        await port.check();
-      });
+      await rig.measure(
+        `${port.name}: ${(port.keptMax ?? 5000).toLocaleString('en')} connections ${way} at once`,
+        async () => {
+          await node.freezeDuring(() => Promise.all(sockets.map((socket) => once(end(socket), 'close'))));
+          await port.check();
+        },
+      );
     }
   }
+  if (keptAlive.startsWith(chosen ?? '')) await askAtOnce(rig, node);
+}
+
+/** The console keeps more than 1,000 connections only after their logins. */
+async function askAtOnce(rig: Rig, node: MeasuredNode): Promise<void> {
+  const api = new URL(node.find('console'));
+  const login = `GET /api/streams HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Basic ${btoa(`admin:${key}`)}\r\n\r\n`;
+  const probe = 'GET /livez HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n';
+  const groups: { readonly sockets: readonly Socket[]; usedAtMs: number }[] = [];
+  // The console closes a connection that is idle for five seconds.
+  const keepAlive = async (idleMsMax: number): Promise<void> => {
+    for (const group of groups.toSorted((left, right) => left.usedAtMs - right.usedAtMs)) {
+      if (performance.now() - group.usedAtMs < idleMsMax) return;
+      group.usedAtMs = performance.now();
+      await Promise.all(group.sockets.map((socket) => ask(socket, probe)));
+    }
+  };
+  await askApi(node, 'streams');
+  while (groups.length < rig.count(100)) {
+    const sockets = await Promise.all(Array.from({ length: 50 }, () => open(api)));
+    await Promise.all(sockets.map((socket) => ask(socket, login)));
+    groups.push({ sockets, usedAtMs: performance.now() });
+    await keepAlive(3000);
+  }
+  await keepAlive(0);
+  const sockets = groups.flatMap((group) => group.sockets);
+  await rig.measure(`${keptAlive}: 5,000 connections send a request at once`, async () => {
+    let answers: readonly Promise<void>[] = [];
+    await node.freezeDuring(async () => void (answers = sockets.map((socket) => ask(socket, request))));
+    await Promise.all(answers);
+    await askApi(node, 'clients');
+  });
+  for (const socket of sockets) socket.destroy();
+}
+
+async function ask(socket: Socket, text: string): Promise<void> {
+  assert.ok(socket.writable, 'the console has closed a connection too early');
+  socket.write(text);
+  assert.match(String((await once(socket, 'data'))[0]), /^HTTP\/1.1 200 /);
 }
 
 async function openMany(rig: Rig, node: MeasuredNode, port: Port): Promise<readonly Socket[]> {

@@ -15,6 +15,7 @@ import { NodeProcess } from './node-process.js';
 export const key = 'the key of the bench of stalls';
 
 type BrokerStart = 'start broker' | 'start broker with one slot' | 'start broker for WebSocket';
+type AlarmOrder = 'count cleared alarms' | 'cleared alarms';
 
 /** A case with its longest turn, and the time until its last answer. */
 export interface Row {
@@ -31,7 +32,7 @@ const idleProcesses: NodeProcess[] = [];
 export interface MeasuredNode {
   /** Its `address`, and the URLs `console`, `http`, `coap`, `tcp`, `udp` and `ws`. */
   find(name: string): string;
-  ask(order: BrokerStart | 'stop broker' | 'longest turn' | 'topics' | 'sockets'): Promise<unknown>;
+  ask(order: BrokerStart | 'stop broker' | 'longest turn' | 'topics' | 'sockets' | AlarmOrder): Promise<unknown>;
   readonly freezeDuring: NodeProcess['freezeDuring'];
 }
 

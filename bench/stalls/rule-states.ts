@@ -1,6 +1,7 @@
 /** Rules of the operator whose keys, outputs and latest values have 10 kB each: their timers, changes and moves to another node. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
+import { readField } from '../../src/core/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { applyRule, largeParts, readCounter } from './configured.js';
 import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.js';
@@ -31,10 +32,15 @@ async function changeAlarms(plant: Plant): Promise<void> {
   await rig.measure('change the rule, and hand over half of them', () =>
     spread(plant, 'hot', `${fields}, where: 'true'`),
   );
+  // The counter `alarms` is 0 as soon as the clearing begins.
+  const countCleared = async (): Promise<number> => Number(readField(await hub.ask('cleared alarms'), 'clearedCount'));
+  await hub.ask('count cleared alarms');
+  await rig.awaitQuiet();
   await rig.measure('end them by a change of the rule', async () => {
     await applyRule(hub, 'hot', `${fields}, strict: true`);
-    while ((await readCounter(hub, 'hot', 'alarms')) > 0) await pause(50);
+    while ((await countCleared()) < rig.count(2000)) await pause(50);
   });
+  assert.equal(await countCleared(), rig.count(2000));
   await deleteRule(plant, 'hot');
 }
 

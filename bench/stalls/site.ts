@@ -1,4 +1,5 @@
 /** The node under load, with its console, listeners and broker. */
+import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode, startListener } from '../../src/index.js';
 import { countParts } from './count-parts.js';
 import { startProgram } from './program.js';
@@ -33,11 +34,18 @@ export async function startSite(plan: SitePlan): Promise<Site> {
     // Counting is work of the bench, so it gets a turn of its own.
     setTimeout(() => topics.add(`${topic} ${countParts(value)}`), 5);
   });
+  let clearedCount = 0;
   let broker: ReturnType<typeof createMqttBroker> | undefined;
   return {
     async obey(order) {
       if (order === 'addresses') return addresses;
       if (order === 'topics') return { topics: [...topics] };
+      if (order === 'count cleared alarms') {
+        node.bus.subscribe('/alarm/hot/*', ({ value }) => {
+          if (readField(value, 'change') === 'cleared') clearedCount += 1;
+        });
+      }
+      if (order === 'cleared alarms') return { clearedCount };
       if (order === 'sockets') {
         return { sockets: process.getActiveResourcesInfo().filter((kind) => kind === 'TCPSocketWrap').length };
       }
