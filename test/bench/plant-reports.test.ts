@@ -12,8 +12,9 @@ describe('the check of the plant', () => {
 
   it('accepts alarms for the devices whose reports are hot, and a report that is stored twice', () => {
     assert.deepEqual(listHot(1), ['b1', 'b51', 'b101']);
-    for (const firstHot of [0, 1])
+    for (const firstHot of [0, 1]) {
       checkKept({ numbers: [...numbers, 7], alarms: listHot(firstHot) }, { ...sent, firstHot });
+    }
   });
 
   it('finds a missing report, also if another one is there twice', () => {
