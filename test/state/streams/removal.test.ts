@@ -306,6 +306,13 @@ describe('the removal of a stream', () => {
     assert.deepEqual([notes.size, notes.has('10000'), notes.has(id)], [10_000, false, true]);
   });
 
+  it('finds the oldest note by its time, because a cleaned log gives old values last', async () => {
+    await begin({ copies: 2 });
+    for (let age = 1; age <= 10_000; age += 1) notesOf('a').put(String(age), textToBytes(`a\n\n${20_000 - age}`));
+    await remove();
+    assert.deepEqual([notesOf('a').has('1'), notesOf('a').has('10000')], [true, false]);
+  });
+
   it('frees the room, but fails, while a holder is away and no disk can note it', async () => {
     await begin({ copies: 2 });
     nodes.cluster.kill('b', 'reset');

@@ -32,16 +32,15 @@ export class RemovedStreams {
   find(id: string): RemovalNote | undefined {
     const note = this.#ids.get(id);
     if (note === undefined) return undefined;
-    const [by, history] = note.length === 0 ? [] : bytesToText(note).split('\n');
+    const [by, history] = splitNote(note);
     return { by, history };
   }
 
   /** It counts at once, also if the disk refuses it. */
   add({ stream, id, by = this.#parts.self, history }: Removal): void {
-    if (!this.has(id)) this.#ids.put(id, textToBytes(history === undefined ? by : `${by}\n${history}`));
-    if (this.#table.size > notesMax) {
-      for (const [oldest] of [...this.#ids.entries()].slice(0, -notesMax)) this.#ids.delete(oldest);
-    }
+    const nowMs = Math.floor(this.#parts.clock.wallMs());
+    if (!this.has(id)) this.#ids.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
+    if (this.#table.size > notesMax) this.#deleteOldest(id);
     this.#parts.directory.forgetHome(stream);
   }
 
@@ -123,6 +122,15 @@ export class RemovedStreams {
     this.#ids.stop();
   }
 
+  /** The order of the table says nothing, because the store moves old values to the end of its log. `newest` stays, whatever the clock says. */
+  #deleteOldest(newest: string): void {
+    const others = [...this.#ids.entries()].filter(([id]) => id !== newest);
+    const notes = others.map(([id, note]) => ({ id, atMs: Number(splitNote(note)[2] ?? 0) }));
+    for (const { id } of notes.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - notesMax)) {
+      this.#ids.delete(id);
+    }
+  }
+
   /** True if the holder may have records from after the removal, or is about to get some. */
   #isInUse({ row, history: own }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
     const isStrict = row.definition.strict === true;
@@ -134,6 +142,7 @@ export class RemovedStreams {
       const later = own.terms[own.terms.findLastIndex((term) => holdersOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < own.next;
     };
+    // A serving home can take a record at any moment, so it also stays if `by` was never a holder.
     if (isServing) return hasWrittenWithout(by);
     // A node that was no holder has only heard of the removal, so any holder may have made it.
     const holders = own.terms.flatMap(holdersOfTerm);
@@ -160,6 +169,13 @@ export class RemovedStreams {
     }
     await this.#parts.store.stored();
   }
+}
+
+/** The node, the history and the time of a note. Earlier releases store none of them. */
+function splitNote(note: Uint8Array): readonly (string | undefined)[] {
+  return bytesToText(note)
+    .split('\n')
+    .map((part) => (part === '' ? undefined : part));
 }
 
 /** Those notes of one removal that say most about the records of a holder. A note that knows less must not outvote them. */
