@@ -3,7 +3,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Claim, Takers } from '../takers/api.js';
-import type { StreamDirectory } from './stream-directory.js';
+import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 
 const lookMs = 1000;
 
@@ -54,10 +54,11 @@ export class ForeignTakers {
   }
 
   /** A home that is back without its stream may have crashed in the middle of a removal. */
-  #askHome(name: string, home: string): void {
+  #askHome(name: string, { home, term }: Pick<StreamPlace, 'home' | 'term'>): void {
     if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === home)) return;
     this.#asked.add(name);
-    this.#missing.add(name);
+    // A stream with copies is gone only if somebody has removed it.
+    if (term === undefined) this.#missing.add(name);
     void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
   }
 
@@ -65,7 +66,7 @@ export class ForeignTakers {
     const place = this.#directory.find(name);
     const known = this.#claims.get(name);
     // A stream counts also while its home is away.
-    if (place?.present === false) return known && this.#askHome(name, place.home);
+    if (place?.present === false) return known && this.#askHome(name, place);
     if (this.#missing.delete(name) && place === undefined) {
       const text =
         'reports wait for a stream no more, because its home is back without it: if nobody has removed it, give that node its data folder again';

@@ -17,12 +17,12 @@ async function begin(settings: StreamSettings): Promise<void> {
 }
 
 /** Only the home runs without the switch. */
-async function beginWithPlainHome(): Promise<void> {
+async function beginWithPlainHome(more: { copies?: 2 } = {}): Promise<void> {
   nodes = new HolderCluster(names);
   await nodes.start('a');
   nodes.options = { copies: 3 };
   await nodes.start('b', 'c');
-  await nodes.define('a', { topics });
+  await nodes.define('a', { topics, ...more });
   await nodes.cluster.pass(1000);
   assert.equal(isNeeded('b'), true);
 }
@@ -127,6 +127,14 @@ describe('the entry of a stream among the takers', () => {
     await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
     await nodes.cluster.pass(3000);
     assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
+  });
+
+  it('ends without a warning when such a home removes a stream with copies', async () => {
+    await beginWithPlainHome({ copies: 2 });
+    const countWarnings = watchWarnings();
+    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
+    await nodes.cluster.pass(3000);
+    assert.deepEqual([countWarnings(), isNeeded('b')], [0, false]);
   });
 
   it('changes at most every 10 s while two homes in a partition reach the registry', async () => {
