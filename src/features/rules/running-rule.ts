@@ -135,7 +135,7 @@ export class RunningRule {
       throw error;
     }
     const ended = stays && next.plan.alarm !== undefined ? undefined : before;
-    const clearing = this.#alarmEnds.run(ended, this.#removed, this.keyed);
+    const clearing = this.#alarmEnds.run(ended, this.#removed, next.plan.alarm && this.keyed);
     this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));

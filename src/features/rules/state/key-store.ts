@@ -11,7 +11,6 @@ import type { RecordSide } from '../../../state/placement/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { KeyMemory } from '../share/key-memory.js';
 import type { TenantShare } from '../share/tenant-share.js';
-import { mayStayUnchanged } from './dry-run.js';
 import { type IdleKey, IdleKeys } from './idle-keys.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
@@ -122,9 +121,9 @@ export class KeyStore {
     return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseMs;
   }
 
-  /** The latest time at which a key with an active alarm can have had an event. An earlier owner may not have written it. */
+  /** The latest time at which a key with an active alarm can have had an event. An earlier owner may not have written it, also under an earlier version. */
   findUsedMsMax(slot: OwnedSlot, state: KeyState): number {
-    return this.#mayOmitUses() && mayStayUnchanged(this.machine.plan) ? toLatestUseMs(slot, state) : state.usedMs;
+    return this.#mayOmitUses() ? toLatestUseMs(slot, state) : state.usedMs;
   }
 
   /** Finds a key, or makes room for it. Throws `overloaded`. */

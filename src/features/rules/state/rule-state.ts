@@ -215,6 +215,7 @@ export class RuleState {
       this.store.unload(slot);
       slot.phase = 'stale';
       slot.shiftMs += shiftMs;
+      slot.ownedMs += shiftMs;
     }
     this.store.machine = new RuleMachine(plan, this.#effects);
     this.planLoad();
@@ -387,7 +388,6 @@ export class RuleState {
     if (this.#pausedMs !== undefined) this.#pausedMs += stepMs;
     for (const slot of this.#deps.slots.values()) {
       slot.quietUntilMs += stepMs;
-      slot.ownedMs += stepMs;
       this.store.omitStep(slot, stepMs);
     }
     this.reload(this.store.machine.plan, stepMs);

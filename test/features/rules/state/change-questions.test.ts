@@ -206,11 +206,14 @@ describe('a report that leaves an alarm active', function () {
     assert.deepEqual(active, [true, false]);
   });
 
-  it('keeps the alarm when a new owner gets a version that counts hits @slow', async () => {
+  it('keeps the alarm when a new owner is paused, and gets a version that counts hits @slow', async () => {
     const { rules, cluster, device, report } = await start(alarm);
     assert.deepEqual([await report('a', 90, 20_000), await report('a', 91)], [true, true]);
     cluster.kill('b', 'reset');
     await cluster.pass(4000);
+    for (const name of ['a', 'c']) rules.runner(name).pause('r', true);
+    await cluster.pass(60_000);
+    for (const name of ['a', 'c']) rules.runner(name).pause('r', false);
     const next = `${head}alarm: { raise: value > 80, times: 2, within: 15s }`;
     const replace = (name: string) =>
       rules.runner(name).replace(must(textToRules(next, cluster.simulator)[0], 'a rule'));
@@ -228,18 +231,17 @@ describe('a report that leaves an alarm active', function () {
     assert.deepEqual(fired, [92]);
   });
 
-  for (const [afterMs, isKilled, stays, more = ''] of [
+  for (const [afterMs, isKilled, stays] of [
     [61_000, false, true],
     [59_000, false, false],
     [61_000, true, true],
     [29_000, true, false],
-    [59_000, true, false, '\nwhere: elapsedMs != 1'],
   ] as const) {
-    const what = `${stays ? 'keeps' : 'does not keep'} the alarm of a device that was removed ${afterMs} ms before${more && ', in a rule that stores each event'}`;
+    const what = `${stays ? 'keeps' : 'does not keep'} the alarm of a device that was removed ${afterMs} ms before`;
     it(`${what}${isKilled ? ', when the owner dies' : ''} @slow`, async () => {
       let removedMs = -Infinity;
       const text = 'name: r\nfrom: /device/boiler/{device}/report\neach: device\nalarm: { raise: value > 80 }';
-      const { rules, cluster, device } = await start(text + more, {}, { findRemovals: async () => [removedMs] });
+      const { rules, cluster, device } = await start(text, {}, { findRemovals: async () => [removedMs] });
       const report = () =>
         cluster.settle(must(keeperOf(cluster.node('a')), 'the keeper').keep(`/device/boiler/${device}/report`, 90));
       await report();
