@@ -211,9 +211,11 @@ export class EdgeAgent {
     this.#workingSinceMs = undefined;
     if (sinceMs !== undefined && clock.now() - sinceMs >= steadyMs) this.#losses = 0;
     const hasWorked = sinceMs !== undefined;
+    // The limit comes before the chance, or all edges would take the same pause.
+    const backoffMaxMs = Math.min(redial.backoffMaxMs, Math.max(0, roundMs - triedMs));
     const pause = hasWorked
       ? retryDelayMs(redialSoon, this.#losses, random)
-      : Math.min(retryDelayMs(redial, this.#tries, random), Math.max(0, roundMs - triedMs));
+      : retryDelayMs({ ...redial, backoffMaxMs }, this.#tries, random);
     if (hasWorked) this.#losses += 1;
     this.#tries += 1;
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
