@@ -209,8 +209,8 @@ const noPayload = new Uint8Array(0);
 
 /** A text or bytes that take more memory are decoded and mapped in slices. As JSON, they take about ten milliseconds to parse. */
 const encodedAtOnceBytesMax = 524_288;
-/** The same for a decoded value, whose estimated heap is many times the length of its JSON. */
-const decodedAtOnceBytesMax = 10 * encodedAtOnceBytesMax;
+/** The same for a decoded value, whose estimated heap is many times the length of its JSON. The factor is lower than that, because the value may have one long text. */
+const decodedAtOnceBytesMax = 4 * encodedAtOnceBytesMax;
 
 function isLongToMap(forward: Forward, value: unknown): boolean {
   if (forward.value === undefined && (forward.decode === undefined || !(value instanceof Uint8Array))) return false;
