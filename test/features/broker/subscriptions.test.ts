@@ -160,6 +160,21 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(second.take(), ['publish a/b q1 m2']);
   });
 
+  it('that are shared and have ended leave their open messages to another member, if there is one', async () => {
+    const fixture = await new BrokerFixture().start();
+    const kept = { clean: false, properties: { sessionExpiryInterval: 100 } };
+    const worker = await subscribed(fixture, 'worker', { topic: '$share/g/a', qos: 1 }, kept);
+    await worker.say(subscribe({ topic: '$share/g/b', qos: 1 }));
+    const sender = await fixture.connect('sender');
+    for (const topic of ['a', 'b']) await sender.say(message(topic, 'x', 1));
+    const other = await subscribed(fixture, 'other', { topic: '$share/g/a', qos: 1 });
+    await worker.say({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['$share/g/a', '$share/g/b'] });
+    await leave(worker);
+    assert.deepEqual(other.take(), ['publish a q1 x']);
+    const back = await fixture.connect('worker', kept);
+    assert.match(back.take().join(), /^publish b q1 [^,]*$/);
+  });
+
   it('that are shared wait in a session when no member is connected', async () => {
     const fixture = await new BrokerFixture().start();
     const kept = { clean: false, properties: { sessionExpiryInterval: 100 } };

@@ -260,6 +260,7 @@ export class BrokerCluster {
       isLost: (node) => this.missing.isLost(node),
       mayLackHolders: (awayCount) => this.missing.mayLackHolders(awayCount),
       findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
+      hasMember: (shared, except) => this.routes.findGroup(shared)?.hasOtherThan(except) === true,
       hasConnectedMember: (shared, except) =>
         this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== except) === true,
       chooseMember: this.#handlers.chooseMember,

@@ -43,6 +43,11 @@ export class SharedGroup {
       .toSorted((left, right) => left.connectedAt - right.connectedAt || (left.clientId < right.clientId ? -1 : 1)));
   }
 
+  hasOtherThan(except: string): boolean {
+    for (const { clientId } of this.#members) if (clientId !== except) return true;
+    return false;
+  }
+
   add(member: SharedMember): void {
     this.#members.add(member);
     this.#connected = undefined;

@@ -32,6 +32,7 @@ export function createSlot(
     isLost: () => false,
     mayLackHolders: () => true,
     findGroups: () => [],
+    hasMember: () => false,
     hasConnectedMember: () => false,
     chooseMember: () => undefined,
     onDropped: () => undefined,

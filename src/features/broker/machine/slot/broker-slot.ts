@@ -128,6 +128,7 @@ export class BrokerSlot {
       for (const { text, group } of client.session?.subscriptions.values() ?? []) {
         if (group !== undefined) clients.handOver(client, text);
       }
+      clients.handOverLeft(client);
       return codes.success;
     }
     const session = clients.sessionOf(client);
@@ -136,7 +137,7 @@ export class BrokerSlot {
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
     }
     if (command.kind === 'subscribe') return this.#subscribe(client, session, command);
-    if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
+    if (command.kind === 'unsubscribe') clients.unsubscribe(client, session, command.text);
     else acknowledge(session, command, journal);
     return codes.success;
   }

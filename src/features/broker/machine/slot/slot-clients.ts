@@ -25,6 +25,8 @@ export class SlotClients {
   readonly #journal: SlotJournal;
   /** The connected clients of each node. */
   readonly #byNode = new Map<string, Set<SlotClient>>();
+  /** The sessions that have left a group during their connection. */
+  readonly #leavers = new WeakSet<Session>();
   /** No will is due and no session ends before this time. */
   #dueAt = Number.POSITIVE_INFINITY;
 
@@ -183,6 +185,18 @@ export class SlotClients {
   handOver({ clientId, record, session }: SlotClient, shared: string): void {
     if (record.state === 'connected' || session === undefined || session.sentCount + session.queuedCount === 0) return;
     if (this.#journal.host.hasConnectedMember(shared, clientId)) this.#shareAll(session, (text) => text === shared);
+  }
+
+  unsubscribe(client: SlotClient, session: Session, text: string): void {
+    if (session.subscriptions.get(text)?.group !== undefined) this.#leavers.add(session);
+    this.subscriptions.delete(client, text);
+  }
+
+  /** The connection has ended. The other members get the messages of the groups that it has left, which its client may no longer be allowed to read. */
+  handOverLeft({ clientId, session }: SlotClient): void {
+    if (session === undefined || !this.#leavers.delete(session)) return;
+    const { host } = this.#journal;
+    this.#shareAll(session, (text) => !session.subscriptions.has(text) && host.hasMember(text, clientId));
   }
 
   /** Gives a message to another member. Without one the shared subscription has ended, and its messages with it (MQTT 5, 4.8.2). */

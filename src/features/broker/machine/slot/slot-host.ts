@@ -71,6 +71,7 @@ export interface SlotHost {
   mayLackHolders(awayCount: number): boolean;
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
+  hasMember(shared: string, except: string): boolean;
   hasConnectedMember(shared: string, except: string): boolean;
   chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;
   /** `clientId` is empty for a message that was kept for missing sessions. */
