@@ -14,7 +14,8 @@ import type { Principal } from '../../cluster/access/principal.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { AuthExchange } from './auth-exchange.js';
-import type { BrokerContext, ConnectedClient } from './broker-context.js';
+import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
+import { hasLostWill } from './client-offer.js';
 import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
@@ -246,11 +247,11 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return !isEcho && this.#deps.principal.allows('mqtt-read', topic);
   }
 
-  hasLostGroup(): boolean {
-    const { principal } = this.#deps;
-    if (principal.scope.devices === undefined) return false;
-    const all = [...(this.#entry?.session.subscriptions.values() ?? [])];
-    return all.some((one) => one.group !== undefined && !principal.allows('mqtt-subscribe', one));
+  get member(): GroupMember | undefined {
+    const entry = this.#entry;
+    if (entry?.hasGroups !== true) return undefined;
+    const { subscriptions } = entry.session;
+    return { principal: this.#deps.principal, subscriptions, unsubscribe: (text) => entry.unsubscribe(text) };
   }
 
   /** Disconnects the client with a reason. */
@@ -435,13 +436,14 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#cancelPause?.();
     this.#cancelExpiry?.();
     this.#unlisten?.();
-    this.#device?.end(
-      code,
-      dropsWill && code === undefined,
-      dropsWill ? undefined : toWholeWill(connect.will, willPairs),
-    );
+    const { will } = connect;
+    const isLost = !dropsWill && will !== undefined && hasLostWill(will.topic, this.#deps.principal);
+    if (isLost)
+      context.reports.add('willsDropped', this.clientId, 'the device of its will has lost a label', will.topic);
+    const keepsWill = !dropsWill && !isLost;
+    this.#device?.end(code, dropsWill && code === undefined, keepsWill ? toWholeWill(will, willPairs) : undefined);
     context.onClient('disconnected', this);
-    if (this.#entry !== undefined) context.leaveSession(this.#entry, why, !dropsWill);
+    if (this.#entry !== undefined) context.leaveSession(this.#entry, why, keepsWill);
   }
 }
 

@@ -9,6 +9,8 @@ import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
+import type { Subscription } from './machine/session.js';
+import type { Principal } from '../../cluster/access/principal.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Traffic } from './sys/sys-values.js';
 import type { UserQuotas } from './user-quotas.js';
@@ -35,6 +37,8 @@ export interface BrokerContext {
   /** Gives a client its session, now or later. Returns what MUST be called if the connection closes before that. */
   readonly openSession: (client: SessionClient, wish: SessionWish, onOpened: OnOpened) => (() => void) | undefined;
   readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
+  /** What a client may read has changed. */
+  readonly forgetReaders: () => void;
   /** The retained messages for a new subscription, in pages. */
   readonly readRetained: (filter: string) => AsyncIterable<Iterable<Message>>;
   /** A client is connected, or has gone. */
@@ -49,16 +53,24 @@ export interface ClientFacts {
   readonly level: number;
 }
 
+/** A client with a shared subscription. */
+export interface GroupMember {
+  readonly principal: Principal;
+  /** Empty when its connection has ended. */
+  readonly subscriptions: ReadonlyMap<string, Pick<Subscription, 'text' | 'filter' | 'group'>>;
+  readonly unsubscribe: SessionEntry['unsubscribe'];
+}
+
 /** A client that can be disconnected. */
 export interface ConnectedClient extends ClientFacts {
   /** The gate of its listener. */
   readonly gate: ClientGate;
   /** The kind of its listener, such as `wss`. */
   readonly scheme: string;
+  /** Set while it has a shared subscription. */
+  readonly member: GroupMember | undefined;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
-  /** Says whether it has a shared subscription to a device that has left its scope. */
-  hasLostGroup(): boolean;
   /** Disconnects the client without its will. */
   revoke(revocation: Revocation): void;
 }

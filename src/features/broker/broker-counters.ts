@@ -58,7 +58,7 @@ export interface BrokerCounters {
   retainRefused: number;
   /** Sessions that ended because their time was over. */
   sessionsExpired: number;
-  /** Wills that were dropped at CONNECT, because their client may not publish on their topic, and heavy ones of clients that were closed for the heap. */
+  /** Wills that were dropped because their client may not publish on their topic, and heavy ones of clients that were closed for the heap. */
   willsDropped: number;
   /** Wills that were published. */
   wills: number;

@@ -208,6 +208,7 @@ export class Broker implements PacketOwner {
       drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
+      forgetReaders: () => this.forgetReaders(),
       readRetained: (filter) => retained.read(filter, 'subscriber'),
       onClient: (kind, client) => this.#onClient(kind, client),
     };

@@ -52,3 +52,8 @@ export function judgeWill(
   if (principal.allows('mqtt-publish', topic)) return 'keep';
   return isBridgeStateTopic(topic) ? 'drop' : forbiddenWill;
 }
+
+/** Judges a will again when its connection ends. Only labels change without a revocation, and an authorizer has forgotten its answer by then. */
+export function hasLostWill(topic: string, principal: Principal): boolean {
+  return principal.scope.devices !== undefined && !principal.allows('mqtt-publish', topic);
+}

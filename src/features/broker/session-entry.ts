@@ -59,6 +59,7 @@ export class SessionEntry implements OfConnection {
   readonly #client: SessionClient;
   #uses: PacketUses | undefined;
   #hasEnded = false;
+  #groupCount = 0;
   #unannounced: Subscription[] | undefined;
 
   constructor(
@@ -89,6 +90,11 @@ export class SessionEntry implements OfConnection {
 
   get isStored(): boolean {
     return this.session instanceof RemoteSession;
+  }
+
+  /** Says whether it has a shared subscription. */
+  get hasGroups(): boolean {
+    return this.#groupCount > 0;
   }
 
   /** Publishes a message of the client. */
@@ -264,6 +270,7 @@ export class SessionEntry implements OfConnection {
     const { session } = this;
     const isNew = !session.subscriptions.has(subscription.text);
     session.subscriptions.set(subscription.text, subscription);
+    if (isNew && subscription.group !== undefined) this.#groupCount += 1;
     if (isNew && !this.isStored) this.#deps.counters.subscriptions += 1;
     // The slot counts the filters of a stored session.
     if (isNew) this.#client.holding.add('filters', this.isStored ? 0 : 1, findFilterCost(subscription.text));
@@ -275,6 +282,7 @@ export class SessionEntry implements OfConnection {
     if (!this.isStored) this.#deps.counters.subscriptions -= 1;
     this.#client.holding.add('filters', this.isStored ? 0 : -1, -findFilterCost(text));
     if (group === undefined) this.#deps.busRoutes.unsubscribe(this.session, filter);
+    else this.#groupCount -= 1;
   }
 
   #removeAll(): void {
@@ -283,6 +291,7 @@ export class SessionEntry implements OfConnection {
     let cost = 0;
     for (const text of subscriptions.keys()) cost += findFilterCost(text);
     subscriptions.clear();
+    this.#groupCount = 0;
     this.#deps.counters.subscriptions -= count;
     this.#client.holding.add('filters', -count, -cost);
     this.#deps.busRoutes.unsubscribeAll(this.session);

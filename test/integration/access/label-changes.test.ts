@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IClientOptions, MqttClient } from 'mqtt';
+import { brokerContract } from '../../../src/features/broker/operations.js';
+import { collect } from '../../features/devices/directory/fleet-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { Site } from './site.js';
 
@@ -14,7 +16,7 @@ describe('an MQTT client whose account names a label', function suite() {
 
   async function connect(options: IClientOptions = {}): Promise<MqttClient> {
     const username = site.nextName();
-    await site.putAccount(username, { devices: ['site=north'], subscribe: ['/mqtt/**'] });
+    await site.putAccount(username, { devices: ['site=north'], subscribe: ['/mqtt/**'], publish: ['/mqtt/**'] });
     return site.connect({ username, ...options });
   }
 
@@ -61,5 +63,33 @@ describe('an MQTT client whose account names a label', function suite() {
     for (const value of 'abcd') site.node.bus.publish('/mqtt/pump/leaves/report', value, { headers });
     await eventually('the other member has all messages', () => count === 4);
     assert.equal(bystander.connected, true);
+  });
+
+  it('leaves the group in its stored session, and keeps its other filters there', async () => {
+    const session = { clientId: 'alone', clean: false, properties: { sessionExpiryInterval: 1000 } };
+    const member = await connect(session);
+    await move('fan/leaves', 'north');
+    await member.subscribeAsync(['$share/g/fan/leaves/report', '$share/g/fan/news'], { qos: 1 });
+    await move('fan/leaves', 'south');
+    await eventually('the member is disconnected', () => !member.connected);
+    const [shown] = await collect(site.node.rpc.client(brokerContract).clients('alone'));
+    assert.deepEqual(shown?.subscriptions, ['$share/g/fan/news']);
+  });
+
+  it('has no will on the topic of a device that has lost the label', async () => {
+    const ids = ['member', 'lost', 'stays'];
+    for (const id of ids) await move(`valve/${id}`, 'north');
+    const clients: MqttClient[] = [];
+    for (const id of ids) clients.push(await connect({ will: { topic: `valve/${id}/event`, payload: '{}' } }));
+    const [member, ...others] = clients;
+    await member?.subscribeAsync('$share/g/valve/member/report');
+    const { willsDropped } = site.broker.stats();
+    for (const id of ['member', 'lost']) await move(`valve/${id}`, 'south');
+    await eventually('the member is disconnected', () => member?.connected === false);
+    for (const client of others) client.stream.destroy();
+    const findWills = (): string[] => site.published.filter((topic) => topic.startsWith('/mqtt/valve/'));
+    const countDropped = (): number => site.broker.stats().willsDropped - willsDropped;
+    await eventually('all wills are judged', () => findWills().length + countDropped() >= 3);
+    assert.deepEqual(findWills(), ['/mqtt/valve/stays/event']);
   });
 });

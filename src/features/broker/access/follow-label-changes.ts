@@ -1,40 +1,99 @@
 import type { Access } from '../../../cluster/access/api.js';
+import { isLabelSelector } from '../../../cluster/access/scope.js';
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { countSteps, SliceQueue } from '../../../core/time/slices.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { ConnectedClient } from '../broker-context.js';
+import type { ConnectedClient, GroupMember } from '../broker-context.js';
+
+type CheckedClient = Pick<ConnectedClient, 'member' | 'close'>;
 
 /** What a change of labels needs of a broker. */
 interface LabelReaders {
-  readonly clients: ReadonlySet<ConnectedClient>;
+  readonly clients: ReadonlySet<CheckedClient>;
   forgetReaders(): void;
 }
 
 /** The changes in this time share one pass over the clients. */
 const groupsCheckMs = 100;
+/** A step is the check of one client or one filter. */
+const stepsPerSlice = 200;
+const stepsPerClose = 20;
 
 /**
  * Lets each change of labels count from the next message on. The member of a group that may no longer read its device would take messages from the others,
- * so it is disconnected. It loses that filter when it connects again.
+ * so it loses that filter. It is disconnected, because MQTT has no other way to tell it.
  */
 export function followLabelChanges(
   { access, clock }: { readonly access: Pick<Access, 'labels'>; readonly clock: Clock },
   broker: LabelReaders,
 ): Unlisten {
-  let cancelCheck: CancelTimer | undefined;
-  const checkGroups = (): void => {
-    cancelCheck = undefined;
-    for (const client of broker.clients) {
-      if (!client.hasLostGroup()) continue;
-      client.close(codes.notAuthorized, 'the device of its shared subscription has lost a label');
-    }
-  };
+  const check = new GroupsCheck(clock, broker);
   const unlisten = access.labels.listen(() => {
     broker.forgetReaders();
-    cancelCheck ??= clock.setTimer(after(clock.now(), groupsCheckMs), checkGroups);
+    check.plan();
   });
   return () => {
     unlisten();
-    cancelCheck?.();
+    check.stop();
   };
+}
+
+/** Goes through the clients in slices, one pass at a time. */
+class GroupsCheck {
+  readonly #clock: Clock;
+  readonly #broker: LabelReaders;
+  readonly #slices: SliceQueue;
+  readonly #isFull = countSteps(stepsPerSlice);
+  /** Set until the pass has ended. */
+  #cancel: CancelTimer | undefined;
+  #hasChange = false;
+  #isStopped = false;
+
+  constructor(clock: Clock, broker: LabelReaders) {
+    this.#clock = clock;
+    this.#broker = broker;
+    this.#slices = new SliceQueue(clock);
+  }
+
+  plan(): void {
+    this.#hasChange = true;
+    this.#cancel ??= this.#clock.setTimer(after(this.#clock.now(), groupsCheckMs), () => void this.#pass());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancel?.();
+  }
+
+  async #pass(): Promise<void> {
+    this.#hasChange = false;
+    for (const client of this.#broker.clients) {
+      if (this.#isFull()) await this.#slices.awaitTurn();
+      if (this.#isStopped) return;
+      const { member } = client;
+      if (member?.principal.scope.devices?.selectors.some(isLabelSelector) === true) await this.#check(client, member);
+    }
+    this.#cancel = undefined;
+    if (this.#hasChange && !this.#isStopped) this.plan();
+  }
+
+  async #check(client: CheckedClient, { principal, subscriptions, unsubscribe }: GroupMember): Promise<void> {
+    const waits: Promise<unknown>[] = [];
+    let hasLost = false;
+    for (const one of subscriptions.values()) {
+      if (one.group !== undefined && !principal.allows('mqtt-subscribe', one)) {
+        hasLost = true;
+        waits.push(unsubscribe(one.text) ?? Promise.resolve());
+      }
+      // Many requests without a wait for their answers would fill the outbox of the node.
+      if (waits.length >= stepsPerSlice) await Promise.all(waits.splice(0));
+      if (this.#isFull()) await this.#slices.awaitTurn();
+      if (this.#isStopped) return;
+    }
+    if (!hasLost) return;
+    const steps = stepsPerClose + subscriptions.size;
+    client.close(codes.notAuthorized, 'the device of its shared subscription has lost a label');
+    if (this.#isFull(steps)) await this.#slices.awaitTurn();
+  }
 }
