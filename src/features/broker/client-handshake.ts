@@ -318,6 +318,7 @@ export class ClientHandshake implements PacketHandlers {
     this.#asking?.open({
       handlers: client,
       subscriptions: () => subscriptions.values(),
+      onRulings: this.#context.forgetReaders,
       onFailure: () => client.close(codes.busy, 'its rights cannot be checked now'),
     });
   }

@@ -111,6 +111,9 @@ export class SubscriptionRequests {
       if (typeof subscription === 'number') {
         context.reports.add('filtersRefused', session.clientId, findRefusalText(subscription), wanted.filter);
         granted.push(subscription);
+        // A member that may no longer read would take messages from the others of its group.
+        const isMember = session.subscriptions.get(wanted.filter)?.group !== undefined;
+        if (isMember && subscription === codes.notAuthorized) waits.push(...this.#endFilters([wanted.filter]));
         continue;
       }
       const isNew = !session.subscriptions.has(subscription.text);

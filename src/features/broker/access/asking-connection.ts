@@ -27,6 +27,8 @@ export interface AskingDeps {
 export interface AskingClient {
   readonly handlers: PacketHandlers;
   readonly subscriptions: () => Iterable<FilterWish>;
+  /** The authorizer was asked about filters, so the client may read other topics than before. */
+  readonly onRulings: () => void;
   /** The authorizer has not answered. It MUST end the connection. */
   readonly onFailure: () => void;
 }
@@ -239,7 +241,8 @@ export class AskingConnection implements PacketConnection {
         return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
       });
       // Without a question nothing would give the event loop a turn between many such packets.
-      return wanted.length === 0 ? undefined : asked.prepareFilters(wanted, client.subscriptions());
+      if (wanted.length === 0) return undefined;
+      return asked.prepareFilters(wanted, client.subscriptions()).finally(client.onRulings);
     }
     if (packet.kind !== 'publish') return undefined;
     const resolved = this.#aliases.resolve(packet);

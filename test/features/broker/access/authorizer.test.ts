@@ -151,6 +151,38 @@ describe('a broker with an authorizer', () => {
     assert.equal(answers.filter((answer) => answer.includes('allow/a')).length, 4);
   });
 
+  it('sends no more messages of a filter when the service denies its second SUBSCRIBE', async () => {
+    const { fixture, service, say } = await start();
+    const client = await fixture.connect('c');
+    await say(client, toSubscribe('allow/#'));
+    assert.match((await say(client, message('allow/a', 'x', 0))).join(), /allow\/a/);
+    service.ruling = 'deny';
+    assert.deepEqual(await say(client, toSubscribe('allow/#')), ['suback 135']);
+    service.ruling = undefined;
+    assert.deepEqual(await say(client, message('allow/a', 'x', 0)), []);
+  });
+
+  it('takes a member out of its group when the service denies its second SUBSCRIBE', async () => {
+    const { fixture, service, say, greet } = await start();
+    const [first] = await greet(stored);
+    const worker = await fixture.connect('w');
+    for (const member of [first, worker]) await say(member, toSubscribe('$share/jobs/allow/a'));
+    service.ruling = 'deny';
+    assert.deepEqual(await say(first, toSubscribe('$share/jobs/allow/a')), ['suback 135']);
+    service.ruling = undefined;
+    const answers = await say(worker, ...['1', '2', '3', '4'].map((text) => message('allow/a', text, 1)));
+    assert.equal(answers.filter((answer) => answer.includes('allow/a')).length, 4);
+  });
+
+  it('publishes an allowed will after answers about other topics', async () => {
+    const { events, wait, say, greet } = await start();
+    const [client] = await greet({ will: { topic: 'allow/will', payload: Buffer.of(1) } });
+    await say(client, message('allow/a', 'x', 0));
+    client.connection.end();
+    await wait();
+    assert.deepEqual(events, ['allow/a', 'allow/will']);
+  });
+
   it('does not go through all subscriptions for a request without a valid filter', async () => {
     const { fixture, say } = await start();
     const client = await fixture.connect('c');
