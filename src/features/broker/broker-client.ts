@@ -15,7 +15,7 @@ import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
-import { hasLostWill } from './client-offer.js';
+import { dropLostWill } from './client-offer.js';
 import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
@@ -433,15 +433,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#requests?.end();
-    this.#cancelPause?.();
-    this.#cancelExpiry?.();
-    this.#unlisten?.();
-    const { will } = connect;
-    const isLost = !dropsWill && will !== undefined && hasLostWill(will.topic, this.#deps.principal);
-    if (isLost)
-      context.reports.add('willsDropped', this.clientId, 'the device of its will has lost a label', will.topic);
-    const keepsWill = !dropsWill && !isLost;
-    this.#device?.end(code, dropsWill && code === undefined, keepsWill ? toWholeWill(will, willPairs) : undefined);
+    for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlisten]) cancel?.();
+    const keepsWill = !dropsWill && !dropLostWill(this.#deps);
+    const will = keepsWill ? toWholeWill(connect.will, willPairs) : undefined;
+    this.#device?.end(code, dropsWill && code === undefined, will);
     context.onClient('disconnected', this);
     if (this.#entry !== undefined) context.leaveSession(this.#entry, why, keepsWill);
   }

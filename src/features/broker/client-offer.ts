@@ -3,6 +3,7 @@ import { isBridgeStateTopic } from '../../cluster/access/system-names.js';
 import type { MessageFields } from '../../io/mqtt/machine/message.js';
 import type { Properties, WillFields } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
 
 /** The parts of MQTT that a broker can turn off. */
@@ -53,7 +54,17 @@ export function judgeWill(
   return isBridgeStateTopic(topic) ? 'drop' : forbiddenWill;
 }
 
-/** Judges a will again when its connection ends. Only labels change without a revocation, and an authorizer has forgotten its answer by then. */
-export function hasLostWill(topic: string, principal: Principal): boolean {
-  return principal.scope.devices !== undefined && !principal.allows('mqtt-publish', topic);
+/** Judges a will again when its connection ends, and returns true if it is dropped. Only labels change without a revocation, and an authorizer has forgotten its answer by then. */
+export function dropLostWill({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
+  if (will === undefined || principal.scope.devices === undefined) return false;
+  if (principal.allows('mqtt-publish', will.topic)) return false;
+  context.reports.add('willsDropped', clientId, 'the device of its will has lost a label', will.topic);
+  return true;
+}
+
+interface EndedClient {
+  readonly connect: { readonly will: WillFields | undefined };
+  readonly principal: Principal;
+  readonly clientId: string;
+  readonly context: { readonly reports: ClientReports };
 }

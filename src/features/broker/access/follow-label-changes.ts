@@ -47,7 +47,7 @@ class GroupsCheck {
   readonly #isFull = countSteps(stepsPerSlice);
   /** Set until the pass has ended. */
   #cancel: CancelTimer | undefined;
-  #hasChange = false;
+  #changes = 0;
   #isStopped = false;
 
   constructor(clock: Clock, broker: LabelReaders) {
@@ -57,7 +57,7 @@ class GroupsCheck {
   }
 
   plan(): void {
-    this.#hasChange = true;
+    this.#changes += 1;
     this.#cancel ??= this.#clock.setTimer(after(this.#clock.now(), groupsCheckMs), () => void this.#pass());
   }
 
@@ -67,7 +67,7 @@ class GroupsCheck {
   }
 
   async #pass(): Promise<void> {
-    this.#hasChange = false;
+    const changes = this.#changes;
     for (const client of this.#broker.clients) {
       if (this.#isFull()) await this.#slices.awaitTurn();
       if (this.#isStopped) return;
@@ -75,7 +75,7 @@ class GroupsCheck {
       if (member?.principal.scope.devices?.selectors.some(isLabelSelector) === true) await this.#check(client, member);
     }
     this.#cancel = undefined;
-    if (this.#hasChange && !this.#isStopped) this.plan();
+    if (this.#changes > changes && !this.#isStopped) this.plan();
   }
 
   async #check(client: CheckedClient, { principal, subscriptions, unsubscribe }: GroupMember): Promise<void> {

@@ -154,10 +154,10 @@ describe('a broker with an authorizer', () => {
   it('sends no more messages of a filter when the service denies its second SUBSCRIBE', async () => {
     const { fixture, service, say } = await start();
     const client = await fixture.connect('c');
-    await say(client, toSubscribe('allow/#'));
+    await say(client, toSubscribe('allow/a'));
     assert.match((await say(client, message('allow/a', 'x', 0))).join(), /allow\/a/);
     service.ruling = 'deny';
-    assert.deepEqual(await say(client, toSubscribe('allow/#')), ['suback 135']);
+    assert.deepEqual(await say(client, toSubscribe('allow/a')), ['suback 135']);
     service.ruling = undefined;
     assert.deepEqual(await say(client, message('allow/a', 'x', 0)), []);
   });
