@@ -2,6 +2,7 @@ import type { BusBypass } from '../cluster/bus/bypass.js';
 import type { EventBus } from '../cluster/bus/event-bus.js';
 import type { LinkManager } from '../cluster/link/link-manager.js';
 import type { Membership } from '../cluster/membership/api.js';
+import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import type { SharedTable } from '../cluster/table/api.js';
 import type { EchoSocket } from '../io/transport/echo-socket.js';
@@ -11,7 +12,8 @@ import type { GuessLimit } from '../cluster/access/guess-limit.js';
 export interface ClusterParts {
   readonly address: string;
   readonly ports: { readonly datagrams: EchoSocket };
-  readonly membership: Membership;
+  /** Without a `keyRing`, gossip is not encrypted. */
+  readonly membership: Membership & { readonly keyRing: KeyRing | undefined };
   readonly links: LinkManager;
   /** Limits wrong secrets at all ways in. */
   readonly guesses: GuessLimit;

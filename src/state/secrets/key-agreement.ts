@@ -45,13 +45,15 @@ export class KeyAgreement implements KeyChoice {
   readonly #host: FeatureHost;
   readonly #ids: readonly string[];
   readonly #seen = new BoundedMap<string, Seen>(membersMax);
-  /** The first key of each member. Gossip brings it also without a link. */
+  /** The first key of each member. Encrypted gossip brings it also without a link. */
   readonly #gossiped = new BoundedMap<string, { readonly epoch: number; readonly hash: number }>(membersMax);
   readonly #faults: FaultLog;
   #announcedUse: { readonly key: string; readonly registration: ServiceRegistration } | undefined;
   /** The key of the last value that this node has encrypted or decrypted, also before a restart. */
   #used: string | undefined;
   #isUsedStored: boolean;
+  /** The key of the last complete conversion. It may have found no secret, so it is not announced and binds no other member. */
+  #completed: string | undefined;
   #converted: { readonly mark: string; readonly registration: ServiceRegistration } | undefined;
 
   constructor(host: FeatureHost, ids: readonly string[]) {
@@ -63,6 +65,8 @@ export class KeyAgreement implements KeyChoice {
     this.#faults = new FaultLog(host.parts.clock, host.parts.logger);
     this.#announce('keys', ids.join(','));
     this.#announceUse();
+    // A reader of the network could test guesses of the key against its id.
+    if (host.clusterParts.membership.keyRing === undefined) return;
     const digest = { revision: 0, hash: Number.parseInt(ids[0] ?? '', 16) };
     host.clusterParts.membership.attachDigest(contract.name, {
       own: () => digest,
@@ -75,11 +79,13 @@ export class KeyAgreement implements KeyChoice {
    * itself lacks that key, `seal` refuses. Warns if there is no key.
    */
   keyToWrite(): string | undefined {
-    const all = [...this.#keysOfMembers().values()];
+    const members = this.#keysOfMembers();
+    const all = [...members.values()];
     const key =
       this.#ids.find((id) => all.every((ids) => ids?.includes(id))) ??
       this.#used ??
-      [...this.#read('used').values()].find((id) => id !== undefined);
+      [...this.#read('used').values()].find((id) => id !== undefined) ??
+      this.#findCompletedKey(members);
     if (key === undefined) this.#faults.warn(plainText, '', { ...this.findOthers() });
     return key;
   }
@@ -88,6 +94,11 @@ export class KeyAgreement implements KeyChoice {
     if (this.#used === key) return;
     this.#used = key;
     this.#isUsedStored = false;
+  }
+
+  /** A conversion to this key is complete, now or before a restart. */
+  onCompleted(key: string): void {
+    this.#completed = key;
   }
 
   /** Tells the members, and notes over a restart, that encryption has begun. Throws like a change of the state. */
@@ -116,6 +127,14 @@ export class KeyAgreement implements KeyChoice {
   /** The mark of each member; `undefined` for one that has not converted its share. */
   readConverted(): ReadonlyMap<string, string | undefined> {
     return this.#read('converted');
+  }
+
+  /** A complete conversion overrides only members that never had a link. Any other one may have to read the value. */
+  #findCompletedKey(members: ReadonlyMap<string, Seen['ids']>): string | undefined {
+    const key = this.#ids.find((id) => id === this.#completed);
+    if (key === undefined) return undefined;
+    const isMissed = [...members].some(([name, ids]) => this.#seen.get(name)?.wasLinked && !ids?.includes(key));
+    return isMissed ? undefined : key;
   }
 
   #keysOfMembers(): ReadonlyMap<string, Seen['ids']> {

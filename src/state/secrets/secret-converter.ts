@@ -21,6 +21,7 @@ const roundMs = 2000;
 /** All members must have had the same key for this time. A node that has just started may not have met the others yet. */
 const settleMs = 30_000;
 const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
+const mendLinks = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
 /** Encrypts what is plain or has an earlier key, and then erases the old values from the logs of this node. */
 export class SecretConverter {
@@ -43,6 +44,7 @@ export class SecretConverter {
     this.#parts = parts;
     const erased = host.storage?.state.table(secretsTable).get('erased');
     this.#erased = erased && bytesToText(erased);
+    if (this.#erased !== undefined) parts.agreement.onCompleted(this.#erased);
     parts.keys.isNew = this.#erased !== parts.key;
     this.#cancel = every(host.parts.clock, roundMs, () => void this.#run());
     this.#report(['this node has not looked at its secrets yet', wait]);
@@ -58,13 +60,7 @@ export class SecretConverter {
     if (this.#isRunning || this.#host.state !== 'running') return;
     this.#isRunning = true;
     try {
-      const obstacle = await this.#advance();
-      // Also if there was no secret to convert: the operator is now told that all are encrypted.
-      if (obstacle === undefined) {
-        this.#parts.agreement.onUsed(this.#parts.key);
-        this.#parts.agreement.store();
-      }
-      this.#report(obstacle);
+      this.#report(await this.#advance());
     } catch (error) {
       this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is tried again']);
     }
@@ -88,7 +84,7 @@ export class SecretConverter {
     if (!(await this.#convert(isSettled))) return [`they are being encrypted with the data key ${key}`, wait];
     const marks = agreement.readConverted();
     const late = [...marks].flatMap(([name, mark]) => (mark === undefined ? name : []));
-    if (late.length > 0) return [`they are being encrypted with the data key ${key} by ${late.join(', ')}`, wait];
+    if (late.length > 0) return this.#explainLate(late);
     this.#wasConverted = true;
     const news = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
     if (this.#erased === key && news.length === 0) return undefined;
@@ -96,6 +92,15 @@ export class SecretConverter {
     await this.#erase();
     for (const [name, mark = ''] of news) this.#erasedAfter.set(name, mark);
     return undefined;
+  }
+
+  /** The mark of a member comes only over a link, so without one it does not help to wait. */
+  #explainLate(late: readonly string[]): Obstacle {
+    const { key } = this.#parts;
+    const { links } = this.#host.clusterParts;
+    const unlinked = late.filter((name) => name !== this.#host.name && links.findLink(name) === undefined);
+    if (unlinked.length === 0) return [`they are being encrypted with the data key ${key} by ${late.join(', ')}`, wait];
+    return [`it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`, mendLinks];
   }
 
   /** Resolves with whether the share of this node is converted. */
@@ -121,6 +126,7 @@ export class SecretConverter {
     await state?.rewrite?.();
     state?.table(secretsTable).put('erased', textToBytes(key));
     this.#erased = key;
+    this.#parts.agreement.onCompleted(key);
     this.#host.parts.logger.info('all secrets are encrypted with the data key, and their old values are erased', {
       key,
     });
@@ -144,6 +150,5 @@ function findDisagreement(key: string, { different, unknown }: OtherMembers): Ob
     return [`${start}, which is not that of ${different.join(', ')}`, remedy];
   }
   if (unknown.length === 0) return undefined;
-  const remedy = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
-  return [`${start}, because the key of ${unknown.join(', ')} is not known`, remedy];
+  return [`${start}, because the key of ${unknown.join(', ')} is not known`, mendLinks];
 }

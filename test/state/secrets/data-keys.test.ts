@@ -10,6 +10,7 @@ import { absenceMs } from '../../../src/state/secrets/key-agreement.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
+const clusterKey = 'the cluster key, which has 32 characters';
 const accountOf = (key: string): string => `kind: account\nname: hall\nkey: ${key} of the account`;
 
 /** Nodes with disks. The node `a` is the voter of the registry. */
@@ -223,14 +224,50 @@ describe('the data key @slow', () => {
   });
 
   it('is used while a member without a link has it too, and after that member has gone', async () => {
-    const vault = await Vault.of({ a: { dataKey: first } });
-    await vault.joinUnlinked({ dataKey: first });
+    const vault = await Vault.of({ a: { key: clusterKey, dataKey: first } });
+    await vault.joinUnlinked({ key: clusterKey, dataKey: first });
     await vault.applyAccount('PLANTED-1');
     assert.doesNotMatch(vault.concerns().join(), /not that of/);
     await vault.settle(vault.stop('x'));
     await vault.plant('PLANTED-2');
     assert.deepEqual(vault.find('PLANTED'), []);
   });
+
+  it('names the missing link of a member that has it too as the remedy', async () => {
+    const vault = await Vault.of({ a: { key: clusterKey, dataKey: first } });
+    await vault.joinUnlinked({ key: clusterKey, dataKey: first });
+    await vault.pass(40_000);
+    const concerns = concernsOf(vault.node('a')).list();
+    const concern = concerns.find(({ subject }) => subject === 'secrets of node a');
+    assert.match(`${concern?.message}: ${concern?.remedy}`, / x: these nodes have no link to this one/);
+  });
+
+  it('is not named in gossip that is not encrypted', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.joinUnlinked({ dataKey: first });
+    assert.match(vault.concerns().join(), /because the key of x is not known/);
+  });
+
+  for (const [what, dataKey] of [
+    ['the same', first],
+    ['another', second],
+  ] as const) {
+    it(`is not forced on a mixed cluster by an empty node that has run alone with ${what} key`, async () => {
+      const vault = await Vault.of({ a: { dataKey: first }, b: {} });
+      vault.network.faults.isolate('x');
+      await vault.settle(vault.start('x', { data: 'data', dataKey }));
+      const ofX = concernsOf(vault.node('x'));
+      await vault.until(() => !ofX.list().some(({ subject }) => subject.startsWith('secrets')));
+      vault.network.faults.heal();
+      await vault.until(() => vault.running.every((name) => vault.node(name).members().length === 3));
+      await vault.pass(5000);
+      for (const name of ['a', 'x']) {
+        await vault.applyAccount(`PLANTED by ${name}`, name);
+        const files = [{ file: 'x', text: accountOf(`PLANTED by ${name}`) }];
+        assert.deepEqual(await vault.settle(vault.node('b').resources.diff(files)), []);
+      }
+    });
+  }
 
   it('waits for a member of unknown key that never had a link only while it is there, and warns', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
@@ -249,6 +286,15 @@ describe('the data key @slow', () => {
   it('is still used after a complete conversion that has found no secret', async () => {
     const vault = await Vault.of({ a: { dataKey: first } });
     await vault.complete();
+    await vault.joinUnlinked({});
+    await vault.applyAccount('PLANTED-1');
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('is still used after such a conversion and a restart', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.complete();
+    await vault.restart('a', { dataKey: first });
     await vault.joinUnlinked({});
     await vault.applyAccount('PLANTED-1');
     assert.deepEqual(vault.find('PLANTED'), []);
