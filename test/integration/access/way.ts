@@ -46,7 +46,7 @@ export const noBroker = {
 } as const;
 
 /** For a way in that is no edge. */
-export const noEdge = { 'only edges offer and record': ['edge', 'record', 'answer', 'serve'] } as const;
+export const noEdge = { 'only edges offer and record': ['edge', 'edge-publish', 'record', 'answer', 'serve'] } as const;
 
 /** For a way in at which nobody is a device. */
 export const noDevice = { 'nobody is a device here': ['speak'] } as const;
