@@ -134,8 +134,8 @@ export class RunningRule {
       joins?.close();
       throw error;
     }
-    const ended = stays && next.plan.alarm !== undefined ? undefined : before;
-    const clearing = this.#alarmEnds.run(ended, this.#removed, next.plan.alarm && this.keyed);
+    const withAlarms = next.plan.alarm && this.keyed;
+    const clearing = this.#alarmEnds.run(withAlarms === before ? undefined : before, this.#removed, withAlarms);
     this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));

@@ -32,7 +32,7 @@ export class AlarmEnds {
       const work = endAlarms(keyed, this.#deps, removed, this.#monitor);
       const clearing = finishWithPauses(work, () => nextTurn(this.#deps.clock));
       // Another node may own a key of the next version, and would raise its alarm before this node has cleared it.
-      if (next !== keyed) next?.holdEvents(clearing);
+      next?.holdEvents(clearing);
       await clearing;
     } finally {
       this.#runningCount -= 1;
