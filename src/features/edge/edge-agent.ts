@@ -211,7 +211,7 @@ export class EdgeAgent {
     this.#workingSinceMs = undefined;
     if (sinceMs !== undefined && clock.now() - sinceMs >= steadyMs) this.#losses = 0;
     const hasWorked = sinceMs !== undefined;
-    // The limit comes before the chance, or all edges would take the same pause.
+    // The pause is limited before the random factor shortens it. Otherwise all edges would take the same pause.
     const backoffMaxMs = Math.min(redial.backoffMaxMs, Math.max(0, roundMs - triedMs));
     const pause = hasWorked
       ? retryDelayMs(redialSoon, this.#losses, random)

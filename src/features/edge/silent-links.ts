@@ -3,7 +3,7 @@ import { nextTurn, waitFor } from '../../core/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { edgeOffersContract } from './edge-contract.js';
 
-/** A sound link is quiet for up to three seconds, so it has one more to answer. */
+/** A healthy link is quiet for up to three seconds. It gets one more second to answer. */
 const silentMs = 4000;
 
 /**

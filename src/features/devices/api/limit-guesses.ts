@@ -15,7 +15,7 @@ export function guardLogin<Answer>(
   attempt: ConnectAttempt & Pick<LoginTry, 'hidesAccount' | 'isClientName'>,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
-  // Unless the caller knows better, a login may find the secret by the client id, and take any user name.
+  // By default the client id has its own count, because a login may find the secret by it and accept any user name.
   const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
   // A transport without client ids gives the user or the address in their place.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
