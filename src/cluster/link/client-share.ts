@@ -57,6 +57,12 @@ export class ClientShare {
 
   /** The loop also visits what it puts back at the end. */
   readonly #renew = (): void => {
+    if (this.#spentMs >= 2 * clientMsPerTurn) {
+      // This turn is long enough without a second share.
+      this.#spentMs = clientMsPerTurn;
+      endTurnWith(this.#clock, this.#renew);
+      return;
+    }
     this.#isPlanned = false;
     this.#frames = 0;
     this.#spentMs = 0;

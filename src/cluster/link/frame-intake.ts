@@ -10,6 +10,8 @@ export interface IntakeOwner {
 }
 
 const framesPerStep = 32;
+/** The share looks at the time only between steps, and a rule can need a millisecond for an event of a few kB. */
+const bytesPerStep = 4096;
 /** Decoding this many bytes takes about as long as a small call. */
 const bytesPerFrame = 2048;
 
@@ -88,7 +90,7 @@ export class FrameIntake implements ClientWork {
   #pass(framesMax: number): number {
     const [chunk] = this.#chunks;
     if (chunk === undefined) return 0;
-    const { length, frames } = this.#cutter.cut(chunk, framesMax);
+    const { length, frames } = this.#cutter.cut(chunk, framesMax, bytesPerStep);
     if (length === chunk.length) this.#chunks.shift();
     else this.#chunks[0] = chunk.subarray(length);
     this.#owner.receive(chunk.subarray(0, length));

@@ -20,6 +20,11 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   readonly #readers: Reader<T>[] = [];
   /** Called for each item that the reader gets while the sender can still send. */
   onTaken: (() => void) | undefined;
+  /**
+   * While a reader waits, this function gets each item in its place, in the step in which the item arrives. So the work on the item counts for the
+   * share of its link. If it throws, the reader gets the error, and the queue ends.
+   */
+  takeAtOnce: ((item: T) => void) | undefined;
   #lastTaken: T | undefined;
   #taken = 0;
   #ended = false;
@@ -45,6 +50,10 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   /** Adds an item. Returns false when the sender had no credit for it. */
   push(item: T): boolean {
     if (this.#ended) return true;
+    if (this.takeAtOnce !== undefined && this.#readers.length > 0) {
+      this.#pass(item, this.takeAtOnce);
+      return true;
+    }
     const reader = this.#readers.shift();
     const result: IteratorYieldResult<T> = { done: false, value: item };
     if (reader === undefined) return this.#items.push(result);
@@ -101,6 +110,16 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
     this.#failed = false;
     if (!wasEnded) this.#credit.cancel();
     return Promise.resolve({ done: true, value: undefined });
+  }
+
+  #pass(item: T, take: (item: T) => void): void {
+    this.#give(1);
+    try {
+      take(item);
+    } catch (error) {
+      this.#readers.shift()?.reject(error);
+      void this.return();
+    }
   }
 
   #give(count: number): void {

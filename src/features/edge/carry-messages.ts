@@ -1,3 +1,4 @@
+import { CreditedQueue } from '../../cluster/rpc/credited-queue.js';
 import type { PushQueue } from '../../core/collections/push-queue.js';
 
 /** The side of a link that sends. */
@@ -42,11 +43,15 @@ export function sendMessages<Message extends {}>(
   };
 }
 
-/** Like `for await`, which also keeps its last item while it waits. */
+/**
+ * Like `for await`, which also keeps its last item while it waits. A hub handles a message in the step that has read it. Promise callbacks would run
+ * after the share of the link is counted, so nothing would slow down an edge whose events cause much work.
+ */
 export async function receiveMessages<Message>(
   messages: AsyncIterable<Message>,
   receive: (message: Message) => void,
 ): Promise<void> {
+  if (messages instanceof CreditedQueue) messages.takeAtOnce = receive;
   const iterator = messages[Symbol.asyncIterator]();
   const receiveNext = async (): Promise<boolean> => {
     const next = await iterator.next();

@@ -4,6 +4,7 @@ import { ClientShare } from '../../../src/cluster/link/client-share.js';
 import { FrameIntake } from '../../../src/cluster/link/frame-intake.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
+import { SpentClock } from '../../spent-clock.js';
 
 function toFrames(lengths: readonly number[]): Uint8Array {
   return Uint8Array.from(lengths.flatMap((length, at) => [0, length >> 8, length, ...Array(length).fill(at)]));
@@ -52,6 +53,17 @@ describe('the intake of a link', () => {
     open(share, 'one', () => order.push('one')).intake.add(toFrames([6]));
     clock.run(1);
     assert.equal(order.indexOf('one'), 1);
+  });
+
+  it('gives no second share to a turn in which a step was long', () => {
+    const clock = new SpentClock();
+    let steps = 0;
+    const { side, intake } = open(new ClientShare(clock), 'a', () => clock.spend((steps += 1) === 1 ? 50 : 1));
+    intake.add(flood);
+    clock.endTurn();
+    assert.equal(steps, 1);
+    clock.countTurns(() => steps);
+    assert.equal(side.got.length, flood.length);
   });
 
   it('reports the end of its connection after the frames that wait', () => {

@@ -7,8 +7,15 @@ export class FrameCutter {
   #length = 0;
   #bodyLeft = 0;
 
-  /** Takes the bytes up to the end of the next `framesMax` frames, or all. Returns their number, and that of the frames that end in them. */
-  cut(bytes: Uint8Array, framesMax: number): { readonly length: number; readonly frames: number } {
+  /**
+   * Takes the bytes up to the end of the next `framesMax` frames, or of the frame that reaches `enoughBytes`, or all. Returns their number, and that of
+   * the frames that end in them.
+   */
+  cut(
+    bytes: Uint8Array,
+    framesMax: number,
+    enoughBytes = Infinity,
+  ): { readonly length: number; readonly frames: number } {
     let at = 0;
     let frames = 0;
     while (at < bytes.length && frames < framesMax) {
@@ -26,6 +33,7 @@ export class FrameCutter {
         this.#have = 0;
         this.#length = 0;
         frames += 1;
+        if (at >= enoughBytes) break;
       }
     }
     return { length: at, frames };
