@@ -15,11 +15,12 @@ import { roleName } from './idle-records.js';
 import { KeptCommands } from './kept/kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
-import { bytesPerDevice } from './pacer.js';
+import { bytesPerDevice, forEachAtOnce } from './pacer.js';
 import { openEntry, unmarkChange } from './sealed-secrets.js';
 import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
+import { splitNews } from './kept/split-news.js';
 
 /** What the owner of device records needs. */
 export interface OwnerDeps {
@@ -123,8 +124,11 @@ export class DirectoryOwner implements Owners {
   ): Promise<OwnerCalls[Kind][1]> {
     const { placement, wire } = this.#deps;
     const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
+    const body = wire.encode([kind, input]);
+    // This turn has parsed, checked and encoded the command, and this node may be its owner too.
+    if (kind === 'keep') this.#context.pacer.spend((4 * body.length) / bytesPerDevice);
     // Every call is idempotent.
-    return wire.decode(await placement.call({ role: roleName, key, body: wire.encode([kind, input]), repeat: true }));
+    return wire.decode(await placement.call({ role: roleName, key, body, repeat: true }));
   }
 
   onMembersChanged(): void {
@@ -192,9 +196,18 @@ export class DirectoryOwner implements Owners {
     return true;
   }
 
+  /** Large records change in several writes. If one fails, the caller repeats all news, which changes nothing twice. */
   async #tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
-    await this.#context.pacer.take(news.reduce((sum, { name }) => sum + 1 + this.#records.weigh(name), 0));
     const evictions: Eviction[] = [];
+    const parts = splitNews(news, (name) => this.#records.weigh(name));
+    await forEachAtOnce(parts, parts.length, async (part) => {
+      await this.#context.pacer.take(part.news.length + part.weight);
+      await this.#writeNews(part.news, evictions);
+    });
+    return evictions;
+  }
+
+  async #writeNews(news: readonly DeviceNews[], evictions: Eviction[]): Promise<void> {
     // Saved values can have several parts for one name.
     const byName = new Map<string, RecordUpdate>();
     for (const one of news) {
@@ -209,7 +222,6 @@ export class DirectoryOwner implements Owners {
     const updates = [...byName.values()];
     await this.#records.write(updates);
     for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
-    return evictions;
   }
 
   #addNews(record: DeviceRecord, news: DeviceNews, evictions: Eviction[]): DeviceRecord {

@@ -31,6 +31,11 @@ export class Pacer {
     });
   }
 
+  /** Counts work that is done already. */
+  spend(devices: number): void {
+    this.#used += devices;
+  }
+
   #proceed(): void {
     for (const work of this.#waiting) {
       if (this.#used >= devicesPerTurn) return this.#schedule();

@@ -33,6 +33,36 @@ describe('devices whose kept commands make their records large', () => {
     assert.ok(readsByTime.size > 0 && Math.max(...readsByTime.values()) <= 2, [...readsByTime.values()].join());
   });
 
+  it('come online and go offline a few in a turn, also in one slot', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    cluster.deviceSlots = 1;
+    const fleet = new SimFleet(cluster);
+    await cluster.settle(fleet.start('a'));
+    const { devices } = cluster.node('a');
+    const names = Array.from({ length: 12 }, (_, index) => `p/d${index}`);
+    for (const name of names) {
+      for (const command of 'abcdefgh') {
+        await cluster.settle(devices.command(name, command, 'x'.repeat(16_000), { ifOffline: 'keep' }));
+      }
+    }
+    const writesByTime = new Map<number, Set<string>>();
+    const write: DirectoryWire['writeRecord'] = Reflect.get(DirectoryWire.prototype, 'writeRecord');
+    function count(this: DirectoryWire, ...given: Parameters<typeof write>): Uint8Array {
+      const now = cluster.simulator.now();
+      writesByTime.set(now, (writesByTime.get(now) ?? new Set<string>()).add(given[0]));
+      return write.apply(this, given);
+    }
+    mock.method(DirectoryWire.prototype, 'writeRecord', count);
+    const connected = names.map((name) => fleet.connect('a', name).say('report', { t: 1 }));
+    await cluster.pass(1000);
+    assert.equal((await cluster.settle(devices.count())).online, 12);
+    for (const device of connected) device.close('lost');
+    await cluster.pass(5000);
+    assert.equal((await cluster.settle(devices.count())).offline, 12);
+    const counts = Array.from(writesByTime.values(), ({ size }) => size);
+    assert.ok(counts.length > 0 && Math.max(...counts) <= 3, counts.join());
+  });
+
   it('take one large command in a turn', async () => {
     const cluster = new SimCluster(1, ['a']);
     await cluster.startAll({});
@@ -42,6 +72,22 @@ describe('devices whose kept commands make their records large', () => {
     const keep = (id: number) => devices.command(`p/${id}`, 'a', 'x'.repeat(16_000), { ifOffline: 'keep' });
     await cluster.settle(Promise.all([1, 2, 3, 4].map(keep)));
     assert.equal(times.size, 4);
+  });
+
+  it('keep a large command in a later turn than that of its caller', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.startAll({});
+    const { devices } = cluster.node('a');
+    await cluster.settle(devices.put('p/d', {}));
+    const times = { encoded: 0, kept: 0 };
+    const encode: DirectoryWire['encode'] = Reflect.get(DirectoryWire.prototype, 'encode');
+    mock.method(DirectoryWire.prototype, 'encode', function note(this: DirectoryWire, value: unknown) {
+      if (Array.isArray(value) && value[0] === 'keep') times.encoded = cluster.simulator.now();
+      return encode.call(this, value);
+    });
+    mock.method(KeptCommands.prototype, 'keep', async () => void (times.kept = cluster.simulator.now()));
+    await cluster.settle(devices.command('p/d', 'a', 'x'.repeat(16_000), { ifOffline: 'keep' }));
+    assert.ok(times.encoded > 0 && times.kept > times.encoded);
   });
 
   it('decode only the command that is sent, and only the answer that is asked for', async () => {
