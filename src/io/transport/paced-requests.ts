@@ -5,6 +5,7 @@ import { assert } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { TurnBudget } from '../../core/time/turn-budget.js';
+import { CrowdedReads } from './crowded-reads.js';
 
 /** Work is counted in lines. A header is one, and a chunk of a body is two. */
 const linesPerTurn = 2048;
@@ -20,9 +21,10 @@ const lineFeed = 10;
  */
 export function paceRequests(server: Server, clock: Clock, openMax: number): void {
   const budget = new TurnBudget(clock, linesPerTurn);
+  const reads = new CrowdedReads(clock);
   const feeds = new WeakMap<Duplex, ParserFeed>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (stream: Duplex) => {
-    feeds.set(stream, new ParserFeed(stream, budget, openMax));
+    feeds.set(stream, new ParserFeed(stream, budget, reads, openMax));
   });
   server.prependListener('request', (request, response) => feeds.get(request.socket)?.onRequest(request, response));
 }
@@ -31,6 +33,7 @@ export function paceRequests(server: Server, clock: Clock, openMax: number): voi
 class ParserFeed {
   readonly #stream: Duplex;
   readonly #budget: TurnBudget;
+  readonly #reads: CrowdedReads;
   readonly #openMax: number;
   readonly #parse: (bytes: Buffer) => void;
   #state: 'reading' | 'waitsForTurn' | 'hasTurn' | 'waitsForAnswer' = 'reading';
@@ -38,15 +41,17 @@ class ParserFeed {
   /** The rest of a body with a known length. Its lines cost nothing. */
   #bodyBytes = 0;
 
-  constructor(stream: Duplex, budget: TurnBudget, openMax: number) {
+  constructor(stream: Duplex, budget: TurnBudget, reads: CrowdedReads, openMax: number) {
     this.#stream = stream;
     this.#budget = budget;
+    this.#reads = reads;
     this.#openMax = openMax;
     const parse = stream.listeners('data').at(-1);
     assert(parse !== undefined, 'the HTTP server reads its new connection');
     this.#parse = (bytes) => void Reflect.apply(parse, stream, [bytes]);
     // A new listener also ends the direct way from the socket to the parser.
-    stream.removeAllListeners('data').on('data', this.#onBytes);
+    stream.removeAllListeners('data').on('data', this.#onBytes).on('close', this.#leave);
+    reads.add(stream);
   }
 
   onRequest(request: IncomingMessage, response: ServerResponse): void {
@@ -65,7 +70,7 @@ class ParserFeed {
       this.#parse(rest.subarray(0, length));
       rest = rest.subarray(length);
       const isUpgraded = readField(stream, 'parser') === null;
-      if (isUpgraded) stream.off('data', this.#onBytes);
+      if (isUpgraded) this.#leave();
       if (isUpgraded || stream.isPaused()) return rest.length > 0 ? stream.unshift(rest) : undefined;
     }
     return undefined;
@@ -86,9 +91,16 @@ class ParserFeed {
     const { length, lines } = findPiece(bytes);
     const mayParse = this.#state === 'hasTurn' || this.#budget.take(lines + requestLines);
     this.#state = mayParse ? 'reading' : 'waitsForTurn';
-    if (!mayParse) void this.#budget.runLater(lines + requestLines, this.#onTurn);
-    return mayParse ? length : 0;
+    if (mayParse) return length;
+    void this.#budget.runLater(lines + requestLines, this.#onTurn);
+    this.#reads.onWaiting();
+    return 0;
   }
+
+  readonly #leave = (): void => {
+    this.#stream.off('data', this.#onBytes).off('close', this.#leave);
+    this.#reads.delete(this.#stream);
+  };
 
   readonly #onTurn = (): void => {
     this.#state = 'hasTurn';
