@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { toEventText } from '../../src/console/clients/short-event.js';
 import { SocketOutbox } from '../../src/console/clients/socket-outbox.js';
 import { WritingShare } from '../../src/io/transport/writing-share.js';
 import { SpentClock } from '../spent-clock.js';
@@ -36,6 +38,25 @@ describe('the outbox of a WebSocket client', () => {
     outbox.finish(() => socket.sent.push('close'));
     assert.ok(Math.max(...clock.countTurns(() => socket.sent.length)) < 50);
     assert.deepEqual([socket.sent, outbox.waitingLength], [[...texts, 'close'], 0]);
+  });
+
+  it('makes the messages of one event for many subscriptions only in their turns, and keeps the order', () => {
+    const clock = new SpentClock();
+    const { socket, outbox } = open(clock, new WritingShare(clock), 1);
+    const send = mock.method(outbox, 'send');
+    const sendEvents = (afterId: string): string[] =>
+      Array.from({ length: 1000 }, (_, id) => {
+        outbox.sendEvent(id, afterId);
+        return toEventText(id, afterId);
+      });
+    const first = sendEvents(',"value":"ä"}');
+    assert.equal(send.mock.callCount(), 32);
+    outbox.send('1');
+    const wanted = [...first, '1', ...sendEvents(',"value":"ä"}'), ...sendEvents(',"value":2}')];
+    assert.ok(outbox.waitingLength > 0.95 * wanted.join('').length);
+    outbox.finish(() => socket.sent.push('close'));
+    assert.ok(Math.max(...clock.countTurns(() => socket.sent.length)) < 50);
+    assert.deepEqual([socket.sent, outbox.waitingLength], [[...wanted, 'close'], 0]);
   });
 
   it('does not let a client count as slow because others took the turn', () => {

@@ -15,8 +15,13 @@ export class ShortEvent {
     this.#afterId = text.slice(text.indexOf(',"value":'));
   }
 
-  /** The message for a further subscription. */
-  find(event: BusEvent, id: number): string | undefined {
-    return event === this.#event ? `{"type":"event","id":${id}${this.#afterId}` : undefined;
+  /** What follows the id in the message for a further subscription. */
+  find(event: BusEvent): string | undefined {
+    return event === this.#event ? this.#afterId : undefined;
   }
+}
+
+/** The message of an event, from a result of `ShortEvent.find`. */
+export function toEventText(id: number, afterId: string): string {
+  return `{"type":"event","id":${id}${afterId}`;
 }

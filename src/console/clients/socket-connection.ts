@@ -105,7 +105,7 @@ export class SocketConnection {
         this.countUnread();
       },
       isBehind: () => socket.bufferedAmount > 0,
-      waitingMax: () => this.#fullBytes / 2,
+      waitingMax: () => this.#findFullBytes() / 2,
     });
     this.#cancelTick = this.#startTicks();
   }
@@ -162,7 +162,7 @@ export class SocketConnection {
 
   /** Call it after the socket has written something by itself, such as a pong. */
   countUnread(): void {
-    this.#reader.count(this.#waitingBytes + this.#queuedCount * queuedCost);
+    this.#reader.count(this.#countWaitingBytes() + this.#queuedCount * queuedCost);
   }
 
   #countQueued(change: 1 | -1): void {
@@ -247,9 +247,10 @@ export class SocketConnection {
       from: this.#request.from,
       caller: () => this.#caller ?? first,
       send: (message) => this.#send(message),
+      sendEvent: (id, afterId) => this.#sendEvent(id, afterId),
       sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
       longValues: this.#parts.longMessages.values,
-      isFull: () => (this.#wasFull ||= this.#isCut || this.#waitingBytes > this.#fullBytes),
+      isFull: () => (this.#wasFull ||= this.#isCut || this.#countWaitingBytes() > this.#findFullBytes()),
       hasRoom: () => this.#hasRoom(),
     });
     this.#follow(first);
@@ -273,9 +274,14 @@ export class SocketConnection {
 
   #send(message: object | string): void {
     if (this.#isCut) return;
-    if (this.#waitingBytes > waitingBytesMax) return this.#terminate();
+    if (this.#countWaitingBytes() > waitingBytesMax) return this.#terminate();
     this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
     this.countUnread();
+  }
+
+  /** The session has just found that the connection is not full. */
+  #sendEvent(id: number, afterId: string): void {
+    if (!this.#isCut && this.#outbox.sendEvent(id, afterId)) this.countUnread();
   }
 
   #terminate(): void {
@@ -287,21 +293,21 @@ export class SocketConnection {
 
   #hasRoom(): boolean {
     const bytesMax = this.#parts.unread.isCrowded ? crowdedFullBytes : waitingBytesMax;
-    return this.#phase !== 'ended' && !this.#isCut && this.#waitingBytes <= bytesMax;
+    return this.#phase !== 'ended' && !this.#isCut && this.#countWaitingBytes() <= bytesMax;
   }
 
-  get #fullBytes(): number {
+  #findFullBytes(): number {
     return this.#parts.unread.isCrowded ? crowdedFullBytes : fullBytes;
   }
 
-  get #waitingBytes(): number {
+  #countWaitingBytes(): number {
     return this.#socket.bufferedAmount + this.#outbox.waitingLength;
   }
 
   readonly #onWritten = (): void => {
     this.#outbox.onWritten();
     this.countUnread();
-    if (!this.#wasFull || this.#waitingBytes > this.#fullBytes / 2) return;
+    if (!this.#wasFull || this.#countWaitingBytes() > this.#findFullBytes() / 2) return;
     this.#wasFull = false;
     this.#session?.onRoom();
   };

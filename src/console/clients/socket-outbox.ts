@@ -1,5 +1,6 @@
 import { textToBytes } from '../../core/text.js';
 import type { WritingShare } from '../../io/transport/writing-share.js';
+import { toEventText } from './short-event.js';
 
 /** The JSON of a message. A long one is UTF-8 already. */
 export type SocketText = string | Uint8Array;
@@ -18,6 +19,15 @@ interface Place {
   text: SocketText;
   /** `lines`: short messages as UTF-8, each with a line feed behind it. JSON has none inside. */
   state: 'due' | 'ready' | 'lines';
+  readonly copies?: Copies;
+}
+
+/** One event for several subscriptions. Its messages are made only when they are written. */
+interface Copies {
+  readonly afterId: string;
+  readonly ids: number[];
+  /** About the characters of one message. */
+  readonly length: number;
 }
 
 const shortLength = 1024;
@@ -33,6 +43,11 @@ export class SocketOutbox {
   readonly #places = new Set<Place>();
   /** Short messages behind all places. */
   #lines: string[] = [];
+  /** The last place, while it takes further ids. */
+  #copies: Copies | undefined;
+  /** The last event of `sendEvent`, and how often it came in a row. */
+  #afterId = '';
+  #repeats = 0;
   #waitingLength = 0;
   /** Short messages that were written since the socket last had nothing. */
   #unwritten = 0;
@@ -59,6 +74,27 @@ export class SocketOutbox {
     if (typeof text === 'string' && text.length <= shortLength) this.#addLine(text);
     else this.#add({ text, state: 'ready' });
     this.#proceed();
+  }
+
+  /**
+   * Sends the result of `toEventText`. If one event has very many subscriptions here, only their ids wait, so the turn of the event does little for
+   * each. Returns false if it has only added an id.
+   */
+  sendEvent(id: number, afterId: string): boolean {
+    this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
+    this.#afterId = afterId;
+    if (this.#repeats < linesPerPlace || afterId.length > shortLength) {
+      this.send(toEventText(id, afterId));
+      return true;
+    }
+    const open = this.#copies;
+    const hasRoom = open?.afterId === afterId && open.ids.length < linesPerPlace;
+    const copies = hasRoom ? open : this.#openCopies(id, afterId);
+    copies.ids.push(id);
+    this.#waitingLength += copies.length;
+    this.#share.count(copies.length);
+    if (!hasRoom) this.#proceed();
+    return !hasRoom;
   }
 
   /** Keeps a place for a message. `standIn` is sent there if the promise rejects, or if `finish` comes first. */
@@ -99,6 +135,7 @@ export class SocketOutbox {
   /** Drops all that waits. */
   clear(): void {
     this.#places.clear();
+    this.#copies = undefined;
     this.#lines = [];
     this.#waitingLength = 0;
   }
@@ -121,6 +158,7 @@ export class SocketOutbox {
   }
 
   #addLine(text: string): void {
+    this.#copies = undefined;
     this.#lines.push(text);
     this.#waitingLength += text.length;
     if (this.#lines.length >= linesPerPlace) this.#packLines();
@@ -135,8 +173,15 @@ export class SocketOutbox {
     this.#add({ text, state: 'lines' });
   }
 
+  #openCopies(id: number, afterId: string): Copies {
+    const copies = { afterId, ids: [], length: toEventText(id, afterId).length };
+    this.#add({ text: '', state: 'ready', copies });
+    return copies;
+  }
+
   #add(place: Place): void {
     this.#packLines();
+    this.#copies = place.copies;
     this.#places.add(place);
     this.#waitingLength += place.text.length;
   }
@@ -158,14 +203,21 @@ export class SocketOutbox {
       for (const line of lines) this.#write(line);
       return;
     }
-    const { text, state } = place;
+    const { text, state, copies } = place;
     this.#places.delete(place);
+    if (copies !== undefined) return this.#writeCopies(copies);
     this.#waitingLength -= text.length;
     if (state !== 'lines' || typeof text === 'string') return this.#write(text);
     for (let from = 0, end = 0; from < text.length; from = end + 1) {
       end = text.indexOf(lineFeed, from);
       this.#write(text.subarray(from, end));
     }
+  }
+
+  #writeCopies(copies: Copies): void {
+    if (copies === this.#copies) this.#copies = undefined;
+    this.#waitingLength -= copies.ids.length * copies.length;
+    for (const id of copies.ids) this.#write(toEventText(id, copies.afterId));
   }
 
   #write(text: SocketText): void {

@@ -30,6 +30,8 @@ export interface SessionParts extends OperationCallParts {
   readonly caller: () => Caller;
   /** Takes a message, or its JSON as a text or as UTF-8. */
   readonly send: (message: object | string) => void;
+  /** See `SocketOutbox.sendEvent`. */
+  readonly sendEvent: (id: number, afterId: string) => void;
   /** See `SocketOutbox.sendLater`. */
   readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
   readonly longValues: LongValues;
@@ -233,9 +235,13 @@ export class SocketSession {
   }
 
   #sendEvent(id: number, event: BusEvent, reader: object): void {
+    const afterId = this.#parts.longValues.short.find(event);
+    if (afterId === undefined) this.#writeEvent(id, event, reader);
+    else this.#parts.sendEvent(id, afterId);
+  }
+
+  #writeEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues, hasRoom, dropped } = this.#parts;
-    const known = longValues.short.find(event, id);
-    if (known !== undefined) return send(known);
     const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasRoom);
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
