@@ -247,7 +247,7 @@ export class SocketConnection {
       from: this.#request.from,
       caller: () => this.#caller ?? first,
       send: (message) => this.#send(message),
-      sendEvent: (id, afterId) => this.#sendEvent(id, afterId),
+      sendEvent: (subscription, afterId) => this.#sendEvent(subscription, afterId),
       sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
       longValues: this.#parts.longMessages.values,
       isFull: () => (this.#wasFull ||= this.#isCut || this.#countWaitingBytes() > this.#findFullBytes()),

@@ -192,6 +192,7 @@ describe('the administrators of tenants', () => {
       holding: usageOf(node).open(caller.principal),
       caller: () => caller,
       send: (message) => void sent.push(typeof message === 'string' ? message : JSON.stringify(message)),
+      sendEvent: () => assert.fail('no event has two subscriptions'),
       sendLater: () => assert.fail('no event is long'),
       longValues: new LongValues(node.parts.clock),
       streamItems: new TurnBudget(node.parts.clock, 65_536),
