@@ -12,6 +12,8 @@ export interface MysqlClient {
   query(sql: string, values?: unknown[]): Promise<[unknown, FieldPacket[]]>;
   /** The server gets the values apart from the text. */
   execute(sql: string, values: string[]): Promise<[unknown, FieldPacket[]]>;
+  /** A value as `query` writes it. */
+  escape(value: unknown): string;
   end(): Promise<void>;
 }
 
@@ -48,6 +50,7 @@ export async function connectMysql(
   return {
     query: (sql, values) => line.run(() => client.query(tag + sql, values)),
     execute: (sql, values) => line.run(() => client.execute(tag + sql, values)),
+    escape: (value) => client.escape(value),
     end: () => client.end(),
   };
 }

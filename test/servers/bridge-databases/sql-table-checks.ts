@@ -184,6 +184,15 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
     );
   });
 
+  it('keeps a long text that needs many escapes', async () => {
+    const table = await db.newTable(`note ${db.isPostgresql ? 'text' : 'longtext CHARACTER SET utf8mb4'}`);
+    const note = String.raw`ab'?"\😀n`.repeat(50_000);
+    await start({ table, columns: { note: 'value' } });
+    await rig.send('/out/a', note);
+    await rig.settled(1);
+    assert.deepEqual(await db.query(`SELECT note FROM ${table}`), [{ note }]);
+  });
+
   it('waits for a missing partition', async () => {
     const table = db.newName();
     const first = db.isPostgresql ? '' : '(PARTITION early VALUES LESS THAN (0))';

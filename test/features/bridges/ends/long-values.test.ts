@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { escape, format } from 'mysql2';
 import { countSteps, finishNow, type Sliced } from '../../../../src/core/time/slices.js';
 import type { BridgeMessage, BridgePlan } from '../../../../src/features/bridges/api/bridge.js';
 import { createInfluxFormat } from '../../../../src/features/bridges/ends/http/influx-format.js';
 import { toCell, toLongCell } from '../../../../src/features/bridges/ends/sql/cells.js';
-import type { ColumnType, Database } from '../../../../src/features/bridges/ends/sql/database.js';
+import type { Cell, ColumnType, Database } from '../../../../src/features/bridges/ends/sql/database.js';
+import { fillStatement } from '../../../../src/features/bridges/ends/sql/fill-statement.js';
 import { loadPostgresql } from '../../../../src/features/bridges/ends/sql/postgresql.js';
 import { readRowMappings } from '../../../../src/features/bridges/ends/sql/row-mapping.js';
 import { SqlTable } from '../../../../src/features/bridges/ends/sql/sql-table.js';
@@ -92,4 +94,26 @@ describe('the rows for an SQL table', () => {
       true,
     ]);
   });
+});
+
+describe('a statement for MySQL', () => {
+  const odd = String.raw`a'?"\😀` + '\0\n';
+  const lists: Record<string, Cell[]> = {
+    'a long text': [1, odd.repeat(100_000), null],
+    'many short cells': readings.flatMap(({ at }) => [odd.repeat(9), -at, true, Buffer.of(39, 63)]),
+  };
+  for (const [name, cells] of Object.entries(lists)) {
+    it(`is that of the driver, which escapes little between two pauses: ${name}`, () => {
+      const sql = `INSERT INTO t VALUES (${cells.map(() => '?').join()}) ON DUPLICATE KEY UPDATE a = a`;
+      let characters = 0;
+      const work = fillStatement(sql, cells, (cell) => {
+        characters += String(cell).length;
+        return escape(cell);
+      });
+      let step = work.next();
+      for (; characters < 200_000 && step.done !== true; step = work.next()) characters = 0;
+      assert.ok(characters < 200_000, `${characters} characters without a pause`);
+      assert.ok(step.value === format(sql, cells));
+    });
+  }
 });

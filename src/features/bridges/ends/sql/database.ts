@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import type { Sliced } from '../../../../core/time/slices.js';
 import type { Refusal } from '../outcome.js';
 import type { TablePlan } from './table-plan.js';
 import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
@@ -31,6 +32,8 @@ export interface Database {
   readonly statementBytesMax: number;
   /** Runs a statement with `?` for each parameter. */
   query(sql: string, cells?: readonly Cell[]): Promise<{ rows: unknown[][]; types: ColumnType[] }>;
+  /** Writes the parameters into the statement, with pauses. Only for a driver that would do that in one step. */
+  fill?(sql: string, cells: readonly Cell[]): Sliced<string>;
   /** Creates the table with its indexes, or nothing. Rejects if it exists. */
   create(plan: TablePlan): Promise<void>;
   close(): Promise<void>;

@@ -2,6 +2,7 @@ import type { FieldPacket } from 'mysql2/promise';
 import { ClusterError, readField } from '../../../../core/errors.js';
 import { timeToText } from '../values.js';
 import type { ColumnKind, Database, Dialect } from './database.js';
+import { fillStatement } from './fill-statement.js';
 import type { PlannedType, TablePlan } from './table-plan.js';
 import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.js';
 
@@ -38,6 +39,7 @@ export async function loadMysql(): Promise<Dialect> {
       return {
         statementBytesMax: Number(bytesMax),
         query,
+        fill: (sql, cells) => fillStatement(sql, cells, (cell) => client.escape(cell)),
         create: (plan) => create(query, plan),
         close: () => client.end(),
       };

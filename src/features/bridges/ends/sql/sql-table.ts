@@ -142,7 +142,9 @@ export class SqlTable {
       return { kind: 'too-large', reason: 'the rows of this message do not fit into one statement' };
     }
     try {
-      await this.#database.query(sql, cells);
+      const filling = this.#database.fill?.(sql, cells);
+      if (filling === undefined) await this.#database.query(sql, cells);
+      else await this.#database.query(await finishSoon(clock, filling));
       return undefined;
     } catch (error) {
       const kind = this.#dialect.findRefusal(error, this.mapping.columns);
