@@ -52,7 +52,10 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
       return evaluate(message);
     } catch (error) {
       if (!meter.isOver) throw error;
-      throw meter.toError(text, { expression, finish: () => finishInSlices(expression, message, clock) });
+      throw meter.toError(text, {
+        expression,
+        finish: (prepare) => finishInSlices(expression, message, clock, prepare),
+      });
     }
   };
 }
@@ -67,10 +70,16 @@ export function runWithPauses(
   return runInSlices(sliced, new SlicedEvaluation(sliced, Infinity), message, clock);
 }
 
-function* finishInSlices(expression: SlicedExpression, message: RuleMessage, clock: WallClock): Sliced<() => unknown> {
+function* finishInSlices(
+  expression: SlicedExpression,
+  message: RuleMessage,
+  clock: WallClock,
+  prepare?: (value: unknown) => Sliced<void>,
+): Sliced<() => unknown> {
   const evaluation = new SlicedEvaluation(expression);
   try {
     const value = yield* runInSlices(expression, evaluation, message, clock);
+    if (prepare !== undefined) yield* prepare(value);
     return () => value;
   } catch (error) {
     return () => {

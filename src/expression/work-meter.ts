@@ -12,7 +12,8 @@ export interface StepCounter {
 /** Evaluates an expression again, in slices. Its result gives the value of the expression, or throws its error. */
 export interface Unfinished {
   readonly expression: object;
-  readonly finish: () => Sliced<() => unknown>;
+  /** `prepare` gets the value first. */
+  readonly finish: (prepare?: (value: unknown) => Sliced<void>) => Sliced<() => unknown>;
 }
 
 /** The results of `Unfinished`, by their expressions. */

@@ -4,6 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { endTurnWith, type Sliced } from '../../../core/time/slices.js';
 import type { KnownResults, Unfinished, WorkMeter } from '../../../expression/work-meter.js';
 import { NodeTurn, turnSteps } from './node-turn.js';
+import { packResult } from './pack-result.js';
 
 /** The steps that each event has for itself. So a usual event never waits, however many arrive in one turn. */
 const eventSteps = 5000;
@@ -169,7 +170,7 @@ export class RulePacer {
       while (result instanceof Paused) {
         const { unfinished } = result;
         if (unfinished !== undefined) {
-          known.set(unfinished.expression, yield* unfinished.finish());
+          known.set(unfinished.expression, yield* unfinished.finish(packResult));
           yield;
         }
         // The repetition must get past the place of the pause, also in a turn that is used up.

@@ -6,6 +6,8 @@ import type { RuleExtensions, RuleStep, RuleValue } from '../../../../src/featur
 import { createLocalHost } from '../../../../src/features/rules/cluster/local-host.js';
 import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
+import { packKnown } from '../../../../src/io/codec/known-bytes.js';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import type { TakerClaim, Takers } from '../../../../src/state/takers/api.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from '../state/local-rule.js';
@@ -78,6 +80,20 @@ describe('long work of a rule of the operator', () => {
     for (const value of [[1], long, [1, 2], long, [1, 2, 3]]) bus.publish('/in', value);
     await settle();
     assert.deepEqual(seen, [1, 2000, 2, 2000, 3]);
+  });
+
+  it('leaves nothing of a heavy result to be encoded in one step', async () => {
+    const { bus, seen, settle } = await startRules(
+      `{ name: r, from: /in, select: 'value.map(x, {"at": x})', to: /out }`,
+      {},
+    );
+    bus.publish('/in', numbers(20_000));
+    await settle();
+    const bytes = packKnown(seen[0]) ?? assert.fail('its bytes are not known');
+    assert.deepEqual(
+      createMsgpackCodec().decode(bytes),
+      numbers(20_000).map((at) => ({ at })),
+    );
   });
 
   it('delays no usual event of another rule', async () => {
