@@ -1,12 +1,18 @@
+import { must } from '../../../core/assert.js';
 import { TimerQueue } from '../../../core/time/timer-queue.js';
 
 /** Deadlines are rounded up to this, so that keys share their entries. */
 const tickMs = 50;
 
+interface DueKeys {
+  readonly keys: string[];
+  takenCount: number;
+}
+
 /** Keys by the time at which to look at them. It costs one reference for each key. Nothing is cancelled: the state of a key says if it is due. */
 export class WakeList {
-  readonly #keys = new Map<number, string[]>();
-  readonly #queue = new TimerQueue<string[]>();
+  readonly #keys = new Map<number, DueKeys>();
+  readonly #queue = new TimerQueue<DueKeys>();
 
   /** The time at which a deadline is looked at. */
   static round(dueMs: number): number {
@@ -21,21 +27,23 @@ export class WakeList {
   /** Returns the rounded time. */
   add(key: string, dueMs: number): number {
     const wakeMs = WakeList.round(dueMs);
-    const keys = this.#keys.get(wakeMs);
-    if (keys === undefined) {
-      const added = [key];
+    const due = this.#keys.get(wakeMs);
+    if (due === undefined) {
+      const added = { keys: [key], takenCount: 0 };
       this.#keys.set(wakeMs, added);
       this.#queue.add(wakeMs, added);
-    } else keys.push(key);
+    } else due.keys.push(key);
     return wakeMs;
   }
 
-  /** Removes up to `countMax` keys of the earliest time. */
-  take(countMax: number): readonly string[] {
-    const keys = this.#queue.peek() ?? [];
-    if (keys.length > countMax) return keys.splice(0, countMax);
+  /** Removes the first key of the earliest time. The list MUST NOT be empty. */
+  take(): string {
+    const due = must(this.#queue.peek(), 'a key to wake');
+    const key = must(due.keys[due.takenCount], 'a key to wake');
+    due.takenCount += 1;
+    if (due.takenCount < due.keys.length) return key;
     this.#keys.delete(this.nextMs);
     this.#queue.take();
-    return keys;
+    return key;
   }
 }

@@ -10,8 +10,10 @@ export class NodeTurn {
   static readonly #byClock = new WeakMap<Clock, NodeTurn>();
   /** Work that has paused. Only one has unfinished results in memory. */
   readonly slices: SliceQueue;
-  /** Also for the rules of tenants. */
+  /** Reads keys and latest values after a start or a change. Also for the rules of tenants. */
   readonly loads: LoadLine;
+  /** The same for the records of timers and outputs that are due, which do not wait for `loads`. */
+  readonly due: LoadLine;
   /** Of the events that wait in all lines. */
   waitingBytes = 0;
   readonly #clock: Clock;
@@ -24,7 +26,8 @@ export class NodeTurn {
   private constructor(clock: Clock) {
     this.#clock = clock;
     this.slices = new SliceQueue(clock);
-    this.loads = new LoadLine(clock);
+    this.loads = new LoadLine(clock, 512 * 1024);
+    this.due = new LoadLine(clock, 256 * 1024);
   }
 
   static of(clock: Clock): NodeTurn {

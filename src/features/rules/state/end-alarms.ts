@@ -54,17 +54,18 @@ function* endAlarms(
     note: 'the rule was changed or deleted',
   } as const;
   const isFull = countSteps(bytesPerSlice);
-  for (const key of keyed.freezeAlarms()) {
-    if (isFull(alarmBytes + key.bytes)) yield;
-    const { alarm, cause } = key.read() ?? {};
-    if (alarm === undefined) continue;
-    if (host?.notes?.isOn === true) {
-      noteAlarm(host.notes, removed, { ...alarm, ...end }, key.isServed ? cause : undefined);
-    }
-    try {
-      bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
-    } catch (error) {
-      monitor.outputFailed(error);
+  for (const { keys, isServed } of keyed.freezeAlarms()) {
+    for (const key of keys) {
+      if (isFull(alarmBytes + key.bytes)) yield;
+      try {
+        const { alarm, cause } = key.read() ?? {};
+        if (alarm?.active !== true) continue;
+        if (host?.notes?.isOn === true)
+          noteAlarm(host.notes, removed, { ...alarm, ...end }, isServed ? cause : undefined);
+        bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
+      } catch (error) {
+        monitor.outputFailed(error);
+      }
     }
   }
 }

@@ -50,6 +50,8 @@ export class KeyStore {
   size: number = 0;
   /** Keys that are decoded. */
   changedCount: number = 0;
+  /** The bytes of all records that `find` has decoded. */
+  readBytes: number = 0;
   /** Only the rule of a tenant has it. */
   readonly memory: KeyMemory | undefined;
   readonly #deps: KeyStoreDeps;
@@ -88,18 +90,18 @@ export class KeyStore {
 
   /** After a change the state MUST be given to `save`. */
   find(slot: OwnedSlot, key: string): KeyState | undefined {
-    if (slot.unread !== undefined) this.#decodedBytes += (this.#takeUnread(slot, key)?.length ?? 0) * decodedFactor;
+    if (slot.unread !== undefined) this.#onRead(this.#takeUnread(slot, key)?.length ?? 0);
     const changed = slot.changed.get(key);
     if (changed !== undefined) return changed.isStored ? changed : undefined;
     const record = this.#deps.placed.read(key);
     if (record === undefined) return undefined;
     const state = readKeyRecord(key, record, this.#deps.codec);
-    this.#decodedBytes += record.length * decodedFactor;
+    this.#onRead(record.length);
     if (slot.usedMs.size > 0) state.usedMs = slot.usedMs.get(key) ?? state.usedMs;
     return state;
   }
 
-  /** A key as it is now, also after its slot is gone. The slot MUST have no unread keys. */
+  /** A key as it is now, also after its slot is gone. An unread key is as its record has it, so reading that can throw `invalid-value`. */
   freeze(slot: OwnedSlot, key: string): FrozenKey {
     const changed = slot.changed.get(key);
     const record = this.#deps.placed.read(key);
@@ -249,6 +251,11 @@ export class KeyStore {
       this.#delete(slot, key);
     }
     return record;
+  }
+
+  #onRead(bytes: number): void {
+    this.readBytes += bytes;
+    this.#decodedBytes += bytes * decodedFactor;
   }
 
   #delete(slot: OwnedSlot, key: string): void {

@@ -32,6 +32,12 @@ export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'isLo
   readonly keepsEvents?: boolean;
 }
 
+/** See `freezeAlarms`. */
+export interface FrozenSlot {
+  readonly keys: readonly FrozenKey[];
+  readonly isServed: boolean;
+}
+
 /** Ids that a slot remembers. A rule without `each` uses only one of its slots. */
 const slotIdsMax = 2048;
 const singleIdsMax = 65_536;
@@ -156,7 +162,7 @@ export class KeyedRule {
   fetchLatest(): void {
     const fetches = this.findSlotKeys().map(async (key) => {
       const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
-      for (const [name, record] of records) this.#deps.joins().latest?.adopt(undefined, name, record);
+      this.state.adoptLatest(records);
     });
     this.holdEvents(Promise.all(fetches).catch((error: unknown) => this.#deps.monitor.report(error)));
   }
@@ -205,13 +211,14 @@ export class KeyedRule {
     }
   }
 
-  /** All keys with an active alarm, also those that were not read yet. They stay readable after `erase`. */
-  freezeAlarms(): readonly (FrozenKey & { readonly isServed: boolean })[] {
-    for (const index of this.#slots.keys()) this.state.wholeSlot(index);
-    return this.findAlarmKeys('', Infinity).flatMap((key) => {
-      const slot = this.#slots.get(this.#role.placed.slotOf(key));
-      if (slot === undefined) return [];
-      return Object.assign(this.state.store.freeze(slot, key), { isServed: this.serves(key) });
+  /** All keys with an active alarm, and those that were not read yet. It decodes none, and they stay readable after `erase`. */
+  freezeAlarms(): readonly FrozenSlot[] {
+    const { state } = this;
+    if (state.store.machine.plan.alarm === undefined) return [];
+    return [...this.#slots.keys()].map((index) => {
+      const slot = must(state.slot(index), 'an owned slot');
+      const keys = [...slot.alarms, ...(slot.unread?.keys() ?? [])].toSorted();
+      return { keys: keys.map((key) => state.store.freeze(slot, key)), isServed: this.#role.placed.isServing(index) };
     });
   }
 

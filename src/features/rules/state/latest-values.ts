@@ -2,6 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { keyCostBytes } from '../pace/load-line.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';
@@ -18,6 +19,16 @@ interface Latest {
   readonly bytes: number;
 }
 
+/** A record that waits for `adopt`. */
+export interface UnreadLatest {
+  /** None for the answer of an owner. */
+  readonly slot: OwnedSlot | undefined;
+  readonly key: string;
+  readonly record: Uint8Array;
+  /** The record is damaged, or a tenant has no room for it. */
+  readonly failed: (error: unknown, unread: UnreadLatest) => void;
+}
+
 /**
  * The last value of each topic of `with: latest`. Every node of the rule subscribes and has all of them. They are records too, for a node that
  * starts later.
@@ -26,6 +37,8 @@ export class LatestValues {
   readonly #codec: Codec;
   /** The oldest first. */
   readonly #values = new Map<string, Latest>();
+  /** By topic. A topic is read before each use, so it seems to have been read at once. */
+  readonly #unread = new Map<string, readonly UnreadLatest[]>();
   /** One iterator for all removals: a new one would walk over the removed entries each time. */
   #oldest: Iterator<string, undefined> | undefined;
   readonly #account: MemoryAccount | undefined;
@@ -42,10 +55,29 @@ export class LatestValues {
 
   /** The rule no longer uses the values. */
   release(): void {
+    this.#unread.clear();
     if (this.#account !== undefined) for (const topic of this.#values.keys()) this.#delete(topic);
   }
 
+  /** Notes a record without decoding it. That happens in `readSome`, or when its topic is used. */
+  postpone(unread: UnreadLatest): void {
+    const topic = unread.key.slice(latestMark.length);
+    const others = this.#unread.get(topic)?.filter(({ slot }) => slot !== unread.slot) ?? [];
+    this.#unread.set(topic, [...others, unread]);
+  }
+
+  /** Adopts noted records of about this size. Returns what it has read. */
+  readSome(bytesMax: number): number {
+    let bytes = 0;
+    for (const topic of this.#unread.keys()) {
+      if (bytes >= bytesMax) break;
+      bytes += this.#readTopic(topic);
+    }
+    return bytes;
+  }
+
   get(topic: string): unknown {
+    if (this.#unread.size > 0) this.#readTopic(topic);
     const latest = this.#values.get(topic);
     return latest?.record === undefined ? latest?.value : readList(this.#codec, latest.record)[0];
   }
@@ -103,6 +135,22 @@ export class LatestValues {
     }
     if (this.#values.has(topic) || this.#values.size >= topicsMax) slot?.changes.push(this.toChange(topic));
     else this.#put(topic, readList(this.#codec, record)[0]);
+  }
+
+  /** Returns its cost in bytes. */
+  #readTopic(topic: string): number {
+    const records = this.#unread.get(topic) ?? [];
+    this.#unread.delete(topic);
+    let bytes = 0;
+    for (const unread of records) {
+      bytes += keyCostBytes + unread.record.length;
+      try {
+        this.adopt(unread.slot, unread.key, unread.record);
+      } catch (error) {
+        unread.failed(error, unread);
+      }
+    }
+    return bytes;
   }
 
   #put(topic: string, value: unknown): void {

@@ -5,6 +5,8 @@ import { shareRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
+import type { LoadLine } from '../pace/load-line.js';
+import { NodeTurn } from '../pace/node-turn.js';
 import type { RulePacer } from '../pace/rule-pacer.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { TenantShare } from '../share/tenant-share.js';
@@ -37,12 +39,15 @@ type StoredOutput = readonly [key: string, number: number, output: KeyOutput];
 const pauseRetryMs = 2;
 /** Running actions get more room than waiting ones, because a lack of it delays an output. */
 const begunFactor = 4;
+/** In a fuller outbox no output waits for its turn to be decoded, because events would soon find no room. */
+const pacedFillMax = 0.75;
 const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
 
 /** Keeps each output as a record until its actions have ended, so that the next owner can run them again. */
 export class Outbox {
   readonly #deps: OutboxDeps;
+  readonly #line: LoadLine;
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
   #bytes = 0;
@@ -57,6 +62,7 @@ export class Outbox {
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps;
+    this.#line = NodeTurn.of(deps.clock).due;
   }
 
   /** Outputs whose actions have not ended. */
@@ -168,11 +174,25 @@ export class Outbox {
   }
 
   #runNext(): void {
+    if (this.#queue.size > 0) this.#line.begin(this.#runSome);
+  }
+
+  /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */
+  readonly #runSome = (bytesMax: number): number => {
+    let bytes = 0;
     while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
-      if (this.#begunBytes > begunFactor * this.#deps.room.decodedBytes) return;
-      if (this.#queue.size > 0 && this.#mustWait()) return this.#runLater();
-      const pending = this.#queue.shift();
-      if (pending === undefined) return;
+      if (this.#begunBytes > begunFactor * this.#deps.room.decodedBytes) break;
+      const pending = this.#queue.peek();
+      if (pending === undefined) break;
+      if (this.#mustWait()) {
+        this.#runLater();
+        break;
+      }
+      if (pending.output instanceof Uint8Array) {
+        if (bytes >= bytesMax && this.fill < pacedFillMax) break;
+        bytes += pending.output.length;
+      }
+      this.#queue.shift();
       if (pending.slot.phase === 'released') continue;
       this.#deps.outputPacer?.beginEvent();
       const outputs = this.#deps.createOutputs?.();
@@ -181,7 +201,8 @@ export class Outbox {
       if (running === undefined) this.#finishWhenKept(pending, outputs);
       else void this.#await(pending, running, outputs);
     }
-  }
+    return bytes;
+  };
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;

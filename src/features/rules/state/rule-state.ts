@@ -1,17 +1,19 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
-import { shareRetryMs } from '../../../expression/budget.js';
 import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { KeyLine } from '../pace/key-line.js';
+import { keyCostBytes } from '../pace/load-line.js';
 import { NodeTurn } from '../pace/node-turn.js';
 import type { RulePacer } from '../pace/rule-pacer.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
+import { KeyTimers, quietMs } from './key-timers.js';
+import type { UnreadLatest } from './latest-values.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleJoins } from './rule-joins.js';
@@ -34,13 +36,8 @@ export interface RuleStateDeps
 const writeAfterMs = 150;
 /** With more decoded keys the write comes earlier: young objects are cheap for the garbage collector. */
 const changedMax = 1024;
-/** Keys whose timers end in one turn of the event loop. */
-const wakesMax = 1000;
-/** Reading a key takes as long as this many further bytes of its record. */
-const keyCostBytes = 512;
-const quietMs = 100;
-/** Timers that have waited this long for steps go on, until one of them has long work. */
-const yieldMsMax = 100;
+/** Noting a record takes as long as reading this many bytes. */
+const namedBytes = 64;
 const writeBytesMax = 8 * 1024 * 1024;
 
 /** Runs the state machine of a rule for the slots that this node owns, with one timer. */
@@ -50,12 +47,11 @@ export class RuleState {
   readonly time: RuleTime;
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
+  readonly #timers: KeyTimers;
   #dryRun: DryRun | undefined;
   #writeMs = Infinity;
   #isCommitPlanned = false;
   #pausedMs: number | undefined;
-  /** Since when a timer waits for the steps of a turn. */
-  #yieldedMs = Infinity;
   /** The output of the event that is being taken, for those who watch. */
   #lastOutput: KeyOutput | undefined;
 
@@ -70,9 +66,16 @@ export class RuleState {
       behind: (key, timeMs) => monitor.behind(key, timeMs),
       mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
     };
-    this.time = new RuleTime(deps.clock, () => this.#wake());
+    this.time = new RuleTime(deps.clock, () => NodeTurn.of(deps.clock).due.begin(this.#wakeSome));
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
     this.outbox = new Outbox({ ...deps, finished: () => this.planWrite() });
+    this.#timers = new KeyTimers({
+      ...deps,
+      store: this.store,
+      outbox: this.outbox,
+      isPaused: () => this.#pausedMs !== undefined,
+      changed: (nowMs) => this.#onTimer(nowMs),
+    });
   }
 
   /** False if each event must reach its key for real: it would change it, or somebody watches. */
@@ -226,6 +229,14 @@ export class RuleState {
     NodeTurn.of(this.#deps.clock).loads.add(this.#loadSome);
   }
 
+  /** Takes the latest values that an owner has sent. They are read like keys. */
+  adoptLatest(records: readonly (readonly [key: string, record: Uint8Array])[]): void {
+    if (this.time.isStopped) return;
+    const { latest } = this.#deps.joins();
+    for (const [key, record] of records) latest?.postpone({ slot: undefined, key, record, failed: this.#dropRecord });
+    this.planLoad();
+  }
+
   /** Timers stand still during a pause. Otherwise every device would be silent after it. */
   pause(isPaused: boolean): void {
     const nowMs = this.time.now();
@@ -283,7 +294,10 @@ export class RuleState {
       if (slot.phase !== 'loaded') bytes += this.#load(slot);
       if (!slot.isRead) bytes += this.#readKeys(slot, bytesMax - bytes);
     }
-    return bytes;
+    const { latest } = this.#deps.joins();
+    if (latest === undefined) return bytes;
+    this.planWrite();
+    return bytes + latest.readSome(bytesMax - bytes);
   };
 
   /** Returns its cost in bytes. */
@@ -304,7 +318,7 @@ export class RuleState {
     return bytes + (1 + store.changedCount - changedCount) * keyCostBytes;
   }
 
-  /** Notes the names of the keys, and reads all other records. Returns the bytes of these. */
+  /** Notes the names of the keys, and of the latest values, and reads all other records. Returns its cost in bytes. */
   #load(slot: OwnedSlot): number {
     const { placed, cluster } = this.#deps;
     const isNew = slot.phase === 'new';
@@ -315,10 +329,7 @@ export class RuleState {
     if (isNew && cluster !== undefined) slot.quietUntilMs = this.time.now() + quietMs;
     for (const [key, record] of placed.records(slot.index)) {
       if (isStateKey(key)) unread.set(key, slot.shiftMs + (slot.unread?.get(key) ?? 0));
-      else {
-        this.#adoptOther(slot, key, record, isNew);
-        bytes += record.length;
-      }
+      else bytes += this.#adoptOther(slot, key, record, isNew);
     }
     slot.unread = unread;
     slot.shiftMs = 0;
@@ -326,8 +337,9 @@ export class RuleState {
     return bytes;
   }
 
-  #adoptOther(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): void {
-    const { monitor, codec, share } = this.#deps;
+  /** Returns its cost in bytes. */
+  #adoptOther(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): number {
+    const { codec, share } = this.#deps;
     const { latest } = this.#deps.joins();
     try {
       if (key.startsWith(outputMark)) {
@@ -335,12 +347,20 @@ export class RuleState {
       } else if (key.startsWith(seenMark)) {
         if (isNew) (slot.seen ??= new SeenIds(share?.ids)).adopt(codec, record);
       } else if (latest === undefined) slot.changes.push({ key, value: undefined });
-      else latest.adopt(slot, key, record);
+      else {
+        latest.postpone({ slot, key, record, failed: this.#dropRecord });
+        return namedBytes;
+      }
     } catch (error) {
-      monitor.report(error);
-      slot.changes.push({ key, value: undefined });
+      this.#dropRecord(error, { slot, key });
     }
+    return record.length;
   }
+
+  readonly #dropRecord = (error: unknown, { slot, key }: Pick<UnreadLatest, 'slot' | 'key'>): void => {
+    this.#deps.monitor.report(error);
+    slot?.changes.push({ key, value: undefined });
+  };
 
   #watch(slot: OwnedSlot, nowMs: number): void {
     const { store } = this;
@@ -393,71 +413,26 @@ export class RuleState {
     this.reload(this.store.machine.plan, stepMs);
   }
 
-  #wake(): void {
+  readonly #wakeSome = (bytesMax: number): number => {
+    if (this.time.isStopped) return 0;
     this.#followClock();
     const nowMs = this.time.now();
-    const { pacer } = this.#deps;
-    const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? pacer?.sharedSteps : undefined;
-    if (lateSteps !== undefined) this.#yieldedMs = Infinity;
-    for (let left = wakesMax; left > 0 && this.#nextWakeMs() <= nowMs;) {
-      const keys = this.store.wakes.take(left);
-      for (const key of keys) this.#wakeKey(key, nowMs, lateSteps !== pacer?.sharedSteps);
-      left -= keys.length;
-    }
+    const bytes = this.#timers.endSome(nowMs, bytesMax);
     if (this.#writeMs <= nowMs) {
       this.#writeMs = this.outbox.sweep() ? nowMs + writeAfterMs : Infinity;
       this.writeAll();
     } else this.writeIfMany();
     this.#arm();
-  }
+    return bytes;
+  };
 
-  #wakeKey(key: string, nowMs: number, mayYield: boolean): void {
-    const { store } = this;
-    const { placed, slots, pacer } = this.#deps;
-    const slot = slots.get(placed.slotOf(key));
-    if (slot?.phase !== 'loaded') return;
-    if (!placed.isServing(slot.index)) {
-      // The slot may serve again just before the next look. Events that waited for it must still come first.
-      slot.quietUntilMs = nowMs + 1.5 * quietMs;
-      return void store.wakes.add(key, nowMs + quietMs / 2);
-    }
-    if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
-    const waitMs = this.#findWaitMs(nowMs, mayYield);
-    if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
-    const state = store.find(slot, key);
-    if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
-    state.wakeMs = undefined;
-    pacer?.open();
-    store.machine.advance(state, Math.min(nowMs, this.#oldestEventMs()));
-    pacer?.close();
-    store.save(slot, state);
+  #onTimer(nowMs: number): void {
     this.#writeMs = Math.min(this.#writeMs, nowMs + writeAfterMs);
-    if (store.isHeavy) this.writeAll();
-  }
-
-  /** How long a timer must wait for steps. */
-  #findWaitMs(nowMs: number, mayYield: boolean): number {
-    const { share, pacer } = this.#deps;
-    if (share !== undefined) return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
-    if (!mayYield || pacer?.mustYield !== true) return 0;
-    this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
-    return 1;
-  }
-
-  #oldestEventMs(): number {
-    return this.#deps.line?.oldestMs ?? Infinity;
-  }
-
-  /** Timers use half of the outbox at most, so that events still fit. They wait for earlier events, which may stop them. */
-  #nextWakeMs(): number {
-    const { nextMs } = this.store.wakes;
-    return this.#pausedMs !== undefined || this.outbox.fill >= 0.5 || nextMs > this.#oldestEventMs()
-      ? Infinity
-      : nextMs;
+    if (this.store.isHeavy) this.writeAll();
   }
 
   #arm(): void {
-    this.time.wakeAt(Math.min(this.#writeMs, this.#nextWakeMs()));
+    this.time.wakeAt(Math.min(this.#writeMs, this.#timers.nextMs));
   }
 }
 

@@ -81,7 +81,7 @@ describe('the records of rules', () => {
     const times = Array.from({ length: 1000 }, () => 50 * random.below(300));
     for (const time of times) list.add(String(time), time);
     const woken: number[] = [];
-    while (list.nextMs < Infinity) woken.push(...list.take(3).map(Number));
+    while (list.nextMs < Infinity) woken.push(Number(list.take()));
     assert.deepEqual(
       woken,
       times.toSorted((left, right) => left - right),

@@ -1,0 +1,97 @@
+import { shareRetryMs } from '../../../expression/budget.js';
+import type { KeyLine } from '../pace/key-line.js';
+import { keyCostBytes } from '../pace/load-line.js';
+import type { RulePacer } from '../pace/rule-pacer.js';
+import type { KeyStore, KeyStoreDeps } from './key-store.js';
+import type { Outbox } from './outbox.js';
+
+/** What the timers need. */
+export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'share'> {
+  readonly store: KeyStore;
+  readonly outbox: Pick<Outbox, 'fill'>;
+  /** Both only for a rule of the operator. */
+  readonly pacer?: RulePacer | undefined;
+  readonly line?: Pick<KeyLine, 'oldestMs'> | undefined;
+  isPaused(): boolean;
+  /** A timer has changed its key. */
+  changed(nowMs: number): void;
+}
+
+/** The timers of a slot wait this long after it has begun to serve. */
+export const quietMs = 100;
+/** Timers that have waited this long for steps go on, until one of them has long work. */
+const yieldMsMax = 100;
+
+/** Ends the timers of the keys of a rule. */
+export class KeyTimers {
+  readonly #deps: KeyTimersDeps;
+  /** Since when a timer waits for the steps of a turn. */
+  #yieldedMs = Infinity;
+  #isBehind = false;
+
+  constructor(deps: KeyTimersDeps) {
+    this.#deps = deps;
+  }
+
+  /** When to call `endSome`. `Infinity` after a call that has used up its bytes, because its `LoadLine` makes the next one. */
+  get nextMs(): number {
+    return this.#isBehind ? Infinity : this.#findDueMs();
+  }
+
+  /** Ends the timers that are due at `nowMs`, until it has read about `bytesMax`. Returns what it has read. */
+  endSome(nowMs: number, bytesMax: number): number {
+    const { store, pacer } = this.#deps;
+    const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? pacer?.sharedSteps : undefined;
+    if (lateSteps !== undefined && bytesMax > 0) this.#yieldedMs = Infinity;
+    let bytes = 0;
+    while (bytes < bytesMax && this.#findDueMs() <= nowMs) {
+      const { readBytes } = store;
+      this.#wakeKey(store.wakes.take(), nowMs, lateSteps !== pacer?.sharedSteps);
+      bytes += keyCostBytes + store.readBytes - readBytes;
+    }
+    this.#isBehind = bytes >= bytesMax;
+    return bytes;
+  }
+
+  #wakeKey(key: string, nowMs: number, mayYield: boolean): void {
+    const { store, placed, slots, pacer } = this.#deps;
+    const slot = slots.get(placed.slotOf(key));
+    if (slot?.phase !== 'loaded') return;
+    if (!placed.isServing(slot.index)) {
+      // The slot may serve again just before the next look. Events that waited for it must still come first.
+      slot.quietUntilMs = nowMs + 1.5 * quietMs;
+      return void store.wakes.add(key, nowMs + quietMs / 2);
+    }
+    if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
+    const waitMs = this.#findWaitMs(nowMs, mayYield);
+    if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
+    const state = store.find(slot, key);
+    if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
+    state.wakeMs = undefined;
+    pacer?.open();
+    store.machine.advance(state, Math.min(nowMs, this.#oldestEventMs()));
+    pacer?.close();
+    store.save(slot, state);
+    this.#deps.changed(nowMs);
+  }
+
+  /** How long a timer must wait for steps. */
+  #findWaitMs(nowMs: number, mayYield: boolean): number {
+    const { share, pacer } = this.#deps;
+    if (share !== undefined) return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
+    if (!mayYield || pacer?.mustYield !== true) return 0;
+    this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
+    return 1;
+  }
+
+  #oldestEventMs(): number {
+    return this.#deps.line?.oldestMs ?? Infinity;
+  }
+
+  /** Timers use half of the outbox at most, so that events still fit. They wait for earlier events, which may stop them. */
+  #findDueMs(): number {
+    const { store, outbox } = this.#deps;
+    const { nextMs } = store.wakes;
+    return this.#deps.isPaused() || outbox.fill >= 0.5 || nextMs > this.#oldestEventMs() ? Infinity : nextMs;
+  }
+}
