@@ -15,6 +15,8 @@ interface Latest {
   readonly value: unknown;
   /** Stands for the value if the heap has no room for that. */
   readonly record: Uint8Array | undefined;
+  /** See `isPartialReport`. */
+  readonly isPartial: boolean;
   /** See `toBytes`. */
   readonly bytes: number;
 }
@@ -77,15 +79,14 @@ export class LatestValues {
   }
 
   get(topic: string): unknown {
-    if (this.#unread.size > 0) this.#readTopic(topic);
-    const latest = this.#values.get(topic);
+    const latest = this.#find(topic);
     return latest?.record === undefined ? latest?.value : readList(this.#codec, latest.record)[0];
   }
 
   /** Returns the topic that had to make room. Throws `too-large` or `overloaded`. */
   set(topic: string, given: unknown): string | undefined {
-    const earlier = this.get(topic);
-    const wasLarge = (this.#values.get(topic)?.record?.length ?? 0) > smallRecordBytes;
+    const wasLarge = (this.#find(topic)?.record?.length ?? 0) > smallRecordBytes;
+    const earlier = isPartialReport(topic, given) ? this.get(topic) : undefined;
     this.#delete(topic);
     if (weigh(given) > valueBytesMax) {
       throw new ClusterError(
@@ -121,20 +122,24 @@ export class LatestValues {
   }
 
   toChange(topic: string): SlotChange {
-    const value = this.get(topic);
-    return { key: latestMark + topic, value: value === undefined ? undefined : writeList(this.#codec, [value]) };
+    const { value, record } = this.#find(topic) ?? {};
+    return { key: latestMark + topic, value: value === undefined ? record : writeList(this.#codec, [value]) };
   }
 
   /** Takes a record, unless this node has heard the topic itself. Then it only completes a partial report, and the record of an owned slot is brought up to date. */
   adopt(slot: OwnedSlot | undefined, key: string, record: Uint8Array): void {
     const topic = key.slice(latestMark.length);
-    const heard = this.get(topic);
-    if (isPartialReport(topic, heard)) {
-      const value = joinReports(topic, readList(this.#codec, record)[0], heard);
+    if (this.#find(topic)?.isPartial === true) {
+      const value = joinReports(topic, readList(this.#codec, record)[0], this.get(topic));
       if (weigh(value) <= valueBytesMax) this.#put(topic, value);
     }
     if (this.#values.has(topic) || this.#values.size >= topicsMax) slot?.changes.push(this.toChange(topic));
     else this.#put(topic, readList(this.#codec, record)[0]);
+  }
+
+  #find(topic: string): Latest | undefined {
+    if (this.#unread.size > 0) this.#readTopic(topic);
+    return this.#values.get(topic);
   }
 
   /** Returns its cost in bytes. */
@@ -159,7 +164,7 @@ export class LatestValues {
     if (this.#account?.hasRoom(bytes - (known?.bytes ?? 0)) === false) throw this.#account.refuse();
     const fits = this.#decodedBytes + bytes <= this.#room.decodedBytes;
     const record = fits ? undefined : new Uint8Array(writeList(this.#codec, [value]));
-    const latest = { value: fits ? value : undefined, record, bytes };
+    const latest = { value: fits ? value : undefined, record, isPartial: isPartialReport(topic, value), bytes };
     this.#count(known, -1);
     this.#count(latest, 1);
     this.#values.set(topic, latest);
