@@ -8,7 +8,7 @@ import { noteAlarm } from './note-alarm.js';
 import type { RemovedDevices } from './removed-devices.js';
 
 /** Work is counted in bytes of records. A slice takes up to about ten milliseconds. */
-const [bytesPerSlice, alarmBytes] = [262_144, 1024];
+const [bytesPerSlice, alarmBytes, frozenBytes] = [262_144, 1024, 128];
 
 /** Tells those who show the alarms of a changed or deleted rule that these are over. No action runs, because the cause may still be there. */
 export class AlarmEnds {
@@ -54,14 +54,17 @@ function* endAlarms(
     note: 'the rule was changed or deleted',
   } as const;
   const isFull = countSteps(bytesPerSlice);
-  for (const { keys, isServed } of keyed.freezeAlarms()) {
+  const slots = keyed.freezeAlarms();
+  if (isFull(slots.reduce((sum, { keys }) => sum + keys.length * frozenBytes, 0))) yield;
+  for (const { keys, isServed } of slots) {
     for (const key of keys) {
       if (isFull(alarmBytes + key.bytes)) yield;
       try {
         const { alarm, cause } = key.read() ?? {};
         if (alarm?.active !== true) continue;
-        if (host?.notes?.isOn === true)
+        if (host?.notes?.isOn === true) {
           noteAlarm(host.notes, removed, { ...alarm, ...end }, isServed ? cause : undefined);
+        }
         bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
       } catch (error) {
         monitor.outputFailed(error);

@@ -103,7 +103,7 @@ describe('the stored latest values of a rule', () => {
     assert.deepEqual(await rule.pass(1000), ['k299', 'newer']);
     checkTurns();
     for (const key of keys) rule.send(key, 1);
-    assert.deepEqual(await rule.pass(1000), keys.with(-2, 'newer'));
+    assert.deepEqual(await rule.pass(1000), keys.with(198, 'newer'));
   });
 
   it('lose only a damaged record, which is reported and deleted', async () => {
