@@ -4,7 +4,7 @@ import { countSteps, finishNow, type Sliced } from '../../../../src/core/time/sl
 import type { BridgeMessage, BridgePlan } from '../../../../src/features/bridges/api/bridge.js';
 import { createInfluxFormat } from '../../../../src/features/bridges/ends/http/influx-format.js';
 import { toCell, toLongCell } from '../../../../src/features/bridges/ends/sql/cells.js';
-import type { Cell, ColumnType, Database } from '../../../../src/features/bridges/ends/sql/database.js';
+import type { ColumnType, Database } from '../../../../src/features/bridges/ends/sql/database.js';
 import { fillStatement } from '../../../../src/features/bridges/ends/sql/fill-statement.js';
 import { loadPostgresql } from '../../../../src/features/bridges/ends/sql/postgresql.js';
 import { readRowMappings } from '../../../../src/features/bridges/ends/sql/row-mapping.js';
@@ -97,8 +97,9 @@ describe('the rows for an SQL table', () => {
 });
 
 describe('a statement for MySQL', () => {
+  type Scalar = string | number | boolean | Buffer | null;
   const odd = String.raw`a'?"\😀` + '\0\n';
-  const lists: Record<string, Cell[]> = {
+  const lists: Record<string, Scalar[]> = {
     'a long text': [1, odd.repeat(100_000), null],
     'many short cells': readings.flatMap(({ at }) => [odd.repeat(9), -at, true, Buffer.of(39, 63)]),
   };
@@ -108,7 +109,7 @@ describe('a statement for MySQL', () => {
       let characters = 0;
       const work = fillStatement(sql, cells, (cell) => {
         characters += String(cell).length;
-        return escape(cell);
+        return escape(cell as Scalar);
       });
       let step = work.next();
       for (; characters < 200_000 && step.done !== true; step = work.next()) characters = 0;
