@@ -1,6 +1,7 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { isThenable } from '../../core/thenable.js';
+import { endTurnWith } from '../../core/time/slices.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { CallResult, PlacementRole } from './api.js';
@@ -24,6 +25,10 @@ export class SlotCalls {
   /** For each slot that drains: since when, and after how long its held calls may run. */
   readonly #draining = new Map<number, { readonly since: MonotonicMs; patienceMs: number }>();
   readonly #repeated: RepeatedCalls;
+  /** Slots whose held calls only wait for a later turn. */
+  readonly #postponed = new Set<number>();
+  /** The size of the large held calls that have run in this turn. */
+  #releasedBytes = 0;
 
   constructor(parts: SlotCallsParts) {
     this.#parts = parts;
@@ -41,7 +46,8 @@ export class SlotCalls {
     }
     // Calls that came earlier go first.
     if (this.#held.size > 0) this.check(slot);
-    if (mayRun) this.#run(state, call, now);
+    if (mayRun && this.#held.has(slot)) this.#hold(slot, call);
+    else if (mayRun) this.#run(state, call, now);
     else call.moved(this.#parts.machine.findOwner(slot));
   }
 
@@ -49,9 +55,38 @@ export class SlotCalls {
   check(slot: number): void {
     const held = this.#held.get(slot);
     if (held === undefined) return;
+    const { machine, clock } = this.#parts;
     this.#held.delete(slot);
-    for (const call of held) if (!call.isOver) this.serve(slot, call, this.#parts.clock.now());
+    for (const [index, call] of held.entries()) {
+      if (call.isOver) continue;
+      const now = clock.now();
+      const mayRun = !this.#draining.has(slot) && machine.isServing(slot, now);
+      if (mayRun && !this.#takeTurn(call)) return this.#postpone(slot, held, index);
+      this.serve(slot, call, now);
+    }
   }
+
+  /** All slots of a role can begin to serve in one turn, and their calls have collected for a long time. */
+  #takeTurn({ body }: ArrivedCall): boolean {
+    if (body.length < largeCallBytes) return true;
+    if (this.#releasedBytes >= releasedBytesPerTurn) return false;
+    if (this.#releasedBytes === 0) endTurnWith(this.#parts.clock, this.#renew);
+    this.#releasedBytes += body.length;
+    return true;
+  }
+
+  #postpone(slot: number, held: ArrivedCall[], from: number): void {
+    const added = this.#held.get(slot);
+    this.#held.set(slot, from === 0 && added === undefined ? held : [...held.slice(from), ...(added ?? [])]);
+    this.#postponed.add(slot);
+  }
+
+  readonly #renew = (): void => {
+    this.#releasedBytes = 0;
+    const slots = [...this.#postponed];
+    this.#postponed.clear();
+    for (const slot of slots) this.check(slot);
+  };
 
   /** Looks at all calls that are held back. Called regularly. */
   checkAll(): void {
@@ -199,6 +234,8 @@ export class SlotCalls {
 /** Most calls that wait for one slot. */
 const heldMax = 10_000;
 const drainPatienceMs = 500;
+const largeCallBytes = 1024;
+const releasedBytesPerTurn = 64 * 1024;
 
 function isRead({ change, others, confirmed }: CallResult): boolean {
   return change === undefined && others === undefined && confirmed === undefined;

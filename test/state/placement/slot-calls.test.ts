@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict';
+import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { endTurnWith } from '../../../src/core/time/slices.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+describe('calls that have waited for their slots', () => {
+  it('run over several turns if they are large, and no later call overtakes them', async () => {
+    const nodes = new PlacedNodes(1, ['a']);
+    const ran: [key: string, word: number][] = [];
+    const late: Promise<unknown>[] = [];
+    const send = (key: string, word: number): Promise<string> => nodes.send('a', key, String(word).padEnd(10_000));
+    let [inTurn, inTurnMax] = [0, 0];
+    nodes.definition = {
+      slots: 4,
+      handle: ({ key, body }) => {
+        const word = Number(bytesToText(body));
+        ran.push([key, word]);
+        if (inTurn === 0) endTurnWith(clock, () => (inTurn = 0));
+        inTurn += 1;
+        inTurnMax = Math.max(inTurnMax, inTurn);
+        if (word === 0) clock.afterTurn(() => late.push(send(key, 20)));
+        return { answer: textToBytes('') };
+      },
+    };
+    const node = await nodes.cluster.settle(nodes.cluster.start('a'));
+    const { clock } = node.parts;
+    nodes.placements.set('a', await nodes.cluster.settle(node.parts.placement()));
+    nodes.join('a');
+    const keys = ['k1', 'k2', 'k3', 'k4', 'k5'];
+    const words = Array.from({ length: 20 }, (_, word) => word);
+    await nodes.cluster.settle(Promise.all(words.flatMap((word) => keys.map((key) => send(key, word)))));
+    await nodes.cluster.settle(Promise.all(late));
+    for (const key of keys) {
+      assert.deepEqual(
+        ran.filter(([name]) => name === key).map(([, word]) => word),
+        [...words, 20],
+      );
+    }
+    assert.ok(inTurnMax <= 16, `${inTurnMax} calls ran in one turn`);
+  });
+});
