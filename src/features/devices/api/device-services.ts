@@ -1,0 +1,41 @@
+import type { ExtensionPoint } from '../../../host/feature.js';
+import type { DeviceRef } from './device.js';
+
+/** A part of a file. It is shorter than was asked only at the end of the file. */
+export interface FilePart {
+  readonly bytes: Uint8Array;
+  readonly offset: number;
+  readonly fileBytes: number;
+}
+
+/** The update that a device is told to install. */
+export interface FirmwareOrder {
+  /** The same whenever this order is repeated. */
+  readonly id: string;
+  /** The name of the file. */
+  readonly title: string;
+  readonly version: string;
+  readonly size: number;
+  /** In hexadecimal. */
+  readonly sha256: string;
+  /** For a download by HTTP, if the cluster serves files that way. */
+  readonly url?: string;
+  /** For the question `file`. */
+  readonly ticket: string;
+}
+
+/**
+ * What a device can ask the cluster. A gateway asks only for a device that the client may speak for, by its name in the cluster, and has
+ * checked the types of the input. An answer rejects with a `ClusterError`, whose code and message the device may get.
+ */
+export interface DeviceServices {
+  /** All wanted values. The version is 0 if there are none. */
+  wanted(device: DeviceRef): Promise<{ readonly version: number; readonly values: Readonly<Record<string, unknown>> }>;
+  /** A part of the file that a ticket opens. */
+  file(device: DeviceRef, part: { readonly ticket: string; readonly offset: number; readonly length: number }): Promise<FilePart>;
+  /** The open order of the device, if it has one. */
+  firmware(device: DeviceRef): Promise<FirmwareOrder | undefined>;
+}
+
+/** Features add their answers here. */
+export const deviceServices: ExtensionPoint<Partial<DeviceServices>> = { name: 'services for devices' };

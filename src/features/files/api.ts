@@ -1,0 +1,47 @@
+import type { Duration } from '../../config/units.js';
+
+/** The files of the whole cluster. */
+export interface Files {
+  /** Stores a file, and replaces one of the same name when all bytes are there. A Node.js `Readable` is such a source. */
+  put(name: string, source: Uint8Array | AsyncIterable<Uint8Array>, options?: PutFileOptions): Promise<FileInfo>;
+  /** The bytes of a file. `Readable.from` makes a Node.js stream of them. */
+  get(name: string, options?: GetFileOptions): AsyncIterable<Uint8Array>;
+  /** Rejects with `not-found`. */
+  info(name: string): Promise<FileInfo>;
+  /** Returns false if there was no such file. */
+  remove(name: string): Promise<boolean>;
+  /** Lets whoever has the result read the present content of the file, for a limited time. */
+  sign(name: string, options?: { readonly expiresIn?: Duration }): Promise<SignedFile>;
+}
+
+/** How a file is stored. */
+export interface PutFileOptions {
+  /** In hexadecimal. Other content is refused. */
+  readonly sha256?: string;
+  readonly signal?: AbortSignal;
+}
+
+/** Which bytes of a file are read. */
+export interface GetFileOptions {
+  readonly offset?: number;
+  readonly length?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** A complete file. */
+export interface FileInfo {
+  readonly name: string;
+  readonly size: number;
+  /** In hexadecimal. */
+  readonly sha256: string;
+  readonly storedMs: number;
+}
+
+/** What a device needs to fetch a file. */
+export interface SignedFile extends FileInfo {
+  /** For a download in parts by MQTT or CoAP. */
+  readonly ticket: string;
+  /** For a download by HTTP. It is missing if the cluster has no address for that. */
+  readonly url?: string;
+  readonly expiresMs: number;
+}
