@@ -20,6 +20,7 @@ import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js
 import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
+import { matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { DeviceView } from './devices/device-view.js';
 import { denied } from './access/deny-list.js';
 import type { Holding } from '../../cluster/access/usage.js';
@@ -108,6 +109,11 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   get isFull(): boolean {
     return this.#deps.connection.isFull;
+  }
+
+  isSubscribed(topic: string): boolean {
+    const subscriptions = [...(this.#entry?.session.subscriptions.values() ?? [])];
+    return subscriptions.some(({ filter, group }) => group === undefined && matchesFilter(filter, topic));
   }
 
   /** Continues the session, after CONNACK. */

@@ -15,6 +15,7 @@ import type {
   MessageOutcome,
   TransportMessage,
 } from '../../devices/api/device.js';
+import { isAnswerFilter } from '../../devices/api/answer-filter.js';
 import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
@@ -36,6 +37,8 @@ export interface BrokerDevices {
 
 interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
   readonly commandsMax: number;
+  /** Whether one of its own subscriptions has the topic. */
+  isSubscribed(topic: string): boolean;
   readonly holding: Pick<Holding, 'keep'>;
   close(code: number, why: string): void;
 }
@@ -118,9 +121,10 @@ export class DeviceView implements DeviceClient {
   }
 
   async send(command: TransportMessage): Promise<void> {
-    const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
+    const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
-    if ((filters.length === 0 && !isPushed) || !this.#principal.allows('mqtt-read', this.#root + topic)) {
+    const isWanted = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
+    if (!isWanted || !this.#principal.allows('mqtt-read', this.#root + topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
@@ -193,6 +197,8 @@ export class DeviceView implements DeviceClient {
 
   onSubscribe(text: string, qos: Qos): void {
     const filter = this.#toOwn(text);
+    // Such a filter says nothing about commands, and `send` finds it in the session.
+    if (isAnswerFilter(filter)) return;
     const commands = this.#devices.findCommandsIn(filter);
     const wish = { filter: this.#root + (commands ?? filter), group: undefined };
     if (filter.startsWith('$') || !this.#principal.allows('mqtt-subscribe', wish)) return;

@@ -101,7 +101,8 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   }
 
   send(message: TransportMessage): Promise<void> {
-    const qos = this.#filters.findQos(message.topic);
+    const isPushed = message.isAnswer === true && message.isPushed === true;
+    const qos = this.#filters.findQos(message.topic) ?? (isPushed ? 0 : undefined);
     const fault = this.#findSendFault(message, qos);
     if (fault !== undefined) return Promise.reject(fault);
     this.#deps.counters.messagesOut += 1;

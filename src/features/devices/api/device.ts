@@ -1,6 +1,7 @@
 import type { Address } from '../../../core/address.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
+import type { ServiceAnswer, ServiceQuestion } from './service-questions.js';
 
 /**
  * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that it also runs in
@@ -158,6 +159,12 @@ export interface TransportMessage {
   readonly isPreview?: boolean | undefined;
   /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */
   readonly isPushed?: boolean;
+  /** It answers a question of this client. A broker sends it if any subscription of the client matches. */
+  readonly isAnswer?: boolean;
+  /** The payload is a part of a file, whatever format the protocol has. */
+  readonly isBytes?: boolean;
+  /** With `isBytes`: the size of the whole file. */
+  readonly fileBytes?: number;
   /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
   readonly headers: Readonly<Record<string, string>>;
   /** Set if the transport knows a repetition: it then has the same id, and no other message has it. */
@@ -165,7 +172,15 @@ export interface TransportMessage {
   /** Set if the transport says that the payload has one of these formats. */
   readonly format?: 'cbor' | 'senml+json' | 'senml+cbor' | undefined;
   /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */
-  readonly response?: { body?: Uint8Array; why?: string };
+  readonly response?: {
+    body?: Uint8Array;
+    why?: string;
+    /** As in the message that gave the body. */
+    isBytes?: boolean | undefined;
+    fileBytes?: number | undefined;
+    /** The transport carries no larger part of a file. */
+    readonly bytesMax?: number;
+  };
 }
 
 /** How a stream of bytes is cut into frames. It has exactly one of the first four fields. */
@@ -265,10 +280,12 @@ export interface DirectoryQuestion {
   readonly children?: readonly string[];
   /** The parent that asks. It learns nothing unless the entry of the device names it. */
   readonly via?: DeviceRef | undefined;
+  /** Asks the other features of the cluster. */
+  readonly asks?: ServiceQuestion;
 }
 
 /** The answer to a `DirectoryQuestion`. */
-export interface DirectoryAnswer {
+export interface DirectoryAnswer extends ServiceAnswer {
   /** By the id of a child. Unknown children are missing. */
   readonly products?: ReadonlyMap<string, string>;
   readonly settings?: Readonly<Record<string, unknown>>;
@@ -293,6 +310,8 @@ export interface RequestRoute {
   readonly token?: string;
   /** A GET with this is a message, and does not wait for commands. */
   readonly payload?: Uint8Array;
+  /** HTTP: the answer is a file. This gives the payload that asks for a part of it, and is used in place of `payload`. */
+  readonly payloadAt?: (offset: number, length: number) => Uint8Array;
   /** HTTP: longest wait for a command. The answer after it is 408. */
   readonly waitMs?: number;
   /** CoAP: a command is sent without its topic. */

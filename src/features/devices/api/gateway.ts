@@ -143,10 +143,11 @@ export async function openGateway(
   options: NodeGatewayOptions,
   payerOf?: (user: string) => Payer,
 ): Promise<OpenGateway> {
-  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }] = await Promise.all([
+  const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }, { answersOf }] = await Promise.all([
     import('../gateway/device-gateway.js'),
     import('../gateway/json-protocol.js'),
     import('../session/session-table.js'),
+    import('../gateway/node-answers.js'),
   ]);
   const { component: given, protocol = new JsonProtocol(), ...rest } = options;
   const { parts, bus } = node;
@@ -179,7 +180,7 @@ export async function openGateway(
       logger,
       host: devices.host,
       login,
-      ask: (question) => devices.answer(question),
+      ...answersOf(node, devices),
       revocations: deviceRevocationsOf(node),
       products: productsOf(node),
       notes: historyNotesOf(node),

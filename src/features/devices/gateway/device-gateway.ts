@@ -39,6 +39,7 @@ import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.js';
 import { Usage } from '../../../cluster/access/usage.js';
+import type { ServiceAnswers } from './service-answers.js';
 import { ClientShares } from './client-shares.js';
 
 /** A client, and the device if the caller knows it. */
@@ -66,6 +67,8 @@ export interface GatewayDeps extends Pick<PublisherDeps, 'notes'> {
   readonly login?: CheckLogin;
   /** Without it the directory knows nothing that a protocol asks. */
   readonly ask?: AskDirectory;
+  /** Without it a question of a device gets an empty answer. */
+  readonly services?: ServiceAnswers;
   /** By `product/id`. Without it a login lasts as long as its connection. */
   readonly revocations?: Revocations;
   /** Without it the gateway counts by itself. */
@@ -158,6 +161,7 @@ export class DeviceGateway implements Startable {
       products: deps.products,
       login: deps.login,
       ask: deps.ask,
+      services: deps.services,
       revocations: deps.revocations ?? new Revocations(),
       refuse: (client, ...refused) => this.#refuse({ client }, ...refused),
     };

@@ -276,10 +276,12 @@ export class DeviceInbox {
   }
 
   async #readMore({ read, needs }: DecodedItem & { kind: 'more' }, message: TransportMessage): Promise<MessageOutcome> {
-    const { sessions, ask, pause, protocol } = this.#deps;
-    const asker = { client: this.#client, sessions, allows: (device: DeviceRef) => this.allows({ device }) };
-    const facts = needs === undefined ? await pause().then(() => undefined) : await askFor(asker, ask, needs);
-    if (facts !== undefined && 'outcome' in facts) return this.#refuse(message, facts.outcome, facts.why);
+    const { pause, protocol } = this.#deps;
+    const asker = { client: this.#client, message, allows: (device: DeviceRef) => this.allows({ device }) };
+    const facts = needs === undefined ? await pause().then(() => undefined) : await askFor(this.#deps, asker, needs);
+    if (facts !== undefined && 'outcome' in facts) {
+      return facts.why === undefined ? facts.outcome : this.#refuse(message, facts.outcome, facts.why);
+    }
     const decoded = protocol.readMore(() => read(facts), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
     return this.#onItems([decoded].flat(), message, 0, 'taken');
@@ -434,6 +436,8 @@ export class DeviceInbox {
     if (response !== undefined) {
       response.body =
         response.body === undefined ? message.payload : Uint8Array.from([...response.body, ...message.payload]);
+      response.isBytes = message.isBytes;
+      response.fileBytes = message.fileBytes;
       return 'taken';
     }
     this.#client.send(message).catch((error: unknown) => this.#deps.onAnswerFailed(this.#client, error));

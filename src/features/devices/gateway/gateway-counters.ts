@@ -29,6 +29,9 @@ export interface GatewayCounters {
   repliesUnknown: number;
   /** Answers of the protocol, such as acknowledgements, that could not be sent. */
   answersFailed: number;
+  /** Questions of devices, such as for a part of a file. */
+  questionsAnswered: number;
+  questionsFailed: number;
 }
 
 /** A message that a gateway did not accept. */
@@ -69,5 +72,7 @@ export function createGatewayCounters(): GatewayCounters {
     repliesLate: 0,
     repliesUnknown: 0,
     answersFailed: 0,
+    questionsAnswered: 0,
+    questionsFailed: 0,
   };
 }

@@ -2,7 +2,10 @@ import { isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
 import { parseJson } from '../../../core/parse-json.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
+import { isAnswerFilter } from '../api/answer-filter.js';
 import type {
+  DecodedItem,
+  DeviceClient,
   DeviceCommand,
   DeviceFault,
   DeviceMessage,
@@ -11,6 +14,8 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { isJsonTooDense, tooDenseText } from '../../../core/json-size.js';
+import { toClusterName } from '../../../core/tenant-names.js';
+import { decodeQuestion, questionNames } from './json-questions.js';
 
 /**
  * The protocol of devices that send JSON on topics, for example on those of MQTT. The topic names the device, so the client id has no meaning:
@@ -20,13 +25,16 @@ import { isJsonTooDense, tooDenseText } from '../../../core/json-size.js';
  *     {product}/{device}/command/{name}    { "id": "k3-1", "input": … }                  a command to the device
  *     {product}/{device}/reply             { "id": "k3-1", "output": … }                 the command succeeded
  *     {product}/{device}/reply             { "id": "k3-1", "error": "no such fan" }      the command failed
+ *     {product}/{device}/ask/{name}        { "id": "1", … }                              a question of the device
+ *     {product}/{device}/answer/{name}     { "id": "1", "output": … }                    its answer, or `error`
  */
 export class JsonProtocol implements DeviceProtocol {
   readonly name = 'json';
   readonly filters: readonly string[] = ['+/+/report', '+/+/event/+', '+/+/reply'];
   readonly isJson = true;
 
-  decode({ topic, payload }: TransportMessage): DeviceMessage | DeviceFault {
+  decode(message: TransportMessage, client?: DeviceClient): DecodedItem | DeviceFault {
+    const { topic, payload } = message;
     const productEnd = topic.indexOf('/');
     const deviceEnd = topic.indexOf('/', productEnd + 1);
     if (deviceEnd <= productEnd) return topicFault(topic);
@@ -35,6 +43,7 @@ export class JsonProtocol implements DeviceProtocol {
     const what = topic.slice(deviceEnd + 1);
     if (what === 'report') return withSender(device, decodeReport(device, payload));
     if (what === 'reply') return withSender(device, decodeReply(device, payload));
+    if (what.startsWith(askPrefix)) return decodeAsk(device, what.slice(askPrefix.length), message, client);
     const event = what.startsWith(eventPrefix) ? what.slice(eventPrefix.length) : undefined;
     return isName(event) ? withSender(device, decodeEvent(device, event, payload)) : topicFault(topic);
   }
@@ -46,6 +55,11 @@ export class JsonProtocol implements DeviceProtocol {
     // A filter for all topics of the device includes its commands.
     const all = (kind === '#' && levels.length === 3) || (kind === 'command' && name === '#' && levels.length === 4);
     return named || all ? findDevice(levels[0], levels[1]) : undefined;
+  }
+
+  /** A request gets its answer as the response. */
+  grantsFilter(filter: string, client: DeviceClient): boolean {
+    return client.isPooled !== true && isAnswerFilter(filter);
   }
 
   encode(device: DeviceRef, command: DeviceCommand): TransportMessage | DeviceFault {
@@ -68,6 +82,7 @@ const nameLengthMax = 64;
 const depthMax = 32;
 
 const eventPrefix = 'event/';
+const askPrefix = 'ask/';
 
 function findDevice(product: string | undefined, id: string | undefined): DeviceRef | undefined {
   return isName(product) && isName(id) ? { product, id } : undefined;
@@ -79,6 +94,20 @@ function withSender(device: DeviceRef, read: DeviceMessage | DeviceFault): Devic
 
 function isName(level: string | undefined): level is string {
   return level !== undefined && level !== '' && level.length <= nameLengthMax && !/[/+#]/.test(level);
+}
+
+/** Another broker would give the answer to all its subscribers, and a retained question has been answered before. */
+function decodeAsk(
+  own: DeviceRef,
+  name: string,
+  { topic, payload, isRetained }: TransportMessage,
+  client: DeviceClient | undefined,
+): DecodedItem | DeviceFault {
+  if (!questionNames.has(name) || isRetained === true || client?.hasOtherTopics === true) return topicFault(topic);
+  const read = payload.length === 0 ? { value: {} } : readJson(payload);
+  const device = { product: toClusterName(client?.tenant, own.product), id: own.id };
+  const decoded = 'fault' in read ? read : decodeQuestion(device, name, read.value);
+  return 'fault' in decoded ? { ...decoded, sender: own } : decoded;
 }
 
 function decodeReport(device: DeviceRef, payload: Uint8Array): DeviceMessage | DeviceFault {

@@ -11,7 +11,9 @@ const json = new JsonProtocol();
 export const tenantProtocol: DeviceProtocol = {
   name: json.name,
   decode: (message, client) => {
-    const decoded = json.decode(message);
+    const decoded = json.decode(message, client);
+    // A question has the name in the cluster already.
+    if ('kind' in decoded && !('device' in decoded)) return decoded;
     if (!('fault' in decoded)) return { ...decoded, device: toClusterRef(decoded.device, client) };
     return decoded.sender === undefined ? decoded : { ...decoded, sender: toClusterRef(decoded.sender, client) };
   },

@@ -14,6 +14,10 @@ export interface ProductDeps {
 
 type Finding = 'invalid' | 'unknown' | 'commandsRefused';
 
+/** The name of the command, the event and the property of an update. A model need not list them. */
+const firmware = 'firmware';
+const anything: ValueModel = { type: 'any' };
+
 /** A product that checks messages against its model. */
 export class CheckedProduct implements Product {
   readonly model: ProductModel;
@@ -25,7 +29,11 @@ export class CheckedProduct implements Product {
   constructor(model: ProductModel, deps: ProductDeps) {
     this.model = model;
     this.#deps = deps;
-    this.#properties = { type: 'object', ...(model.properties && { fields: model.properties }) };
+    const fields = model.properties && {
+      ...model.properties,
+      [firmware]: findOwn(model.properties, firmware) ?? anything,
+    };
+    this.#properties = { type: 'object', ...(fields && { fields }) };
   }
 
   checkReport(
@@ -39,7 +47,7 @@ export class CheckedProduct implements Product {
   checkEvent(event: string, data: unknown): Checked<unknown> {
     const check = new ValueCheck(false);
     const known = findOwn(this.model.events, event);
-    if (known === undefined && this.model.events !== undefined) check.unknown += 1;
+    if (known === undefined && this.model.events !== undefined && event !== firmware) check.unknown += 1;
     return this.#judge(known?.data === undefined ? data : check.value(event, data, known.data), check);
   }
 
@@ -56,7 +64,7 @@ export class CheckedProduct implements Product {
     if (command !== undefined) return command.input === undefined ? input : check.value('input', input, command.input);
     if (name === 'read') return properties === undefined ? input : this.#checkRead(input, check);
     if (name === 'write') return properties === undefined ? input : this.#checkWrite(input, check);
-    if (commands !== undefined) check.why = this.#lacks('command', name, commands);
+    if (commands !== undefined && name !== firmware) check.why = this.#lacks('command', name, commands);
     return input;
   }
 
@@ -66,7 +74,9 @@ export class CheckedProduct implements Product {
     const names: unknown[] = [input ?? Object.keys(properties)].flat();
     for (const name of names) {
       if (typeof name !== 'string') check.why ??= 'the input of read is a list of property names';
-      else if (!Object.hasOwn(properties, name)) check.why ??= this.#lacks('property', name, properties);
+      else if (!Object.hasOwn(properties, name) && name !== firmware) {
+        check.why ??= this.#lacks('property', name, properties);
+      }
     }
     return names;
   }

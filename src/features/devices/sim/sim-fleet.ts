@@ -4,6 +4,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import { DeviceGateway } from '../gateway/device-gateway.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
+import { answersOf } from '../gateway/node-answers.js';
 import { SessionTable } from '../session/session-table.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
 import { productsOf } from '../api/node-products.js';
@@ -40,7 +41,7 @@ export class SimFleet {
 
   /** The steps of `createGateway`, which loads its modules in real time and so cannot run in a simulation. */
   async open(node: ClusterNode, isShared = false): Promise<void> {
-    const { host } = await loadDevices(node);
+    const devices = await loadDevices(node);
     const { clock, random, logger } = node.parts;
     const component: NetworkComponent = {
       kind: 'simulated',
@@ -55,7 +56,8 @@ export class SimFleet {
       clock,
       random,
       logger,
-      host,
+      host: devices.host,
+      ...answersOf(node, devices),
       products: productsOf(node),
       component,
       protocol: this.#protocol,

@@ -48,6 +48,27 @@ describe('a product', () => {
     equal(strict.checkEvent('other', 1).isRefused, false);
   });
 
+  it('lets the command, the event and the property of an update through, unless its model defines them', () => {
+    const counted: unknown[] = [];
+    const counter = (...given: Parameters<typeof noMetrics.counter>) => {
+      counted.push(given[2]);
+      return noMetrics.counter(...given);
+    };
+    const product = new CheckedProduct(readProduct(boiler, 'boiler'), {
+      metrics: { ...noMetrics, counter },
+      logger: silentLogger,
+    });
+    product.checkReport({ firmware: '2.0' });
+    product.checkEvent('firmware', { state: 'failed' });
+    deepEqual([product.checkCommand('firmware', { id: '1' }).isRefused, counted], [false, []]);
+    equal(product.checkCommand('write', { firmware: '3' }).isRefused, true);
+    const own = open({ properties: { firmware: 'integer' }, commands: { firmware: { input: 'number' } } });
+    deepEqual(
+      [own.checkCommand('firmware', {}).isRefused, own.checkReport({ firmware: '2' }).value],
+      [true, { firmware: 2 }],
+    );
+  });
+
   it('keeps texts as they were typed', async () => {
     deepEqual(
       await readProductFiles([

@@ -30,7 +30,7 @@ describe("ThingsBoard's protocol", () => {
         ['report', 'lamp/l1', { t: 1 }, 0],
       ],
     );
-    for (const topic of ['v2/t', 'v2/t/p', 'v2/fw/request/1/chunk/0']) {
+    for (const topic of ['v2/t', 'v2/t/p', 'v2/fw/request/1/chunk/x']) {
       equal(hear(topic, '12')[0]?.[0], 'payload-invalid');
     }
     equal(hear('v2/temperature', {})[0]?.[0], 'topic-invalid');

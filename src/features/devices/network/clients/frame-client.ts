@@ -1,4 +1,6 @@
+import { bytesToBase64 } from '../../../../core/base64.js';
 import { ClusterError } from '../../../../core/errors.js';
+import { textToBytes } from '../../../../core/text.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type {
   ClientEnd,
@@ -19,6 +21,8 @@ export interface FrameWire {
   readonly user?: string | undefined;
   /** Leaves when the hook has admitted the client, or when its first message is accepted. */
   readonly stranger?: Stranger | undefined;
+  /** A frame cannot have all bytes, so the parts of files are sent in Base64. */
+  readonly hasDelimiter?: boolean;
   /** Throws as `DeviceClient.send` rejects. */
   write(frame: Uint8Array): void;
   /** Slows the sender down. A wire without a connection cannot. */
@@ -96,7 +100,9 @@ export class FrameClient implements DeviceClient {
     if (this.#isClosed || this.#end !== undefined) {
       throw new ClusterError('unavailable', `${this.remote} has disconnected`);
     }
-    this.#wire.write(this.#context.settings.hasTopics ? messageToLine(message) : message.payload);
+    const isEncoded = message.isBytes === true && this.#wire.hasDelimiter === true;
+    const sent = isEncoded ? { ...message, payload: textToBytes(bytesToBase64(message.payload)) } : message;
+    this.#wire.write(this.#context.settings.hasTopics ? messageToLine(sent) : sent.payload);
     this.#context.counters.sent += 1;
   }
 

@@ -5,8 +5,9 @@ import { valueToCbor } from '../../formats/cbor.js';
 import { findJsonBody } from '../../protocols/payloads.js';
 import { messageToLine } from '../framing/topic-line.js';
 
-/** Numbers of IANA's registry of CoAP Content-Formats. */
-const [text, octets, json, cbor] = [0, 42, 50, 60];
+/** The number of `application/octet-stream` in IANA's registry of CoAP Content-Formats. */
+export const octets = 42;
+const [text, json, cbor] = [0, 50, 60];
 
 const converted: ReadonlyMap<number, TransportMessage['format']> = new Map([
   [cbor, 'cbor'],

@@ -1,6 +1,6 @@
 import type { NamedOption, ParsedPacket } from 'coap-packet';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
-import type { MessageOutcome, RequestRoute } from '../../api/device.js';
+import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
 import type { WaitingCommand } from '../clients/command-box.js';
 import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.js';
 import type { RequestClient } from '../clients/request-client.js';
@@ -10,7 +10,7 @@ import type { DatagramService } from '../clients/socket-component.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { BlockTransfers } from './block-transfers.js';
 import { CoapEndpoint } from './coap-endpoint.js';
-import { type BodyKind, chooseFormat, findFormat, isReadable, writeBody } from './coap-formats.js';
+import { type BodyKind, chooseFormat, findFormat, isReadable, octets, writeBody } from './coap-formats.js';
 import { CoapObserver } from './coap-observer.js';
 import {
   blockBytesMax,
@@ -33,6 +33,11 @@ interface Request {
   /** The size of the blocks that the client takes. */
   readonly size: number;
 }
+
+type Response = NonNullable<TransportMessage['response']>;
+
+/** A body stays in memory until its last block is fetched, for each of many clients. */
+const partBytesMax = 16_384;
 
 /** How the bodies of responses are written. */
 interface Offer extends Pick<Request, 'key' | 'size'> {
@@ -98,7 +103,7 @@ export class CoapService implements DatagramService {
     const payload = block === undefined ? bytes : this.#blocks.upload(request, block, bytes);
     if ('code' in payload) return payload;
     if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize(request.from);
-    const response: { body?: Uint8Array; why?: string } = {};
+    const response: Response = { bytesMax: partBytesMax };
     const finish = (outcome: MessageOutcome): CoapAnswer => {
       if (!isAccepted(outcome)) {
         // The address of a sender can be forged, so a refusal is never much larger than its request.
@@ -107,7 +112,7 @@ export class CoapService implements DatagramService {
           outcome === 'payload-invalid' && this.#context.settings.isJson === true && !isReadable(format);
         return isForeign ? { code: '4.15' } : answer;
       }
-      const answer = this.#toResponse(request, response.body);
+      const answer = this.#toResponse(request, response);
       return block === undefined ? answer : withOptions(answer, blockOption('Block1', block));
     };
     const outcome = client.onMessage({
@@ -121,9 +126,13 @@ export class CoapService implements DatagramService {
     return typeof outcome === 'string' ? finish(outcome) : outcome.then(finish);
   }
 
-  #toResponse(request: Request, payload: Uint8Array | undefined): CoapAnswer {
+  #toResponse(request: Request, { body: payload, isBytes }: Response): CoapAnswer {
     const code = request.packet.code === get ? content : '2.04';
     if (payload === undefined || payload.length === 0) return { code };
+    if (isBytes === true) {
+      // The copy does not keep a larger buffer in memory while the client fetches its blocks.
+      return this.#blocks.offer(request.key, { code, body: new Uint8Array(payload), format: octets }, request.size);
+    }
     const offer = this.#findOffer(request, false);
     if (offer === undefined) return notAcceptable;
     const { key, size, format, kind } = offer;

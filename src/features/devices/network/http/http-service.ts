@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { emptyBytes } from '../../../../core/bytes.js';
 import { after } from '../../../../core/clock.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
@@ -9,7 +10,7 @@ import {
   isAccepted,
 } from '../clients/component-context.js';
 import type { RequestClient } from '../clients/request-client.js';
-import { RequestClients } from '../clients/request-clients.js';
+import { type Credentials, RequestClients } from '../clients/request-clients.js';
 import { withRouteLogin } from '../clients/request-route.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { ByteWindow } from '../framing/byte-window.js';
@@ -17,6 +18,8 @@ import { noHeaders } from '../framing/topic-line.js';
 import { ConnectionStream } from './connection-stream.js';
 import { findQuery, HttpFront, pipelinedMax, readCredentials, turnAway } from './http-front.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+
+type Answer = NonNullable<TransportMessage['response']>;
 
 interface Exchange {
   readonly stream: ConnectionStream;
@@ -94,10 +97,12 @@ export class HttpService implements ConnectionService {
     const { settings } = this.#context;
     const route = findRoute(request, path, settings);
     const credentials = readCredentials(request, stream.connection, settings.proxies);
-    const found = this.#clients.find(withRouteLogin(credentials, route, settings));
+    const login = withRouteLogin(credentials, route, settings);
+    const found = this.#clients.find(login);
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
     stream.stranger.leave();
+    if (route.payloadAt !== undefined) return this.#download(exchange, login, route.topic, route.payloadAt);
     if (method === 'GET' && route.payload === undefined) return this.#poll(exchange, client, route);
     const format = findFormat(request);
     return this.#push(response, client, { topic: route.topic, payload: route.payload ?? payload, format });
@@ -108,12 +113,42 @@ export class HttpService implements ConnectionService {
     client: RequestClient,
     { topic, payload, format }: Pick<TransportMessage, 'topic' | 'payload' | 'format'>,
   ): Promise<void> {
-    const answer: { body?: Uint8Array; why?: string } = {};
+    const answer: Answer = {};
     const outcome = await client.onMessage({ topic, payload, format, qos: 1, headers: noHeaders, response: answer });
     if (!isAccepted(outcome)) return refuse(response, outcome, answer.why);
     response.statusCode = answer.body === undefined ? 204 : 200;
-    if ((answer.body?.length ?? 0) > 0) this.#nameFormat(response);
+    if (answer.isBytes === true) response.setHeader('content-type', bytesType);
+    else if ((answer.body?.length ?? 0) > 0) this.#nameFormat(response);
     response.end(answer.body);
+  }
+
+  /** Each part is a message of its own, so a slow reader holds one part, and a revoked one gets no more. */
+  async #download(
+    { stream, response }: Exchange,
+    login: Credentials,
+    topic: string,
+    payloadAt: NonNullable<RequestRoute['payloadAt']>,
+  ): Promise<void> {
+    const { pollMs, firstMessageMs } = this.#context.settings;
+    let size: number | undefined;
+    for (let offset = 0; stream.writable; offset += downloadPartBytes) {
+      stream.deadline.allow(pollMs + firstMessageMs);
+      const client = await this.#clients.find(login);
+      const answer: Answer = {};
+      const payload = payloadAt(offset, downloadPartBytes);
+      const message = { topic, payload, qos: 1, headers: noHeaders, response: answer } as const;
+      const outcome = typeof client === 'string' ? client : await client.onMessage(message);
+      const { body = emptyBytes, fileBytes = 0, why } = answer;
+      if (outcome !== 'taken' || (size ?? fileBytes) !== fileBytes) {
+        // After the head, only a body that is too short can tell the client.
+        return size === undefined ? refuse(response, outcome, why) : void stream.destroy();
+      }
+      if (size === undefined) response.writeHead(200, { 'content-type': bytesType, 'content-length': fileBytes });
+      size = fileBytes;
+      if (offset + body.length >= size) return void response.end(body);
+      await writeAll(stream, response, body);
+    }
+    return undefined;
   }
 
   #nameFormat(response: ServerResponse): void {
@@ -163,6 +198,18 @@ export class HttpService implements ConnectionService {
   }
 }
 
+/** Resolves when the connection has taken the bytes, or has ended. */
+function writeAll(stream: ConnectionStream, response: ServerResponse, bytes: Uint8Array): Promise<void> {
+  return new Promise((resolve) => {
+    if (stream.destroyed) return resolve();
+    stream.once('close', resolve);
+    return void response.write(bytes, () => {
+      stream.off('close', resolve);
+      resolve();
+    });
+  });
+}
+
 function refuse(response: ServerResponse, outcome: MessageOutcome | 'bad-credentials', why?: string): void {
   response.statusCode = statuses[outcome] ?? 503;
   response.setHeader('content-type', 'text/plain; charset=utf-8');
@@ -196,6 +243,9 @@ function findTopic(url: string): string | undefined {
   }
 }
 
+const bytesType = 'application/octet-stream';
+/** A slow device must read this much before the deadline of its connection. */
+const downloadPartBytes = 65_536;
 const methods = ['GET', 'POST', 'PUT'];
 const formats = new Map<string | undefined, TransportMessage['format']>([
   ['application/cbor', 'cbor'],

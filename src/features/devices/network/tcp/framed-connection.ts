@@ -28,6 +28,7 @@ export function frameConnection(
     remote,
     user,
     stranger,
+    hasDelimiter: framing.delimiter !== undefined,
     write: (frame) => {
       const bytes = framer.wrap(frame);
       if (bytes === undefined) throw new ClusterError('invalid-value', 'the message contains the delimiter of frames');

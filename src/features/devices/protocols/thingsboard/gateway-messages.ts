@@ -3,6 +3,7 @@ import { textToBytes } from '../../../../core/text.js';
 import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
 import { ChildProducts } from '../child-products.js';
 import { isName, payloadFault } from '../payloads.js';
+import { toSharedAttributes } from './firmware-messages.js';
 import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.js';
 
 /** The product of devices for which nobody names one. */
@@ -86,9 +87,12 @@ function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Bo
     { kind: 'online', ...origin },
     {
       kind: 'more',
-      needs: { device, via },
+      needs: { device, via, asks: { kind: 'attributes' } },
       read: (facts) => {
-        const values = { ...pickKeys(facts?.properties, clientKeys), ...pickKeys(facts?.settings, sharedKeys) };
+        const values = {
+          ...pickKeys(facts?.properties, clientKeys),
+          ...pickKeys(toSharedAttributes(facts), sharedKeys),
+        };
         const [value] = Object.values(values);
         const found = isSingle || value === undefined ? { value } : { values };
         return answerWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...found });

@@ -16,6 +16,7 @@ import type {
 } from '../../api/device.js';
 import { findName, nameToRef } from '../../directory/device-name.js';
 import { isName, payloadFault, valueToPayload } from '../payloads.js';
+import { FirmwareMessages, toSharedAttributes } from './firmware-messages.js';
 import { answerWith, gatewayBase, GatewayMessages, usualProduct } from './gateway-messages.js';
 import { type Body, findKeys, findLooseJson, findReports, pickKeys } from './thingsboard-payloads.js';
 import {
@@ -33,6 +34,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   readonly filters: readonly string[] = ['v1/devices/me/#', 'v1/gateway/#', 'v2/t/#', 'v2/a/#', 'v2/r/#'];
   readonly isJson = true;
   readonly #gateways: GatewayMessages;
+  readonly #firmware = new FirmwareMessages();
   /** A client gets each kind of message in the form in which it has subscribed. */
   readonly #forms = new WeakMap<DeviceClient, Partial<Record<keyof TopicForm, TopicForm>>>();
 
@@ -40,10 +42,15 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     this.#gateways = new GatewayMessages(clock);
   }
 
-  decode({ topic, payload, response }: TransportMessage, client: DeviceClient): Decoded {
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    const { topic, payload, response } = message;
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
     const device = findDevice(client);
     if (device === undefined) return payloadFault('a device of ThingsBoard gives its access token as the user name');
+    if (topic.startsWith('v2/fw/')) {
+      const asked = this.#firmware.decode(message, client, device);
+      return 'fault' in asked ? { ...asked, sender: device } : asked;
+    }
     const body = findLooseJson(payload);
     const decoded = topic.startsWith(gatewayBase)
       ? this.#gateways.decode(client, device, topic.slice(gatewayBase.length), body)
@@ -98,7 +105,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     if (topic === 'v1/devices/me/claim') return { kind: 'event', device, event: 'claim', data: body };
     const found = findDeviceTopic(topic);
     if (found === undefined || found.what === 'attributesResponse') {
-      return payloadFault(`${topic} is not served here; protobuf and firmware files are missing`);
+      return payloadFault(`${topic} is not served here; protobuf is missing`);
     }
     const { what, id } = found;
     if (what === 'rpcResponse') return { kind: 'reply', device, commandId: id, success: true, output: body };
@@ -119,17 +126,17 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     return answerWith(this.#topicOf(client, 'rpcResponse', form) + id, { error: 'this server names no limits' });
   }
 
-  /** Shared attributes are the settings of the device, and client attributes are its latest values. */
+  /** Shared attributes are the settings, the wanted values and the update of the device, and client attributes are its latest values. */
   #onAsk(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
     const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
     const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
     return {
       kind: 'more',
-      needs: { device },
+      needs: { device, asks: { kind: 'attributes' } },
       read: (facts) => {
         const parts = Object.entries({
           client: pickKeys(facts?.properties, clientKeys ?? unnamed),
-          shared: pickKeys(facts?.settings, sharedKeys ?? unnamed),
+          shared: pickKeys(toSharedAttributes(facts), sharedKeys ?? unnamed),
         }).filter(([, values]) => Object.keys(values).length > 0);
         return answerWith(this.#topicOf(client, 'attributesResponse', form) + id, Object.fromEntries(parts));
       },

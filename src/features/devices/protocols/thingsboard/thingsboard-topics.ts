@@ -1,5 +1,6 @@
 import { textToBytes } from '../../../../core/text.js';
 import type { DeviceRequest, RequestRoute } from '../../api/device.js';
+import { downloadTopic } from './firmware-messages.js';
 
 /** The topics of one form of the device API. Those that end with a slash get the id of a request. */
 export interface TopicForm {
@@ -53,7 +54,7 @@ const byStart = new Map(
 
 /** Whether a topic or filter belongs to the device API or the gateway API. */
 export function isThingsBoardTopic(topic: string): boolean {
-  return /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[ta](?:\/[jp])?$|(?:[ar]\/re[qs]|fw\/(?:request|response))\/))/.test(
+  return /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[ta](?:\/[jp])?$|(?:[ar]\/re[qs]|fw\/(?:request|response))\/|fw\/error$))/.test(
     topic,
   );
 }
@@ -79,6 +80,17 @@ export function findThingsBoardRoute({ path, method, findQuery }: DeviceRequest)
     const keys = { clientKeys: findQuery('clientKeys'), sharedKeys: findQuery('sharedKeys') };
     return { ...route, topic: `${longForm.attributesRequest}0`, payload: textToBytes(JSON.stringify(keys)) };
   }
+  if (what === 'firmware' && method === 'fetch') return { ...route, ...toDownload(findQuery) };
   const topic = what === 'rpc' ? `${me}/rpc/request` : `${me}/${what.replace(/\/updates$/, '')}`;
   return { ...route, topic, waitMs: Number(findQuery('timeout') ?? 0) || Infinity };
+}
+
+/** Without a size the device gets the whole file. */
+function toDownload(findQuery: DeviceRequest['findQuery']): RequestRoute {
+  const [title, version] = [findQuery('title'), findQuery('version')];
+  const payloadAt = (offset: number, length: number): Uint8Array =>
+    textToBytes(JSON.stringify({ title, version, offset, length }));
+  const size = Number(findQuery('size') ?? 0);
+  const payload = payloadAt(size * Number(findQuery('chunk') ?? 0), size);
+  return { topic: downloadTopic, payload, ...(size === 0 && { payloadAt }) };
 }

@@ -1,0 +1,50 @@
+import { isRecord } from '../../../config/faults.js';
+import { textToBytes } from '../../../core/text.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.js';
+import type { ServiceQuestion } from '../api/service-questions.js';
+
+/** What can stand behind `{product}/{device}/ask/`. */
+export const questionNames: ReadonlySet<string> = new Set(['wanted', 'file', 'firmware']);
+
+/** An answer repeats the id. */
+const idLengthMax = 128;
+const ticketLengthMax = 4096;
+
+/** Reads a question of the JSON protocol. Its answer has the topic as the device knows it. */
+export function decodeQuestion(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
+  if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a question is a JSON object, such as {"id":"1"}' };
+  const { id } = input;
+  if (id !== undefined && typeof id !== 'number' && (typeof id !== 'string' || id.length > idLengthMax)) {
+    return { fault: 'payload-invalid', why: `the id of a question is a text of up to ${idLengthMax} characters` };
+  }
+  const asks = readInput(name, input);
+  if ('fault' in asks) return asks;
+  const topic = `${toOwnName(device.product)}/${device.id}/answer/${name}`;
+  return { kind: 'more', needs: { device, asks }, read: (facts) => (facts ? toAnswer(topic, id, facts) : []) };
+}
+
+function readInput(name: string, input: Readonly<Record<string, unknown>>): ServiceQuestion | DeviceFault {
+  if (name === 'wanted' || name === 'firmware') return { kind: name };
+  const { ticket, offset = 0, length } = input;
+  if (typeof ticket === 'string' && ticket.length <= ticketLengthMax && isCount(offset) && isCount(length)) {
+    if (length > 0) return { kind: 'file', ticket, offset, length };
+  }
+  return { fault: 'payload-invalid', why: 'ask for a file with a ticket, an offset from 0 and a length from 1' };
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+}
+
+function toAnswer(topic: string, id: unknown, { error, part, wanted, firmware }: DirectoryAnswer): Decoded {
+  const message = { qos: 0, headers: {}, isAnswer: true } as const;
+  if (part !== undefined) {
+    return {
+      kind: 'send',
+      message: { ...message, topic: `${topic}/${part.offset}`, payload: part.bytes, isBytes: true },
+    };
+  }
+  const answer = error === undefined ? { id, output: wanted ?? firmware ?? null } : { id, error };
+  return { kind: 'send', message: { ...message, topic, payload: textToBytes(JSON.stringify(answer)) } };
+}

@@ -1,0 +1,86 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { within } from '../../../core/time/waiting.js';
+
+/** What the questions of all devices of a node may use together. */
+export const questionLimits = {
+  runningMax: 256,
+  bytesMax: 32 * 1024 * 1024,
+  waitingMax: 20_000,
+  /** Running and waiting. Only requests can be more than one, because a connection asks one question after the other. */
+  perDeviceMax: 8,
+  /** For the wait, and again for the answer. */
+  timeoutMs: 10_000,
+} as const;
+
+interface Waiting {
+  readonly bytes: number;
+  readonly begin: () => void;
+}
+
+/** Lets a limited number of questions run, in the order of their arrival. */
+export class QuestionRoom {
+  readonly #clock: Clock;
+  readonly #waiting = new Set<Waiting>();
+  readonly #byAsker = new Map<string, number>();
+  #running = 0;
+  #bytes = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** `bytes` is the most that the answer can have. Rejects with `overloaded` or `deadline-exceeded`, and like `work`. */
+  async run<T>(asker: string, bytes: number, work: () => Promise<T>): Promise<T> {
+    const open = this.#byAsker.get(asker) ?? 0;
+    if (open >= questionLimits.perDeviceMax || this.#waiting.size >= questionLimits.waitingMax) throw tooMany();
+    this.#byAsker.set(asker, open + 1);
+    try {
+      await this.#enter(bytes);
+      try {
+        return await within(this.#clock, questionLimits.timeoutMs, work());
+      } finally {
+        this.#running -= 1;
+        this.#bytes -= bytes;
+        this.#proceed();
+      }
+    } finally {
+      const left = (this.#byAsker.get(asker) ?? 1) - 1;
+      if (left === 0) this.#byAsker.delete(asker);
+      else this.#byAsker.set(asker, left);
+    }
+  }
+
+  #enter(bytes: number): Promise<void> {
+    const clock = this.#clock;
+    return new Promise((resolve, reject) => {
+      const cancel = clock.setTimer(after(clock.now(), questionLimits.timeoutMs), () => {
+        this.#waiting.delete(waiting);
+        reject(tooMany());
+        this.#proceed();
+      });
+      const begin = (): void => {
+        cancel();
+        // An answer from memory would start the next question in the same callback, and so on for all that wait.
+        clock.afterTurn(resolve);
+      };
+      const waiting = { bytes, begin };
+      this.#waiting.add(waiting);
+      this.#proceed();
+    });
+  }
+
+  #proceed(): void {
+    for (const waiting of this.#waiting) {
+      if (this.#running >= questionLimits.runningMax || this.#bytes + waiting.bytes > questionLimits.bytesMax) return;
+      this.#waiting.delete(waiting);
+      this.#running += 1;
+      this.#bytes += waiting.bytes;
+      waiting.begin();
+    }
+  }
+}
+
+function tooMany(): ClusterError {
+  return new ClusterError('overloaded', 'too many questions are open: ask again in a few seconds');
+}

@@ -1,0 +1,98 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import type { DeviceServices, FilePart } from '../api/device-services.js';
+import type { DeviceRef, DirectoryAnswer } from '../api/device.js';
+import type { ServiceQuestion } from '../api/service-questions.js';
+import { orderKeyOf } from './online-devices.js';
+import { QuestionRoom } from './question-room.js';
+
+/** The most bytes of a file that one question gets. */
+const partBytesMax = 256 * 1024;
+/** Clients of ThingsBoard ask for the whole firmware in one message, unless their program names a size. */
+const wholeBytesMax = 8 * 1024 * 1024;
+/** What an answer counts that has no part of a file. */
+const usualBytes = 32 * 1024;
+
+/** What the answers of a node need. */
+export interface ServiceAnswersDeps {
+  readonly clock: Clock;
+  /** It is called at the first question, so that other nodes load none of the services. */
+  readonly load: () => Promise<readonly Partial<DeviceServices>[]>;
+  readonly reportDrop: (device: DeviceRef, why: string) => void;
+}
+
+type Question<Kind> = Extract<ServiceQuestion, { readonly kind: Kind }>;
+
+/** Answers the questions of devices from `DeviceServices`, for all gateways of a node. */
+export class ServiceAnswers {
+  readonly #deps: ServiceAnswersDeps;
+  readonly #room: QuestionRoom;
+  #loading: Promise<DeviceServices> | undefined;
+
+  constructor(deps: ServiceAnswersDeps) {
+    this.#deps = deps;
+    this.#room = new QuestionRoom(deps.clock);
+  }
+
+  /** `bytesMax` is the largest part that the transport carries. Rejects with a `ClusterError`, or like a faulty service. */
+  async answer(device: DeviceRef, question: ServiceQuestion, bytesMax: number): Promise<DirectoryAnswer> {
+    if (question.kind === 'attributes') return this.#readAttributes(device);
+    if (question.kind === 'firmware-part') return { part: await this.#readFirmware(device, question, bytesMax) };
+    if (question.kind === 'wanted') return { wanted: await this.#run(device, 0, (all) => all.wanted(device)) };
+    if (question.kind !== 'file') return { firmware: await this.#run(device, 0, (all) => all.firmware(device)) };
+    const { ticket, offset, length } = question;
+    checkLength(length, Math.min(bytesMax, partBytesMax));
+    return { part: await this.#run(device, length, (all) => all.file(device, { ticket, offset, length })) };
+  }
+
+  /** Settings and latest values must not depend on a service. What is missing here reaches the device as a command. */
+  async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
+    const skip = (error: unknown): undefined =>
+      void this.#deps.reportDrop(device, `its attributes lack wanted values or an update: ${errorText(error)}`);
+    const [wanted, firmware] = await Promise.all([
+      this.#run(device, 0, (all) => all.wanted(device)).catch(skip),
+      this.#run(device, 0, (all) => all.firmware(device)).catch(skip),
+    ]);
+    return { wanted, firmware };
+  }
+
+  async #readFirmware(device: DeviceRef, question: Question<'firmware-part'>, bytesMax: number): Promise<FilePart> {
+    const order = await this.#run(device, 0, (all) => all.firmware(device));
+    if (order === undefined) throw new ClusterError('not-found', 'the device has no open update');
+    const { ticket, size: fileBytes } = order;
+    const { offset, length: asked = fileBytes, title = order.title, version = order.version } = question;
+    if (title !== order.title || version !== order.version) {
+      throw new ClusterError('invalid-value', 'the open update has another title or version');
+    }
+    const length = Math.min(asked, fileBytes - offset);
+    if (length <= 0) return { bytes: emptyBytes, offset, fileBytes };
+    checkLength(length, Math.min(bytesMax, wholeBytesMax));
+    return this.#run(device, length, async (all) => {
+      const bytes = new Uint8Array(length);
+      for (let done = 0; done < length; done += partBytesMax) {
+        const wish = { ticket, offset: offset + done, length: Math.min(partBytesMax, length - done) };
+        const part = await all.file(device, wish);
+        if (part.bytes.length !== wish.length) throw new ClusterError('damaged', 'the file is not that of the update');
+        bytes.set(part.bytes, done);
+      }
+      return { bytes, offset, fileBytes };
+    });
+  }
+
+  #run<T>(device: DeviceRef, bytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
+    this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...withoutFeatures }, ...parts));
+    const loading = this.#loading;
+    return this.#room.run(orderKeyOf(device), Math.max(bytes, usualBytes), () => loading.then(work));
+  }
+}
+
+const withoutFeatures: DeviceServices = {
+  wanted: async () => ({ version: 0, values: {} }),
+  file: () => Promise.reject(new ClusterError('not-found', 'this node serves no files')),
+  firmware: async () => undefined,
+};
+
+function checkLength(length: number, most: number): void {
+  if (length > most) throw new ClusterError('too-large', `ask for at most ${most} bytes at a time`);
+}

@@ -1,0 +1,75 @@
+import { bytesToText, textToBytes } from '../../../../core/text.js';
+import { readField } from '../../../../core/errors.js';
+import type { FirmwareFacts } from '../../api/service-questions.js';
+import type { Decoded, DeviceClient, DeviceRef, DirectoryAnswer, TransportMessage } from '../../api/device.js';
+import { findJsonBody, payloadFault } from '../payloads.js';
+import type { Body } from './thingsboard-payloads.js';
+
+/** The topic of a download by HTTP or CoAP. Its payload is JSON with `title`, `version`, `offset` and `length`. */
+export const downloadTopic = 'v2/fw/request/download';
+
+/** The shared attributes that announce an update. */
+function orderToAttributes({ title, version, size, sha256 }: FirmwareFacts): Body {
+  return {
+    fw_title: title,
+    fw_version: version,
+    fw_tag: `${title} ${version}`,
+    fw_size: size,
+    fw_checksum_algorithm: 'SHA256',
+    fw_checksum: sha256,
+  };
+}
+
+/** The shared attributes of a device: its settings, its wanted values and its open update. The later ones count. */
+export function toSharedAttributes({ settings, wanted, firmware }: DirectoryAnswer = {}): Body {
+  return { ...settings, ...wanted?.values, ...(firmware && orderToAttributes(firmware)) };
+}
+
+/** The requests of devices for the chunks of their firmware. */
+export class FirmwareMessages {
+  /** A device need name the size of its chunks only once for each request id. */
+  readonly #sizes = new WeakMap<DeviceClient, { readonly id: string; readonly size: number }>();
+
+  decode({ topic, payload, response }: TransportMessage, client: DeviceClient, device: DeviceRef): Decoded {
+    if (topic === downloadTopic && response !== undefined) return decodeDownload(device, findJsonBody(payload));
+    const [, id, chunk] = /^v2\/fw\/request\/(\d{1,16})\/chunk\/(\d{1,9})$/.exec(topic) ?? [];
+    const text = payload.length > 16 ? undefined : bytesToText(payload).trim();
+    if (id === undefined || text === undefined || !/^\d{0,9}$/.test(text)) {
+      return payloadFault('ask on v2/fw/request/ID/chunk/NUMBER, with the size of a chunk as the payload');
+    }
+    const last = this.#sizes.get(client);
+    const size = Number(text) || (last?.id === id ? last.size : 0);
+    this.#sizes.set(client, { id, size });
+    const asks = { kind: 'firmware-part', offset: size * Number(chunk), length: size || undefined } as const;
+    const answerTopic = `v2/fw/response/${id}/chunk/${Number(chunk)}`;
+    return { kind: 'more', needs: { device, asks }, read: (facts) => toAnswer(answerTopic, facts) };
+  }
+}
+
+function decodeDownload(device: DeviceRef, body: unknown): Decoded {
+  const [title, version, offset, length] = ['title', 'version', 'offset', 'length'].map((name) =>
+    readField(body, name),
+  );
+  if (typeof title !== 'string' || typeof version !== 'string' || !isCount(offset) || !isCount(length)) {
+    return payloadFault('give title and version, and whole numbers as size and chunk');
+  }
+  const asks = { kind: 'firmware-part', title, version, offset, length: length || undefined } as const;
+  return { kind: 'more', needs: { device, asks }, read: (facts) => toAnswer('', facts) };
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+}
+
+/** ThingsBoard sends both without a look at the subscriptions. */
+function toAnswer(topic: string, { part, error }: DirectoryAnswer = {}): Decoded {
+  const message = { qos: 0, headers: {}, isAnswer: true, isPushed: true } as const;
+  if (error !== undefined) {
+    return { kind: 'send', message: { ...message, topic: 'v2/fw/error', payload: textToBytes(error.message) } };
+  }
+  if (part === undefined) return [];
+  return {
+    kind: 'send',
+    message: { ...message, topic, payload: part.bytes, isBytes: true, fileBytes: part.fileBytes },
+  };
+}

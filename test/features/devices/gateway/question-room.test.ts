@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../../src/core/errors.js';
+import { sleep } from '../../../../src/core/time/waiting.js';
+import { questionLimits, QuestionRoom } from '../../../../src/features/devices/gateway/question-room.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+
+/** Asks all questions at once. Each takes `workMs`. */
+async function ask(askers: readonly string[], bytes: number, workMs = 10): Promise<{ most: number; ends: unknown[] }> {
+  const cluster = new SimCluster(1, []);
+  const clock = cluster.simulator;
+  const room = new QuestionRoom(clock);
+  let [running, most] = [0, 0];
+  const work = async (): Promise<string> => {
+    running += 1;
+    most = Math.max(most, running);
+    await sleep(clock, workMs);
+    running -= 1;
+    return 'answered';
+  };
+  const all = askers.map((asker) => room.run(asker, bytes, work).catch((error: unknown) => readField(error, 'code')));
+  const ends = await cluster.settle(Promise.all(all));
+  return { most, ends };
+}
+
+const many = (length: number): string[] => Array.from({ length }, (_, index) => `p/${index}`);
+
+describe('QuestionRoom', () => {
+  it('lets questions wait above its limits of number and bytes', async () => {
+    const small = await ask(many(600), 1);
+    assert.deepEqual([small.most, new Set(small.ends)], [questionLimits.runningMax, new Set(['answered'])]);
+    const large = await ask(many(20), questionLimits.bytesMax / 4);
+    assert.deepEqual([large.most, new Set(large.ends)], [4, new Set(['answered'])]);
+  });
+
+  it('refuses too many questions of one device, and serves the next device', async () => {
+    const { ends } = await ask([...Array.from({ length: questionLimits.perDeviceMax + 1 }, () => 'p/1'), 'p/2'], 1);
+    assert.deepEqual(ends.slice(-3), ['answered', 'overloaded', 'answered']);
+  });
+
+  it('refuses a question that has waited too long', async () => {
+    const { ends } = await ask(many(3), questionLimits.bytesMax, 6000);
+    assert.deepEqual(ends, ['answered', 'answered', 'overloaded']);
+  });
+});
