@@ -12,6 +12,8 @@ export interface Revocation {
   readonly endsWills?: boolean;
   /** The program of this node has replaced a secret, which one of its hooks may do for the very login that it checks. */
   readonly isByProgram?: boolean;
+  /** An old secret has ended. Logins with a secret from this time on go on. */
+  readonly sparesSinceMs?: number;
   /** Set if this node hears of the change late. The name may have logged in again since, and what those logins have stored stays. */
   readonly late?: LateChange | undefined;
   /** A right was taken away. Gives the rights at the time of the call: a session ends if they still refuse it a while later. */
@@ -76,6 +78,8 @@ interface Last {
   readonly revocation: Revocation;
   /** The count of the last one that was not by the program, or 0. */
   readonly countOfOthers: number;
+  /** If this one spares some logins: the last one that spared none. */
+  readonly firm: Last | undefined;
 }
 
 /** Ends principals by their name. A name costs memory only while somebody listens to it, or shortly after it was revoked. */
@@ -90,15 +94,18 @@ export class Revocations {
     return this.#count;
   }
 
-  /** The signal for a login that began when `count` was `since`. */
-  signalOf(name: string, since: number = this.#count): RevokedSignal {
-    return new NameSignal(this, name, since);
+  /** The signal for a login that began when `count` was `since`. `secretSinceMs` is when its secret was made, if that is known. */
+  signalOf(name: string, since: number = this.#count, secretSinceMs?: number): RevokedSignal {
+    return new NameSignal(this, name, since, secretSinceMs);
   }
 
   revoke(name: string, revocation: Revocation): void {
     this.#count += 1;
-    const countOfOthers = revocation.isByProgram === true ? (this.#last.get(name)?.countOfOthers ?? 0) : this.#count;
-    this.#last.set(name, { count: this.#count, revocation, countOfOthers });
+    const last = this.#last.get(name);
+    const countOfOthers = revocation.isByProgram === true ? (last?.countOfOthers ?? 0) : this.#count;
+    const lastFirm = last?.revocation.sparesSinceMs === undefined ? last : last.firm;
+    const firm = revocation.sparesSinceMs === undefined ? undefined : lastFirm;
+    this.#last.set(name, { count: this.#count, revocation, countOfOthers, firm });
     const handles = this.#handles.get(name) ?? [];
     this.#handles.delete(name);
     this.#listeners.tell([name, revocation]);
@@ -110,9 +117,10 @@ export class Revocations {
     return this.#listeners.add(([name, revocation]) => listener(name, revocation));
   }
 
-  /** The last revocation of a name, if it came after `since`. */
-  find(name: string, since: number): Revocation | undefined {
-    const last = this.#last.get(name);
+  /** The last revocation of a name that does not spare the login, if it came after `since`. */
+  find(name: string, since: number, secretSinceMs?: number): Revocation | undefined {
+    const newest = this.#last.get(name);
+    const last = newest !== undefined && spares(newest.revocation, secretSinceMs) ? newest.firm : newest;
     return last !== undefined && last.count > since ? last.revocation : undefined;
   }
 
@@ -134,13 +142,19 @@ export class Revocations {
 
 const namesMax = 100_000;
 
+function spares({ sparesSinceMs = Infinity }: Revocation, secretSinceMs = -Infinity): boolean {
+  return secretSinceMs >= sparesSinceMs;
+}
+
 class NameSignal implements RevokedSignal {
   readonly #all: Revocations;
   readonly #name: string;
+  readonly #secretSinceMs: number | undefined;
   #seen: number;
   #reason: Revocation | undefined;
 
-  constructor(all: Revocations, name: string, since: number) {
+  constructor(all: Revocations, name: string, since: number, secretSinceMs: number | undefined) {
+    this.#secretSinceMs = secretSinceMs;
     this.#all = all;
     this.#name = name;
     this.#seen = since;
@@ -149,7 +163,7 @@ class NameSignal implements RevokedSignal {
   /** Every message asks, so the name is looked up only after a revocation. */
   get reason(): Revocation | undefined {
     if (this.#seen !== this.#all.count) {
-      this.#reason ??= this.#all.find(this.#name, this.#seen);
+      this.#reason ??= this.#all.find(this.#name, this.#seen, this.#secretSinceMs);
       this.#seen = this.#all.count;
     }
     return this.#reason;
@@ -161,8 +175,16 @@ class NameSignal implements RevokedSignal {
 
   listen(handle: (reason: Revocation) => void): Unlisten {
     const { reason } = this;
-    if (reason === undefined) return this.#all.once(this.#name, handle);
-    handle(reason);
-    return () => undefined;
+    if (reason !== undefined) {
+      handle(reason);
+      return () => undefined;
+    }
+    if (this.#secretSinceMs === undefined) return this.#all.once(this.#name, handle);
+    const hear = (revocation: Revocation): void => {
+      if (spares(revocation, this.#secretSinceMs)) unlisten = this.#all.once(this.#name, hear);
+      else handle(revocation);
+    };
+    let unlisten = this.#all.once(this.#name, hear);
+    return () => unlisten();
   }
 }

@@ -1,4 +1,5 @@
 import type { ConnectAttempt, DeviceRef } from '../devices/api/device.js';
+import type { LoginPass } from '../devices/api/login-pass.js';
 
 /** What a client of a broker may do. Without a function everything is allowed. The functions MUST be fast. */
 export interface BrokerRights {
@@ -18,6 +19,8 @@ export interface BrokerGrant extends BrokerRights {
   readonly untilMs?: number;
   /** Whether the client may speak for a device. Without it, the rights for its topics decide. */
   readonly allows?: (device: DeviceRef) => boolean;
+  /** As `devices.authenticate` gives it. */
+  readonly pass?: LoginPass | undefined;
   /** Replaces the option of this name for this client. */
   readonly packetsPerSecondMax?: number;
   /** Replaces the option of this name for this client. */

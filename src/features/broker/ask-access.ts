@@ -8,7 +8,7 @@ import {
   type BrokerGrant,
   nextLogin,
 } from './access.js';
-import type { Login, LoginAnswer } from './access/admitted.js';
+import type { Admitted, Login, LoginAnswer } from './access/admitted.js';
 import { Principal } from '../../cluster/access/principal.js';
 
 /** Asks the hook of a program. Whatever it returns or throws, the result is an admission or a refusal. */
@@ -19,9 +19,13 @@ export async function askAccess(
 ): Promise<LoginAnswer> {
   const answer = await ask(() => authenticate(attempt), attempt, logger);
   if (readField(answer, 'kind') === 'next') return nextLogin;
-  const principal = readField(answer, 'principal');
-  if (principal instanceof Principal) return { kind: 'admitted', principal };
+  // Only a built-in login can make a principal.
+  if (isAdmitted(answer)) return answer;
   return isAdmission(answer) ? guard(answer, attempt, logger) : refuse(answer, attempt, logger);
+}
+
+function isAdmitted(answer: unknown): answer is Admitted {
+  return readField(answer, 'principal') instanceof Principal && readField(answer, 'kind') === 'admitted';
 }
 
 /** Asks an exchange of enhanced authentication for its next step, in the same way. */
@@ -87,7 +91,8 @@ function guard(
   const guarded: { -readonly [Name in keyof BrokerGrant]: BrokerGrant[Name] } & { kind: 'admitted' } = {
     kind: 'admitted',
   };
-  const { user } = admission;
+  const { user, pass } = admission;
+  if (pass !== undefined) guarded.pass = pass;
   if (user !== undefined) guarded.user = user;
   for (const name of numbers) {
     const amount = admission[name];

@@ -135,6 +135,8 @@ export class IncomingMessages {
     const { qos, packetId, retain } = packet;
     const delayed = findDelayedTopic(whole, context.clock.wallMs());
     if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, whole);
+    // A client that may have no session has proved too little to leave messages behind.
+    if (!this.#deps.principal.hasAny('mqtt-session')) return this.#refuse(packet, codes.notAuthorized, whole);
     const { topic, delayMs } = delayed;
     const outcome =
       this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic, true), delayMs, packetId);

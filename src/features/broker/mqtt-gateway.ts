@@ -9,7 +9,7 @@ import { read } from '../../config/read.js';
 import { mqttGatewayFields, type mqttGatewayLimits, type MqttGatewayOptions } from './options.js';
 import { guessesOf } from '../../host/node-guesses.js';
 import { limitGuesses } from '../devices/api/limit-guesses.js';
-import { refuseRevoked } from '../devices/api/refuse-revoked.js';
+import { openDeviceLogin } from '../devices/api/provisioning.js';
 import { findRemoteIp, isInRange } from '../../core/ip-range.js';
 import type { HostParts } from '../../host/host-parts.js';
 import type { Connections } from '../../io/transport/connections.js';
@@ -29,7 +29,7 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
       proxyProtocol === undefined ? parts.deviceConnections : await behindProxies(parts, proxyProtocol, rest);
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { MqttServer } = await import('./gateway/mqtt-server.js');
-    const check = rest.authenticate && refuseRevoked(node, rest.authenticate);
+    const check = rest.authenticate && openDeviceLogin(node, rest.authenticate);
     const limited = check && { authenticate: limitGuesses(guessesOf(node), 'mqtt', check) };
     return new MqttServer(
       { connections, clock, random: random.fork('mqtt'), logger, metrics },

@@ -1,9 +1,10 @@
 import type { CancelToken } from '../../core/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
+import type { SecretRotations } from './api/rotations.js';
 import type { Duration } from '../../config/units.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
-export interface Devices {
+export interface Devices extends SecretRotations {
   /** State and directory entry. A device that nobody has seen is `unknown`. */
   get(device: DeviceName): Promise<DeviceInfo>;
   /** One page of devices, sorted by name across all pages. */

@@ -28,7 +28,7 @@ function createApi(host: FeatureHost): Devices {
   const load = (): Promise<Devices> => loadDevices(host);
   return {
     ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'read']),
-    ...callLater(load, ['history', 'log']),
+    ...callLater(load, ['history', 'log', 'rotate', 'rotateProduct']),
     put: async (device, entry) => {
       const directory = await load();
       const put = (): ReturnType<Devices['put']> => directory.put(device, entry);

@@ -4,6 +4,8 @@ import type { ProductModel } from './api/product.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { HostNode } from '../../host/host-node.js';
 import { productFields } from './products/product-fields.js';
+import { DocumentField } from './models/document-field.js';
+import { readProvisioning } from './provisioning/read-provisioning.js';
 import { addProducts } from './products/product-files.js';
 import { placeError } from './products/yaml-documents.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -44,7 +46,13 @@ export function createKinds(
 /** The kind `product`. It starts before listeners, and is replaced in one step, so that no message passes unchecked. */
 function createProductKind(node: HostNode): ResourceKind {
   const checked = new WeakMap<ResourceDocument, ProductModel>();
-  const modelOf = (document: ResourceDocument): ProductModel => checked.get(document) ?? finishNow(read(document));
+  const modelOf = (document: ResourceDocument): ProductModel => {
+    const model = checked.get(document) ?? finishNow(read(document));
+    // The check reads no variable, because the node that checks a document need not have it.
+    const provisioning = new DocumentField(document.fields, [], document.texts).part('provisioning');
+    readProvisioning(provisioning, model, document.tenant === undefined ? process.env : {});
+    return model;
+  };
   return {
     stage: 'settings',
     check: (document) => {
@@ -70,7 +78,12 @@ function createProductKind(node: HostNode): ResourceKind {
 function* read({ name, fields, texts, source, tenant }: ResourceDocument): Sliced<ProductModel> {
   let model: ProductModel;
   try {
-    model = yield* readProductInSlices({ ...fields, kind: 'product', name }, name, texts);
+    model = yield* readProductInSlices(
+      { ...fields, kind: 'product', name },
+      name,
+      texts,
+      tenant === undefined ? undefined : {},
+    );
   } catch (error) {
     throw placeError(source, [], error);
   }

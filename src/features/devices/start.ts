@@ -22,6 +22,7 @@ import { keeperOf } from '../../state/takers/api/keeper-of.js';
 import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
 import { productsOf } from './api/node-products.js';
+import { serveSecrets } from './provisioning/serve-secrets.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -54,7 +55,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       usage: usageOf(node),
       isStrict: copiesOf(node) !== undefined,
       secrets,
-      rpc,
+      node,
       keeper: keeperOf(node),
       store: node.storage?.state,
       findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
@@ -108,14 +109,15 @@ function showDevices({ parts }: FeatureHost, devices: NodeDevices, events: Recor
   ]);
 }
 
-function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): EndedLogins {
+function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: NodeDevices): EndedLogins {
   const { clock, logger } = node.parts;
   return new EndedLogins({
     clock,
     logger,
     links: node.parts.links(),
     holders: new Holders(node),
-    onMissed: ({ name, reason, atMs }) => {
+    onMissed: ({ name, reason, atMs, overlap }) => {
+      if (overlap !== undefined) return overlaps.add(overlap);
       // The device may have come back with its new secret long ago, so its session stays.
       const late = { atMs, isCheckedHere: false };
       deviceRevocationsOf(node).revoke(name, {
@@ -131,7 +133,10 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
 }
 
 /** Lets other nodes reach the devices of this one. */
-function serveHolder(node: FeatureHost, { host, index, queries }: NodeDevices, ended: EndedLogins): void {
+function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins): void {
+  const { host, index, queries } = devices;
+  // First, because a node with only the other service counts as one of an earlier release.
+  serveSecrets(node, devices);
   const { held } = host;
   node.rpc.register(
     holderContract,
@@ -139,8 +144,9 @@ function serveHolder(node: FeatureHost, { host, index, queries }: NodeDevices, e
       command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
       evict: (eviction) => held.evict(eviction),
       endedSince: (sinceMs) => ended.since(sinceMs),
-      revoke: ({ name, reason, atMs }) => {
-        if (atMs !== undefined) ended.add({ name, reason, atMs });
+      revoke: ({ name, reason, atMs, overlap }) => {
+        if (atMs !== undefined) ended.add({ name, reason, atMs, ...(overlap && { overlap }) });
+        if (overlap !== undefined) return host.overlaps.add(overlap);
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
         const isLate = atMs !== undefined && isHeardLate(atMs, node.parts.clock.wallMs());
         const late = isLate ? { atMs, isCheckedHere: false } : undefined;

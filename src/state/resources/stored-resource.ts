@@ -61,7 +61,7 @@ export function sourceOf({ source, sourceWithVariables = source }: StoredResourc
 
 /** Whether the fields name a variable in a form that older nodes would take as the secret itself. A config has no secrets. */
 export function namesVariables(id: string, texts: unknown): boolean {
-  const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|RULE)_|"[eE][nN][vV]":"BROKER_/;
+  const forms = /\$\$\{|\$\{(?:ACCOUNT|BRIDGE|BROKER|LISTENER|PRODUCT|RULE)_|"[eE][nN][vV]":"BROKER_/;
   return kindOf(id) !== 'config' && forms.test(JSON.stringify(texts));
 }
 

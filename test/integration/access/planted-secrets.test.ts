@@ -80,6 +80,10 @@ connect: ${server.replace('http', 'mqtt')}
 user: home
 password: ${word} of the listener
 ---
+kind: product
+name: boiler
+provisioning: { secret: ${word} of the product, oldSecret: ${word} old of the product, oldSecretUntil: 2100-01-01T00:00:00Z }
+---
 kind: tenant
 name: acme
 allowedOrigins: ['${server}']

@@ -1,6 +1,7 @@
 import { always, deviceGrants, type Grants } from '../../../cluster/access/grants.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
+import type { LoginPass } from '../../devices/api/login-pass.js';
 import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.js';
 import type { AskedRights } from './asked-rights.js';
 
@@ -20,6 +21,20 @@ export type Login = (attempt: ConnectAttempt) => LoginAnswer | Promise<LoginAnsw
 
 /** See `Login`. */
 export type LoginAnswer = BrokerLoginAnswer | Admitted;
+
+/** Few clients have a pass. */
+const passes = new WeakMap<Principal, LoginPass>();
+
+/** Keeps the pass of a login for the device gateway. */
+export function keepPass(principal: Principal, pass: LoginPass | undefined): Principal {
+  if (pass !== undefined) passes.set(principal, pass);
+  return principal;
+}
+
+/** See `keepPass`. */
+export function findPass(principal: Principal): LoginPass | undefined {
+  return passes.get(principal);
+}
 
 /** What the answer of a hook grants. A function that it leaves out allows everything. */
 export function admissionToGrants({ mayPublish, maySubscribe, mayRead, allows }: BrokerGrant): Grants {

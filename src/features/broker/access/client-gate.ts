@@ -18,7 +18,7 @@ import { AskedRights, type Authorizer } from './asked-rights.js';
 import { OwnedNames } from './owned-names.js';
 import { DenyList } from './deny-list.js';
 import type { ClientNames } from './topic-rules.js';
-import { admissionToGrants, type Admitted, type Login, type Verdict } from './admitted.js';
+import { admissionToGrants, type Admitted, keepPass, type Login, type Verdict } from './admitted.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
@@ -195,16 +195,18 @@ export class ClientGate {
   }
 
   #toPrincipal(grant: BrokerGrant, names: ClientNames, since: number): Principal {
-    const { packetsPerSecondMax, bytesPerSecondMax } = grant;
+    const { packetsPerSecondMax, bytesPerSecondMax, pass } = grant;
     const { user } = names;
-    return new Principal({
+    const principal = new Principal({
       name: user ?? '',
       grants: admissionToGrants({ ...this.#deps.defaultRights?.(names), ...grant }),
       ...((packetsPerSecondMax ?? bytesPerSecondMax) !== undefined && {
         quotas: { packetsPerSecondMax, bytesPerSecondMax },
       }),
-      ...(user !== undefined && this.verifiesUsers && { revoked: this.revocations.signalOf(user, since) }),
+      ...(user !== undefined &&
+        this.verifiesUsers && { revoked: this.revocations.signalOf(user, since, pass?.secretSinceMs) }),
     });
+    return keepPass(principal, pass);
   }
 }
 

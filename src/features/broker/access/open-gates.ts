@@ -10,6 +10,7 @@ import type { BrokerSettings, ListenerAccess } from '../broker-settings.js';
 import type { LoginDeps } from '../logins/login-deps.js';
 import type { ResolvedLogin } from '../logins/login-options.js';
 import { openLogin } from '../logins/open-login.js';
+import { tokenKinds } from '../logins/token-login.js';
 import type { Login } from './admitted.js';
 import type { Authorizer } from './asked-rights.js';
 import { ClientGate, type ClientGateDeps } from './client-gate.js';
@@ -50,7 +51,12 @@ export async function openGates(
   let acls: WatchedAcls | undefined;
   for (const { access } of settings.listeners) {
     const { aclFile, authorizer, authMethods, ignoresNames } = access;
-    for (const login of access.logins) if (!logins.has(login)) logins.set(login, await openLogin(login, deps));
+    const kinds = access.logins.flatMap((login) => (typeof login === 'function' ? [] : login.kind));
+    for (const login of access.logins) {
+      // The rights of a token depend on the other logins of the listener.
+      const isOwn = typeof login !== 'function' && tokenKinds.includes(login.kind);
+      if (isOwn || !logins.has(login)) logins.set(login, await openLogin(login, deps, kinds));
+    }
     if (authorizer !== undefined && !authorizers.has(authorizer)) {
       authorizers.set(authorizer, await openHttpAuthorizer(authorizer, deps));
     }
@@ -82,13 +88,13 @@ function findsSecretByUser(login: ResolvedLogin): boolean {
   return typeof login !== 'function' && ['accounts', 'password-file', 'certificate', 'anonymous'].includes(login.kind);
 }
 
-/** A device of ThingsBoard gives its token as its user name, also with a password or at the wrong listener. So only the names of known users are no secrets. */
+/** A device gives its token as its user name, also with a password or at the wrong listener. So only the names of known users are no secrets. */
 function createTokenTest(
   listeners: BrokerSettings['listeners'],
   access: Pick<Access, 'accounts'>,
 ): Pick<LoginDeps, 'addUsers'> & Pick<ClientGateDeps, 'mayBeToken'> {
   const logins = listeners.flatMap((listener) => listener.access.logins);
-  if (!logins.some((login) => typeof login !== 'function' && login.kind === 'thingsboard')) return {};
+  if (!logins.some((login) => typeof login !== 'function' && tokenKinds.includes(login.kind))) return {};
   const lists = [(user: string): boolean => access.accounts.has(user)];
   return { addUsers: (has) => void lists.push(has), mayBeToken: (user) => !lists.some((has) => has(user)) };
 }
@@ -109,5 +115,5 @@ function describeWithoutRules(login: ResolvedLogin): readonly string[] {
   const { kind } = login;
   if (kind === 'jwt' || kind === 'http') return [`${kind} (where it gives no acl)`];
   if (kind === 'sql') return login.aclQuery === undefined ? ['sql (it has no aclQuery)'] : [];
-  return ['accounts', 'devices', 'jetlinks', 'thingsboard'].includes(kind) ? [] : [kind];
+  return ['accounts', 'devices', 'jetlinks', ...tokenKinds].includes(kind) ? [] : [kind];
 }

@@ -20,6 +20,7 @@ import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import { copierIdStart } from '../../../cluster/access/system-names.js';
+import { findPass } from '../access/admitted.js';
 import type { ClientReports } from '../client-reports.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
 import { mqttRootOf, toClusterName, toOwnName } from '../../../core/tenant-names.js';
@@ -66,6 +67,7 @@ export class DeviceView implements DeviceClient {
   #filters: Map<string, CommandFilter> | undefined;
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
+  readonly #isEnrolling: boolean;
   #hasGotCommand = false;
 
   constructor(client: ViewedClient, principal: Principal, devices: BrokerDevices, reports: ClientReports) {
@@ -76,8 +78,13 @@ export class DeviceView implements DeviceClient {
     this.#root = mqttRootOf(this.tenant);
     this.#client = client;
     this.#principal = principal;
+    this.#isEnrolling = this.pass?.enrol !== undefined;
     this.#devices = devices;
     this.#reports = reports;
+  }
+
+  get pass(): DeviceClient['pass'] {
+    return findPass(this.#principal);
   }
 
   /** Commands that wait to be sent or acknowledged. */
@@ -167,9 +174,9 @@ export class DeviceView implements DeviceClient {
     return this.#echoes?.has(this.#toOwn(topic)) === true;
   }
 
-  /** All devices use the topic, so its messages are between one of them and the gateway. */
+  /** All devices use the topic, or the client may only ask for a secret. So the messages are between it and the gateway. */
   isPrivate(topic: string): boolean {
-    return this.#devices.isPrivateTopic?.(topic) === true;
+    return this.#isEnrolling || this.#devices.isPrivateTopic?.(topic) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */

@@ -48,7 +48,7 @@ export class DeviceSessions implements SessionOwner {
       logger.error('the authenticate hook failed', { clientId, remote, error });
     }
     if (admission.kind === 'refused') request.refuse(admission);
-    else this.#admit(request, this.#guard(admission.allows, request));
+    else this.#admit(request, this.#guard(admission.allows, request), admission.pass);
   }
 
   /** Calls the hook's `allows` for messages of devices. An error there must not end the process, so it counts as a no. */
@@ -67,7 +67,7 @@ export class DeviceSessions implements SessionOwner {
     };
   }
 
-  #admit(request: SessionRequest, allows: (device: DeviceRef) => boolean): void {
+  #admit(request: SessionRequest, allows: (device: DeviceRef) => boolean, pass?: DeviceClient['pass']): void {
     // A client that has gone must not take the id of a connected one.
     if (request.cancel.cancelled) return;
     const { authenticate, counters, accept } = this.#deps;
@@ -85,7 +85,7 @@ export class DeviceSessions implements SessionOwner {
     const onEnded = (): void => {
       if (this.#clients.get(clientId) === client) this.#clients.delete(clientId);
     };
-    const client = request.accept({ clientId, allows, features, onEnded });
+    const client = request.accept({ clientId, allows, pass, features, onEnded });
     if (client === undefined) return;
     this.#clients.set(clientId, client);
     accept(client);
@@ -103,7 +103,7 @@ export class DeviceSessions implements SessionOwner {
 /** The hook may return the same object for the next client, with other values. */
 function copyAdmission(answer: Admission): Admission {
   if (answer.kind === 'refused') return { kind: 'refused', reason: answer.reason };
-  return { kind: 'admitted', allows: (device) => answer.allows(device) };
+  return { kind: 'admitted', allows: (device) => answer.allows(device), pass: answer.pass };
 }
 
 const features: SessionFeatures = { retain: false, sharedSubscriptions: false };

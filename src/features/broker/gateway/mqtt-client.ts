@@ -92,6 +92,10 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     });
   }
 
+  get pass(): DeviceClient['pass'] {
+    return this.#deps.grant.pass;
+  }
+
   allows(device: DeviceRef): boolean {
     return this.#deps.grant.allows(device);
   }

@@ -93,6 +93,7 @@ export const loginField = either([
     anonymous: noFields,
     jetlinks: noFields,
     thingsboard: noFields,
+    'device-tokens': noFields,
     'password-file': fields({
       /** A password file in the format of mosquitto. */
       file: path({ required: true }),

@@ -7,32 +7,35 @@ import type { Passwords } from '../../../cluster/access/passwords.js';
 import { readLoginName } from '../../../core/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
-import { createThingsBoardLogin } from './thingsboard-login.js';
+import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
+import { createTokenLogin, tokenKinds } from './token-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { ResolvedLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
 import { withTenantDevices } from './tenant-device-login.js';
 import type { LoginDeps } from './login-deps.js';
 import { deviceRevocationsOf, devicesOf } from '../../devices/api/directory.js';
+import { withProvisioning } from '../../devices/api/provisioning.js';
 import { followLabels } from '../../devices/api/follow-labels.js';
 
-/** Makes the hook for one entry of the option `logins`. Rejects with `invalid-options`. */
-export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<Login> {
+/** Makes the hook for one entry of the option `logins`. `kinds` are those of all logins of its listener. Rejects with `invalid-options`. */
+export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: readonly string[]): Promise<Login> {
   const { parts, onStop, revoke } = deps;
   // A hook may ask the directory too.
-  if (typeof login === 'function' || ['devices', 'jetlinks', 'thingsboard'].includes(login.kind)) {
+  if (typeof login === 'function' || ['devices', 'jetlinks', ...tokenKinds].includes(login.kind)) {
     onStop(deviceRevocationsOf(deps.node).listen(revoke));
   }
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
   if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, deps);
   if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
-  if (login.kind === 'thingsboard') return createThingsBoardLogin(deps);
+  if (tokenKinds.includes(login.kind)) return createTokenLogin(deps, kinds ?? [login.kind]);
   if (login.kind === 'http') return createHttpLogin(login, deps);
   if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
   if (login.kind === 'devices') {
-    const [devices, revocations] = [devicesOf(deps.node), deviceRevocationsOf(deps.node)];
+    const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };
+    const revocations = deviceRevocationsOf(deps.node);
     return withTenantDevices(createDeviceLogin(devices), { devices, revocations, access: parts.access });
   }
   if (login.kind === 'certificate') return byCertificate;
@@ -91,14 +94,14 @@ async function openPasswordFile(path: string, { files, revoke, addUsers }: Login
 }
 
 /** The broker login `devices`: the user is `product/id`, and may use only the topics below that name. */
-function createDeviceLogin(devices: Devices): BrokerAuthenticate {
+function createDeviceLogin(devices: Pick<Devices, 'authenticate'>): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
     if (!/^[^/+#$]+\/[^/+#]+$/.test(user)) return nextLogin;
     const admission = await devices.authenticate(attempt);
+    if (admission.kind === 'refused') return admission;
+    if (admission.pass?.enrol !== undefined) return admitEnrolling({ name: user }, enrolTopicsOf(user), admission.pass);
     const isOwn = (topic: string): boolean => topic.startsWith(`${user}/`);
-    return admission.kind === 'refused'
-      ? admission
-      : { ...admission, mayPublish: isOwn, maySubscribe: isOwn, mayRead: isOwn };
+    return { ...admission, mayPublish: isOwn, maySubscribe: isOwn, mayRead: isOwn };
   };
 }

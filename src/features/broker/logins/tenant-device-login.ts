@@ -4,11 +4,12 @@ import { firstRevoked, type Revocations } from '../../../cluster/access/revocati
 import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
 import type { Devices } from '../../devices/api.js';
 import { badCredentials } from '../access.js';
-import { admissionToGrants, type Login } from '../access/admitted.js';
+import { admissionToGrants, keepPass, type Login } from '../access/admitted.js';
+import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 
 /** What the login of a tenant's device needs. `revocations` are those of the devices. */
 export interface TenantDeviceDeps {
-  readonly devices: Devices;
+  readonly devices: Pick<Devices, 'authenticate'>;
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
 }
@@ -21,9 +22,13 @@ export function withTenantDevices(login: Login, { devices, access, revocations }
     if (name === undefined) return login(attempt);
     const tenant = access.findTenant(name);
     if (tenant === undefined || !/^[^/+#$]+\/[^/+#]+$/.test(user)) return badCredentials;
-    const revoked = firstRevoked(revocations.signalOf(user), access.signalOfTenant(name));
+    const [since, ofTenant] = [revocations.count, access.signalOfTenant(name)];
     const admission = await devices.authenticate(attempt);
     if (admission.kind === 'refused') return admission;
+    const { pass } = admission;
+    const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), ofTenant);
+    const facts = { name: user, scope: { tenant }, revoked };
+    if (pass?.enrol !== undefined) return admitEnrolling(facts, enrolTopicsOf(user), pass);
     const root = `${toOwnName(user)}/`;
     const isOwn = (topic: string): boolean => topic.startsWith(root);
     const grants = admissionToGrants({
@@ -32,6 +37,6 @@ export function withTenantDevices(login: Login, { devices, access, revocations }
       maySubscribe: isOwn,
       mayRead: isOwn,
     });
-    return { kind: 'admitted', principal: new Principal({ name: user, scope: { tenant }, grants, revoked }) };
+    return { kind: 'admitted', principal: keepPass(new Principal({ ...facts, grants }), pass) };
   };
 }

@@ -1,6 +1,7 @@
 import type { Address } from '../../../core/address.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
+import type { LoginPass } from './login-pass.js';
 import type { ServiceAnswer, ServiceQuestion } from './service-questions.js';
 
 /**
@@ -49,6 +50,8 @@ export interface DeviceClient {
   readonly tenant?: string | undefined;
   /** False if it has asked for no commands. On a broker it then stays connected when another client takes its device over. */
   readonly takesCommands?: boolean | undefined;
+  /** From its admission. */
+  readonly pass?: LoginPass | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
   /** If false, a subscription to the commands of a device counts only from the client's first message for it. Without it, `allows` decides. */
@@ -76,6 +79,8 @@ export interface ConnectAttempt {
   readonly password: Uint8Array | undefined;
   /** The protocol says that the password is an access token, which names its device too. */
   readonly isToken?: boolean;
+  /** The protocol says that the request asks for a first secret, and has its proof in the body. */
+  readonly isEnrolling?: boolean;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
 }
@@ -93,6 +98,7 @@ export type Admission =
       readonly allows: (device: DeviceRef) => boolean;
       /** At a device listener: the verified user, if the client does not name it. */
       readonly user?: string;
+      readonly pass?: LoginPass | undefined;
     }
   | {
       readonly kind: 'refused';
@@ -308,6 +314,8 @@ export interface RequestRoute {
   readonly user?: string;
   /** A secret in the path. The hook `authenticate` gets it as a password without a user. */
   readonly token?: string;
+  /** HTTP: see `ConnectAttempt.isEnrolling`. */
+  readonly isEnrolling?: boolean;
   /** A GET with this is a message, and does not wait for commands. */
   readonly payload?: Uint8Array;
   /** HTTP: the answer is a file. This gives the payload that asks for a part of it, and is used in place of `payload`. */

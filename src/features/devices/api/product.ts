@@ -61,6 +61,15 @@ export interface ProductModel extends ThingModel, ProductPolicy {
   readonly title?: string;
 }
 
+/** How the devices of a product get their own secrets. It is no part of the model, which people can read. */
+export interface Provisioning {
+  /** The present secret, and perhaps an old one with its end in milliseconds since 1970. */
+  readonly secrets: readonly { readonly text: string; readonly untilMs: number }[];
+  readonly devices: 'registered' | 'any';
+  /** What devices of ThingsBoard call the product. */
+  readonly key: string;
+}
+
 /** The result of a check. */
 export interface Checked<T> {
   /** The value to pass on. Texts that stand for numbers or booleans are converted. The given value is never changed. */
@@ -74,6 +83,7 @@ export interface Checked<T> {
 /** A kind of device. Its checks never throw. They count wrong and unknown values in the metrics of the node. */
 export interface Product {
   readonly model: ProductModel;
+  readonly provisioning?: Provisioning | undefined;
   /** The objects of a partial report may lack required fields. */
   checkReport(
     properties: Readonly<Record<string, unknown>>,

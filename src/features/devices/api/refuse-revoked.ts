@@ -13,6 +13,9 @@ export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authe
     const user = readField(admission, 'user') ?? attempt.user;
     if (typeof user !== 'string' || readField(admission, 'kind') !== 'admitted') return admission;
     const since = mayRenew ? revocations.afterHook(user, begun) : begun;
-    return revocations.find(user, since) === undefined ? admission : { kind: 'refused', reason: 'unavailable' };
+    const secretSinceMs = admission.kind === 'admitted' ? admission.pass?.secretSinceMs : undefined;
+    return revocations.find(user, since, secretSinceMs) === undefined
+      ? admission
+      : { kind: 'refused', reason: 'unavailable' };
   };
 }

@@ -4,6 +4,15 @@ export type ServiceQuestion =
   | { readonly kind: 'wanted' | 'firmware' }
   | { readonly kind: 'attributes' }
   | { readonly kind: 'file'; readonly ticket: string; readonly offset: number; readonly length: number }
+  /** A secret of its own, for a client that has logged in with the secret of its product. */
+  | { readonly kind: 'provision'; readonly secretName: 'password' | 'accessToken' }
+  /** A token, for any client. `key` names the product, and the device of the question does not count. */
+  | {
+      readonly kind: 'provision-by-key';
+      readonly key: string;
+      readonly secret: string;
+      readonly id: string | undefined;
+    }
   /** A part of the file of the open update, or without `length` all of it. A given title or version must be that of the update. */
   | {
       readonly kind: 'firmware-part';
@@ -19,6 +28,8 @@ export interface ServiceAnswer {
   /** The open update. */
   readonly firmware?: FirmwareFacts | undefined;
   readonly part?: { readonly bytes: Uint8Array; readonly offset: number; readonly fileBytes: number };
+  /** The new secret, by its name. */
+  readonly issued?: Readonly<Record<string, string>>;
   /** The question has failed. A request gets a status in place of this. */
   readonly error?: { readonly code: string; readonly message: string };
 }

@@ -1,5 +1,6 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import type { ConnectAttempt, DeviceClient, DeviceRef, TransportMessage } from './device.js';
+import type { LoginPass } from './login-pass.js';
 
 /**
  * Decides about each MQTT client before it gets an answer: who it is, which session it gets and what it may use. The device gateway is one owner,
@@ -46,6 +47,7 @@ export interface SessionGrant {
   readonly clientId: string;
   /** Whether the client may send messages of a device. */
   readonly allows: (device: DeviceRef) => boolean;
+  readonly pass?: LoginPass | undefined;
   /** The client continues an earlier session. @defaultValue false */
   readonly sessionPresent?: boolean;
   /** How long the session is kept after the connection has ended. @defaultValue 0: it ends with the connection */

@@ -10,6 +10,7 @@ import {
 } from '../../../core/option-checks.js';
 import { utf8Length } from '../../../core/text.js';
 import type { DeviceEntry } from '../api.js';
+import { withRemovedNotes } from '../machine/secret-notes.js';
 import { toName } from './device-name.js';
 import type { DirectoryWire } from './device-record.js';
 import { sealedMark } from './sealed-secrets.js';
@@ -67,7 +68,7 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
     parent: parent === '' ? undefined : parent,
     labels: changeFields(present?.labels, change.labels),
     settings: changeFields(present?.settings, change.settings),
-    secrets: changeFields(present?.secrets, change.secrets),
+    secrets: changeFields(present?.secrets, withRemovedNotes(present?.secrets, change.secrets)),
     disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
   });
   const text = JSON.stringify(entry);

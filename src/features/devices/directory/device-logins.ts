@@ -1,12 +1,15 @@
+import { readField } from '../../../core/errors.js';
 import type { DeviceRef } from '../api/device.js';
 import type { DeviceEntry, DeviceVerdict } from '../api.js';
 import type { ProductPolicy } from '../api/product.js';
+import { findProof, type Proof, type SecretChange } from '../machine/secret-notes.js';
 import { findName, refToName } from './device-name.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 import { fullText } from './registrations.js';
 import { hasPlainSecret, openEntry } from './sealed-secrets.js';
+import { OverlapEnds } from './secrets/overlap-ends.js';
 
 /** A device that wants to come online. With `verify` it has to prove a secret. */
 export interface Applicant {
@@ -15,6 +18,10 @@ export interface Applicant {
   readonly needsParent?: boolean;
   readonly lacksProof?: boolean;
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
+  /** The one secret that `verify` reads. */
+  readonly secretName?: string;
+  /** Called if `verify` has accepted a secret. */
+  readonly onProof?: (proof: Proof) => void;
 }
 
 /** Gives a device an empty entry. False if its tenant has no room. */
@@ -24,12 +31,14 @@ type Refusal = readonly [verdict: DeviceVerdict, why: string];
 
 /** Decides by the directory and the product which devices may connect. It needs no registry. */
 export class DeviceLogins {
+  readonly overlaps: OverlapEnds;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #held: HeldDevices;
   readonly #register: Register;
 
   constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, register: Register) {
+    this.overlaps = new OverlapEnds(context.clock);
     this.#context = context;
     this.#owners = owners;
     this.#held = held;
@@ -57,12 +66,33 @@ export class DeviceLogins {
       const entry = applicant.verify === undefined ? record.entry : this.#open(name, record.entry);
       // Not like a record that is out of reach, which a product may accept.
       if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
-      return this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
+      const found = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
+      return found !== undefined && 'sinceMs' in found ? this.#accept(name, applicant, found) : found;
     }
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
     if (ifUnknown === 'refuse') return ['not-authorized', 'it is not in the directory'];
     if (ifUnknown === 'register' && !(await this.#register(name))) return ['not-authorized', fullText];
     return undefined;
+  }
+
+  /** The first login with an issued secret ends the right of the product's secret. Another client may have just replaced it. */
+  async #accept(device: string, { onProof }: Applicant, proof: Proof): Promise<Refusal | undefined> {
+    const refusal = proof.use && (await this.#use(device, proof.use));
+    if (refusal !== undefined) return ['bad-credentials', refusal];
+    // This node may have started after the rotation.
+    if (proof.overlap !== undefined) this.overlaps.add({ device, ...proof.overlap });
+    onProof?.(proof);
+    return undefined;
+  }
+
+  async #use(device: string, change: SecretChange): Promise<string | undefined> {
+    try {
+      return (await this.#owners.call(device, 'secret', change)).refusal;
+    } catch (error) {
+      // An owner of an earlier release issues no secret, and a later one sees that the device was online.
+      if (readField(error, 'code') === 'incompatible') return undefined;
+      throw error;
+    }
   }
 
   #open(name: string, stored: DeviceEntry): DeviceEntry | undefined {
@@ -80,9 +110,9 @@ export class DeviceLogins {
 
   #checkEntry(
     { disabled, parent, secrets }: DeviceEntry,
-    { via, verify, lacksProof }: Applicant,
+    { via, verify, lacksProof, secretName }: Applicant,
     isOpen: boolean,
-  ): Refusal | undefined {
+  ): Refusal | Proof | undefined {
     if (disabled === true) return ['not-authorized', 'it is disabled'];
     const isFree = isOpen && parent === undefined && secrets === undefined;
     if (!isFree && via !== undefined && parent !== refToName(via)) {
@@ -92,7 +122,8 @@ export class DeviceLogins {
     if (verify === undefined) return undefined;
     if (secrets === undefined) return isOpen ? undefined : ['not-authorized', 'it has no secret'];
     try {
-      return isTrue(verify(secrets)) ? undefined : ['bad-credentials', 'its secret is wrong'];
+      const proof = findProof(secrets, (some) => isTrue(verify(some)), secretName, this.#context.clock.wallMs());
+      return proof ?? ['bad-credentials', 'its secret is wrong'];
     } catch (error) {
       this.#context.logger.warn('a device protocol failed to check a login', { error });
       return ['bad-credentials', 'its protocol failed to check the login'];

@@ -1,5 +1,6 @@
 import type { SortedPage } from '../../../core/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
+import type { SecretChange } from '../machine/secret-notes.js';
 import type { DeviceEntry, DeviceInfo, DeviceState } from '../api.js';
 import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
@@ -40,6 +41,7 @@ export interface OwnerCalls {
     { readonly record: DeviceRecord; readonly isPartial: boolean },
   ];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
+  readonly secret: [SecretChange, { readonly refusal?: string }];
   readonly remove: [undefined, boolean];
   /** The device has said that it is offline, at a node that does not have it. */
   readonly leave: [undefined, void];

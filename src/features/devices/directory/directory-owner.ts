@@ -60,6 +60,7 @@ export class DirectoryOwner implements Owners {
       isPartial: this.#records.role.isPartial(slot),
     }),
     put: ({ key }, input) => this.#put(key, input),
+    secret: ({ key }, change) => this.#secrets.change(key, change),
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: async ({ key, body }, command) => {

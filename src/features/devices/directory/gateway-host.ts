@@ -18,7 +18,7 @@ import type {
 } from '../api.js';
 import { failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { traceCommand } from './command-spans.js';
-import { DeviceLogins, type Register } from './device-logins.js';
+import { type Applicant, DeviceLogins, type Register } from './device-logins.js';
 import { findCapturedName, findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
@@ -111,8 +111,17 @@ export class GatewayHost {
   }
 
   /** Checks a login with the secrets of a device. Logs a refusal. Never rejects. */
-  login(device: DeviceRef, verify: (secrets: Readonly<Record<string, string>>) => boolean): Promise<DeviceVerdict> {
-    return this.#logins.decide({ device, verify });
+  login(
+    device: DeviceRef,
+    verify: (secrets: Readonly<Record<string, string>>) => boolean,
+    more?: Pick<Applicant, 'secretName' | 'onProof'>,
+  ): Promise<DeviceVerdict> {
+    return this.#logins.decide({ device, verify, ...more });
+  }
+
+  /** The old secrets whose connections at this node must end. */
+  get overlaps(): DeviceLogins['overlaps'] {
+    return this.#logins.overlaps;
   }
 
   /** A login that only names the device. */

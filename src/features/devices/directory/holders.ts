@@ -8,6 +8,7 @@ import type { Order } from './device-record.js';
 import type { Visit } from './device-visits.js';
 import type { Eviction, NodeCalls } from './directory-calls.js';
 import type { IndexAnswer } from './record-index.js';
+import { type DeviceOverlap, overlapToKey } from './secrets/overlap-ends.js';
 
 /** Why the logins of a device end. */
 export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
@@ -18,6 +19,8 @@ export interface EndedLogin {
   readonly reason: LoginEnd;
   /** By the clock of the owner of its record. */
   readonly atMs: number;
+  /** The logins end later, and only those of old secrets. `name` is then the key of this. */
+  readonly overlap?: DeviceOverlap | undefined;
 }
 
 /** A device that was removed, by the clock of the owner of its record. */
@@ -67,13 +70,20 @@ export class Holders {
   }
 
   /** Ends the logins of a device on all nodes. Resolves with the nodes that have done it. Never rejects. */
-  async revoke(name: string, reason: LoginEnd): Promise<readonly string[]> {
+  async revoke(name: string, reason: LoginEnd, overlap?: DeviceOverlap): Promise<readonly string[]> {
     const nodes = this.#nodesWith('revoke');
     const atMs = this.#node.parts.clock.wallMs();
     const answers = await Promise.allSettled(
-      nodes.map((node) => this.#client.revoke({ name, reason, atMs }, { node, timeoutMs: answerMs })),
+      nodes.map((node) =>
+        this.#client.revoke({ name, reason, atMs, ...(overlap && { overlap }) }, { node, timeoutMs: answerMs }),
+      ),
     );
     return nodes.filter((_node, index) => answers[index]?.status === 'fulfilled');
+  }
+
+  /** Tells all nodes when an old secret ends. A node that is out of reach learns it like a revocation. Never rejects. */
+  async tellOverlap(overlap: DeviceOverlap): Promise<void> {
+    await this.revoke(overlapToKey(overlap), 'has a new secret', overlap);
   }
 
   /** Says whether a node keeps a device although another client wants it. */

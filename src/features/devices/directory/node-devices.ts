@@ -2,10 +2,20 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
-import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { Takers } from '../../../state/takers/api.js';
-import type { Admission, ConnectAttempt, DeviceLogin, DirectoryAnswer, DirectoryQuestion } from '../api/device.js';
+import type {
+  Admission,
+  ConnectAttempt,
+  DeviceLogin,
+  DeviceRef,
+  DirectoryAnswer,
+  DirectoryQuestion,
+} from '../api/device.js';
+import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { Proof } from '../machine/secret-notes.js';
+import { rotateDevice, rotateProduct } from '../provisioning/rotations.js';
 import type {
   DeviceCommandOptions,
   DeviceCommandResult,
@@ -42,12 +52,13 @@ import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
 import { type RecordIndex, tokenSecret } from './record-index.js';
 import { fullText, Registrations } from './registrations.js';
+import { SecretChanges } from './secrets/secret-changes.js';
 import type { SlotQueries } from './slot-queries.js';
 
 /** What `node.devices` needs. */
 export interface NodeDevicesDeps extends OwnerDeps {
+  readonly node: HostNode;
   readonly history: HistorySources;
-  readonly rpc: RpcManager;
   /** Only under the switch `copies`. */
   readonly keeper: Takers | undefined;
   /** Only with a data folder. */
@@ -66,6 +77,7 @@ export class NodeDevices implements Devices {
   readonly queries: SlotQueries;
   readonly #sources: ListSources;
   readonly index: RecordIndex;
+  readonly secrets: SecretChanges;
   readonly #search: DeviceSearch;
   readonly #registrations: Registrations;
   readonly #context: DirectoryContext;
@@ -82,8 +94,10 @@ export class NodeDevices implements Devices {
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
+    const register = async (name: string): Promise<boolean> =>
+      (await this.#registrations.put(name, { entry: {}, bySelf: true })) !== 'full';
     this.host = new GatewayHost(context, this.#owner, {
-      register: async (name) => (await this.#registrations.put(name, { entry: {}, bySelf: true })) !== 'full',
+      register,
       visit: (node, visit) => deps.holders.visit(node, visit),
       findHolder: (name) => deps.holders.find(name),
       isKnown: async (name) =>
@@ -92,12 +106,13 @@ export class NodeDevices implements Devices {
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
     this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
     const { outbox } = this.host.held;
-    const { rpc, keeper, store, wire } = deps;
+    const { node, keeper, store, wire } = deps;
     if (keeper !== undefined) {
       const held = new HeldValues(context, this.#owner, store && new SavedValues(context, store, wire));
-      outbox.backups = new ValueBackups(context, { rpc, keeper }, held, outbox);
+      outbox.backups = new ValueBackups(context, { rpc: node.rpc, keeper }, held, outbox);
     }
     this.index = this.#owner.index;
+    this.secrets = new SecretChanges({ ...deps, context, owners: this.#owner, held: this.host.held, register });
     this.#search = new DeviceSearch(context, deps);
     this.#oldNodes = followOldNodes(context, this.host.held);
   }
@@ -221,10 +236,16 @@ export class NodeDevices implements Devices {
     if (isToken === true && password.length > 0) return this.#admitByToken(bytesToText(password));
     const name = findName(user);
     if (name === undefined) return { kind: 'refused', reason: 'not-authorized' };
-    const verdict = await this.login({ device: nameToRef(name), secret: bytesToText(password) });
-    return verdict === 'admitted'
-      ? { kind: verdict, allows: (device) => refToName(device) === name }
-      : { kind: 'refused', reason: verdict };
+    const { verdict, proof } = await this.#prove(nameToRef(name), 'password', bytesToText(password));
+    return verdict === 'admitted' ? toAdmission(name, proof) : { kind: 'refused', reason: verdict };
+  }
+
+  rotate(device: DeviceName, options?: DeviceRotationOptions): Promise<RotatedSecret> {
+    return rotateDevice(this.#deps.node, this.secrets, device, options);
+  }
+
+  rotateProduct(product: string, options?: RotationOptions): Promise<RotatedSecret> {
+    return rotateProduct(this.#deps.node, this.secrets, product, options);
   }
 
   /** An edge begins to tell the states of its devices. */
@@ -242,6 +263,7 @@ export class NodeDevices implements Devices {
 
   async stop(): Promise<void> {
     this.#oldNodes.stop();
+    this.host.overlaps.stop();
     const { held } = this.host;
     const { backups } = held.outbox;
     await Promise.all([held.stop(), backups?.held.storeAll()]);
@@ -260,17 +282,24 @@ export class NodeDevices implements Devices {
       for (const one of found) this.host.log(one, 'refused', `another device has the same ${tokenSecret}`);
       return { kind: 'refused', reason: 'not-authorized' };
     }
-    // An open product would also admit a device whose secrets have just been removed.
-    const proof = { isGiven: false };
-    const verdict = await this.host.login(
-      device,
-      (secrets) => (proof.isGiven = this.#isSame(secrets[tokenSecret], token)),
-    );
+    const { verdict, proof } = await this.#prove(device, tokenSecret, token);
     if (verdict !== 'admitted') return { kind: 'refused', reason: verdict };
     const user = refToName(device);
-    return proof.isGiven
-      ? { kind: verdict, user, allows: (one) => refToName(one) === user }
-      : { kind: 'refused', reason: 'bad-credentials' };
+    // An open product would also admit a device whose secrets have just been removed.
+    return proof === undefined ? { kind: 'refused', reason: 'bad-credentials' } : { ...toAdmission(user, proof), user };
+  }
+
+  async #prove(
+    device: DeviceRef,
+    secretName: string,
+    given: string,
+  ): Promise<{ verdict: DeviceVerdict; proof: Proof | undefined }> {
+    let proof: Proof | undefined;
+    const verdict = await this.host.login(device, (secrets) => this.#isSame(secrets[secretName], given), {
+      secretName,
+      onProof: (found) => void (proof = found),
+    });
+    return { verdict, proof };
   }
 
   /** The comparison always takes the time for the given text, so it does not show the length of the secret. */
@@ -316,4 +345,12 @@ export class NodeDevices implements Devices {
     // A device that moves keeps its `sinceMs`. The session is the time of its connection, in microseconds.
     return clock.wallMs() - claim.session / 1000 >= recentMs;
   }
+}
+
+function toAdmission(name: string, proof: Proof | undefined): Admission & { readonly kind: 'admitted' } {
+  const allows = (device: DeviceRef): boolean => refToName(device) === name;
+  const secretSinceMs = proof?.sinceMs;
+  return secretSinceMs === undefined
+    ? { kind: 'admitted', allows }
+    : { kind: 'admitted', allows, pass: { secretSinceMs } };
 }

@@ -1,6 +1,8 @@
 import { findTenant } from '../../../core/tenant-names.js';
 import type { DataKeys, SecretHolder } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
+import { changeSecrets, type SecretChange } from '../machine/secret-notes.js';
+import { changeEntry } from './device-entry.js';
 import { readHead } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
@@ -32,6 +34,18 @@ export class OwnedSecrets implements SecretHolder {
     if (key !== undefined) return sealEntry(this.#keys, key, name, entry);
     this.#context.onPlainSecret();
     return findTenant(name) === undefined ? entry : markEntry(entry, 'entry');
+  }
+
+  /** Nothing waits between the look at the record and its change, so of two changes the second sees the first. */
+  async change(name: string, change: SecretChange): Promise<{ readonly refusal?: string }> {
+    const before = this.#records.read(name);
+    const entry = before.entry && openEntry(this.#keys, name, before.entry);
+    const secrets = changeSecrets({ entry, claim: before.claim }, change);
+    if (typeof secrets === 'string') return { refusal: secrets };
+    // A repeated change is written too, because the first write may not be confirmed yet.
+    const after = { ...before, entry: this.seal(name, changeEntry({ ...entry, secrets }, {})) };
+    await this.#records.write([{ name, before, after }]);
+    return {};
   }
 
   /** The slot may have records that need a conversion. */

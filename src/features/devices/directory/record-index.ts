@@ -2,6 +2,7 @@ import { bytesToBase64 } from '../../../core/base64.js';
 import type { Secrets } from '../../../core/secrets.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import { textToBytes } from '../../../core/text.js';
+import { listOld } from '../machine/secret-notes.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
@@ -128,8 +129,9 @@ export class RecordIndex {
     // The devices of a tenant cannot log in by a token, and must not lock out another device that has the same one.
     if (findTenant(name) !== undefined) return keys;
     try {
-      const token = openEntry(this.#context.dataKeys, name, entry).secrets?.[tokenSecret];
-      if (token !== undefined) keys.set(tokenKey(this.#secrets, token), true);
+      const { secrets = {} } = openEntry(this.#context.dataKeys, name, entry);
+      const old = listOld(secrets, tokenSecret, this.#context.clock.wallMs()).map(({ secret }) => secret);
+      for (const token of [secrets[tokenSecret] ?? [], old].flat()) keys.set(tokenKey(this.#secrets, token), true);
     } catch (error) {
       // The keys report a missing key themselves, and the other records must still be found.
       this.#context.logger.debug('the token of a device cannot be decrypted', { device: name, error });

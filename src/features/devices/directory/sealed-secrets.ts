@@ -1,5 +1,6 @@
 import { type DataKeys, keyOfSealed } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
+import { isNoteName } from '../machine/secret-notes.js';
 
 /** It stands before the name of an encrypted secret. So an older node keeps the value, and never takes it for the password. */
 export const sealedMark = '\0';
@@ -9,7 +10,7 @@ const unsealed = 'unsealed:';
 
 /** The names of the secrets of a stored entry. */
 export function secretNamesOf(secrets: Readonly<Record<string, string>>): readonly string[] {
-  return [...new Set(Object.keys(secrets).map((name) => name.replace(sealedMark, '')))];
+  return [...new Set(Object.keys(secrets).flatMap((name) => (isNoteName(name) ? [] : name.replace(sealedMark, ''))))];
 }
 
 /** The entry with its secrets as plain text. Throws like `DataKeys.open`. */

@@ -38,7 +38,9 @@ export class ClientRights {
 
   #follow(name: string, since: number): Principal {
     const client = this.#client;
-    const revoked = name.includes('/') ? this.#revocations.signalOf(name, since) : neverRevoked;
+    // A login by the protocol has another secret than the connection.
+    const secretSinceMs = name === client.user ? client.pass?.secretSinceMs : undefined;
+    const revoked = name.includes('/') ? this.#revocations.signalOf(name, since, secretSinceMs) : neverRevoked;
     this.#unlisten?.();
     this.#unlisten = this.#hasEnded ? undefined : revoked.listen(() => this.#revoke(name));
     const grants = deviceGrants((device) => client.allows(device), undefined);

@@ -1,6 +1,6 @@
 import { addressToText } from '../../../core/address.js';
 import { assert } from '../../../core/assert.js';
-import type { Clock } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { LogFields, Logger } from '../../../core/logger.js';
@@ -202,6 +202,7 @@ export class DeviceGateway implements Startable {
   #onClient(client: DeviceClient): void {
     this.#devices.add(client);
     const inbox = new DeviceInbox(this.#inboxes, client);
+    const cancelEnd = this.#closeInTime(client);
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
       isChecking: () => inbox.isWaiting,
@@ -212,9 +213,20 @@ export class DeviceGateway implements Startable {
         const device = this.#protocol.findCommandTarget(filter, client);
         if (device !== undefined) inbox.claims.unwatch(device);
       },
-      onClosed: (end) => inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : end)),
+      onClosed: (end) => {
+        cancelEnd?.();
+        inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : end));
+      },
     });
     inbox.start();
+  }
+
+  #closeInTime(client: DeviceClient): CancelTimer | undefined {
+    const { clock } = this.#deps;
+    const untilMs = client.pass?.untilMs;
+    if (untilMs === undefined) return undefined;
+    const at = after(clock.now(), Math.max(0, untilMs - clock.wallMs()));
+    return clock.setTimer(at, () => client.close('not-authorized'));
   }
 
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {

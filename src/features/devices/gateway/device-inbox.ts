@@ -21,7 +21,7 @@ import { RetainedDevices } from './retained-devices.js';
 import { ClientRights } from './client-rights.js';
 import type { Whereabouts } from '../directory/device-visits.js';
 import { type Claim, ClientClaims, isTakenBy } from './client-claims.js';
-import { combineLater, isSkippedAfter, type Outcome } from './message-outcomes.js';
+import { addToResponse, combineLater, isSkippedAfter, type Outcome } from './message-outcomes.js';
 import { WaitingMessages } from './waiting-messages.js';
 
 type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' | 'unreadable' }>;
@@ -433,14 +433,8 @@ export class DeviceInbox {
   }
 
   #send(message: TransportMessage, { response }: TransportMessage): MessageOutcome {
-    if (response !== undefined) {
-      response.body =
-        response.body === undefined ? message.payload : Uint8Array.from([...response.body, ...message.payload]);
-      response.isBytes = message.isBytes;
-      response.fileBytes = message.fileBytes;
-      return 'taken';
-    }
-    this.#client.send(message).catch((error: unknown) => this.#deps.onAnswerFailed(this.#client, error));
+    if (response !== undefined) addToResponse(response, message);
+    else this.#client.send(message).catch((error: unknown) => this.#deps.onAnswerFailed(this.#client, error));
     return 'taken';
   }
 

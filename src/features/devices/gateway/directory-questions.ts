@@ -53,28 +53,43 @@ export async function askFor(
   question: DirectoryQuestion,
 ): Promise<DirectoryAnswer | Unanswered> {
   const { device, asks } = question;
+  if (asks !== undefined && asks.kind !== 'attributes') return admitAndAsk(deps, asker, device, asks);
   const name = orderKeyOf(device);
-  const isOwn = deps.sessions.find(device)?.client === asker.client;
-  const isAllowed = asker.allows(device) || isOwn;
-  // Only the JSON protocol has topics that other clients of a broker may use.
-  const mayBePlain =
-    deps.hasPlainTopics && asks !== undefined && asks.kind !== 'attributes' && asks.kind !== 'firmware-part';
-  if (mayBePlain && !(isAllowed && (await isDevice(deps, asker.client, device)))) return { outcome: 'topic-invalid' };
-  if (!isAllowed) return { outcome: 'not-authorized', why: name };
-  if (asks !== undefined && asks.kind !== 'attributes') {
-    const verdict = isOwn ? 'admitted' : await deps.host.admit(device);
-    if (verdict === 'admitted') return askService(deps, asker, device, asks);
-    if (verdict !== 'unavailable') return { outcome: 'not-authorized', why: `the device directory refuses ${name}` };
-    return toFailure(deps, asker, device, new ClusterError('unavailable', 'the record of the device is out of reach'));
-  }
+  if (!speaksFor(deps, asker, device)) return { outcome: 'not-authorized', why: name };
   try {
     const facts = (await deps.ask?.(question)) ?? {};
     // The directory gives no settings to a gateway that is not the parent of the device.
     if (asks === undefined || facts.settings === undefined) return facts;
-    return { ...facts, ...(await deps.services?.answer(device, asks, 0)) };
+    return { ...facts, ...(await deps.services?.answer(device, asks, asker.client, 0)) };
   } catch (error) {
     return { outcome: 'retry', why: `the directory cannot answer for ${name}: ${errorText(error)}` };
   }
+}
+
+function speaksFor({ sessions }: QuestionDeps, { allows, client }: Asker, device: DeviceRef): boolean {
+  return allows(device) || sessions.find(device)?.client === client;
+}
+
+async function admitAndAsk(
+  deps: QuestionDeps,
+  asker: Asker,
+  device: DeviceRef,
+  question: ServiceQuestion,
+): Promise<DirectoryAnswer | Unanswered> {
+  const { client } = asker;
+  // The secret of a product is the only right that these need, and the answer checks it.
+  const isEnrolling = question.kind === 'provision' && client.pass?.enrol !== undefined;
+  if (isEnrolling || question.kind === 'provision-by-key') return askService(deps, asker, device, question);
+  const name = orderKeyOf(device);
+  const isAllowed = speaksFor(deps, asker, device);
+  // The topics of ThingsBoard are never those of other clients.
+  const mayBePlain = deps.hasPlainTopics && question.kind !== 'firmware-part';
+  if (mayBePlain && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
+  if (!isAllowed) return { outcome: 'not-authorized', why: name };
+  const verdict = deps.sessions.find(device)?.client === client ? 'admitted' : await deps.host.admit(device);
+  if (verdict === 'admitted') return askService(deps, asker, device, question);
+  if (verdict !== 'unavailable') return { outcome: 'not-authorized', why: `the device directory refuses ${name}` };
+  return toFailure(deps, asker, device, new ClusterError('unavailable', 'the record of the device is out of reach'));
 }
 
 async function isDevice(
@@ -96,18 +111,23 @@ async function askService(
   const isDatagram = client.onlineForMs !== undefined && message.response === undefined;
   const bytesMax = isDatagram ? datagramBytesMax : (message.response?.bytesMax ?? Infinity);
   try {
-    const answer = (await deps.services?.answer(device, question, bytesMax)) ?? {};
+    const answer = (await deps.services?.answer(device, question, client, bytesMax)) ?? {};
     deps.counters.questionsAnswered += 1;
     return answer;
   } catch (error) {
-    return toFailure(deps, asker, device, error);
+    // ThingsBoard has the failure of this question in the body.
+    const told = question.kind === 'provision-by-key' ? { client, message: {} } : asker;
+    return toFailure(deps, told, device, error);
   }
 }
 
 /** A request gets a status, because its body could be taken for the bytes of a file. */
 function toFailure(
   { counters, host }: QuestionDeps,
-  { client: { tenant }, message }: Asker,
+  {
+    client: { tenant },
+    message,
+  }: { readonly client: DeviceClient; readonly message: Pick<TransportMessage, 'response'> },
   device: DeviceRef,
   error: unknown,
 ): DirectoryAnswer | Unanswered {

@@ -5,7 +5,7 @@ import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } fr
 import type { ServiceQuestion } from '../api/service-questions.js';
 
 /** What can stand behind `{product}/{device}/ask/`. */
-export const questionNames: ReadonlySet<string> = new Set(['wanted', 'file', 'firmware']);
+export const questionNames: ReadonlySet<string> = new Set(['wanted', 'file', 'firmware', 'provision']);
 
 /** An answer repeats the id. */
 const idLengthMax = 128;
@@ -26,6 +26,7 @@ export function decodeQuestion(device: DeviceRef, name: string, input: unknown):
 
 function readInput(name: string, input: Readonly<Record<string, unknown>>): ServiceQuestion | DeviceFault {
   if (name === 'wanted' || name === 'firmware') return { kind: name };
+  if (name === 'provision') return { kind: name, secretName: input['token'] === true ? 'accessToken' : 'password' };
   const { ticket, offset = 0, length } = input;
   if (typeof ticket === 'string' && ticket.length <= ticketLengthMax && isCount(offset) && isCount(length)) {
     if (length > 0) return { kind: 'file', ticket, offset, length };
@@ -37,7 +38,7 @@ function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-function toAnswer(topic: string, id: unknown, { error, part, wanted, firmware }: DirectoryAnswer): Decoded {
+function toAnswer(topic: string, id: unknown, { error, part, wanted, firmware, issued }: DirectoryAnswer): Decoded {
   const message = { qos: 0, headers: {}, isAnswer: true } as const;
   if (part !== undefined) {
     return {
@@ -45,6 +46,6 @@ function toAnswer(topic: string, id: unknown, { error, part, wanted, firmware }:
       message: { ...message, topic: `${topic}/${part.offset}`, payload: part.bytes, isBytes: true },
     };
   }
-  const answer = error === undefined ? { id, output: wanted ?? firmware ?? null } : { id, error };
+  const answer = error === undefined ? { id, output: wanted ?? firmware ?? issued ?? null } : { id, error };
   return { kind: 'send', message: { ...message, topic, payload: textToBytes(JSON.stringify(answer)) } };
 }

@@ -1,4 +1,4 @@
-import type { DecodedItem, MessageOutcome } from '../api/device.js';
+import type { DecodedItem, MessageOutcome, TransportMessage } from '../api/device.js';
 
 /** What happens to a message, now or later. */
 export type Outcome = MessageOutcome | Promise<MessageOutcome>;
@@ -17,4 +17,12 @@ function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
 export function combineLater(before: Outcome, next: Outcome): Outcome {
   if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
   return Promise.all([before, next]).then((both) => combine(...both));
+}
+
+/** Adds an answer of the protocol to the response of a request. */
+export function addToResponse(response: NonNullable<TransportMessage['response']>, answer: TransportMessage): void {
+  const { body } = response;
+  response.body = body === undefined ? answer.payload : Uint8Array.from([...body, ...answer.payload]);
+  response.isBytes = answer.isBytes;
+  response.fileBytes = answer.fileBytes;
 }

@@ -1,6 +1,7 @@
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { deviceServices } from '../api/device-services.js';
+import { loadProvisioner } from '../api/provisioning.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import type { GatewayDeps } from './device-gateway.js';
 import { ServiceAnswers } from './service-answers.js';
@@ -12,6 +13,7 @@ export function answersOf(node: HostNode, devices: NodeDevices): Required<Pick<G
     new ServiceAnswers({
       clock: node.parts.clock,
       load: () => host.loadExtensions(deviceServices),
+      loadProvisioner: () => loadProvisioner(node),
       reportDrop: (device, why) => devices.host.reportDrop(device, why),
     });
   return { ask: (question) => devices.answer(question), services: host.keep('answers for devices', create) };

@@ -2,8 +2,10 @@ import { emptyBytes } from '../../../core/bytes.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import type { DeviceServices, FilePart } from '../api/device-services.js';
-import type { DeviceRef, DirectoryAnswer } from '../api/device.js';
+import type { DeviceClient, DeviceRef, DirectoryAnswer } from '../api/device.js';
 import type { ServiceQuestion } from '../api/service-questions.js';
+import { refToName } from '../directory/device-name.js';
+import type { Provisioner } from '../provisioning/provisioner.js';
 import { orderKeyOf } from './online-devices.js';
 import { QuestionRoom } from './question-room.js';
 
@@ -19,6 +21,7 @@ export interface ServiceAnswersDeps {
   readonly clock: Clock;
   /** It is called at the first question, so that other nodes load none of the services. */
   readonly load: () => Promise<readonly Partial<DeviceServices>[]>;
+  readonly loadProvisioner: () => Promise<Provisioner>;
   readonly reportDrop: (device: DeviceRef, why: string) => void;
 }
 
@@ -36,7 +39,18 @@ export class ServiceAnswers {
   }
 
   /** `bytesMax` is the largest part that the transport carries. Rejects with a `ClusterError`, or like a faulty service. */
-  async answer(device: DeviceRef, question: ServiceQuestion, bytesMax: number): Promise<DirectoryAnswer> {
+  async answer(
+    device: DeviceRef,
+    question: ServiceQuestion,
+    client: DeviceClient,
+    bytesMax: number,
+  ): Promise<DirectoryAnswer> {
+    if (question.kind === 'provision') return this.#provision(device, question, client);
+    if (question.kind === 'provision-by-key') {
+      // The secret comes first, so that strangers take no room.
+      const admitted = (await this.#deps.loadProvisioner()).admitByKey(question, client.remote);
+      return { issued: { accessToken: await this.#room.run(orderKeyOf(admitted.device), usualBytes, admitted.enrol) } };
+    }
     if (question.kind === 'attributes') return this.#readAttributes(device);
     if (question.kind === 'firmware-part') return { part: await this.#readFirmware(device, question, bytesMax) };
     if (question.kind === 'wanted') return { wanted: await this.#run(device, 0, (all) => all.wanted(device)) };
@@ -46,10 +60,23 @@ export class ServiceAnswers {
     return { part: await this.#run(device, length, (all) => all.file(device, { ticket, offset, length })) };
   }
 
+  async #provision(
+    device: DeviceRef,
+    { secretName }: Question<'provision'>,
+    { pass }: DeviceClient,
+  ): Promise<DirectoryAnswer> {
+    const enrol = pass?.enrol;
+    if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
+    const secret = await this.#room.run(orderKeyOf(device), usualBytes, () => enrol(refToName(device), secretName));
+    return { issued: { [secretName]: secret } };
+  }
+
   /** Settings and latest values must not depend on a service. What is missing here reaches the device as a command. */
   async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
-    const skip = (error: unknown): undefined =>
-      void this.#deps.reportDrop(device, `its attributes lack wanted values or an update: ${errorText(error)}`);
+    const skip = (error: unknown): undefined => {
+      this.#deps.reportDrop(device, `its attributes lack wanted values or an update: ${errorText(error)}`);
+      return undefined;
+    };
     const [wanted, firmware] = await Promise.all([
       this.#run(device, 0, (all) => all.wanted(device)).catch(skip),
       this.#run(device, 0, (all) => all.firmware(device)).catch(skip),

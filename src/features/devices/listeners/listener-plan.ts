@@ -182,7 +182,8 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
       kind === 'modems' ? 'give a function for modems' : 'certificate needs tls with a ca, and without mutual: false';
     throw new ClusterError('invalid-options', `option authenticate: ${todo}`);
   }
-  if (options.authenticate === 'directory' && ['tcp', 'udp', 'modems'].includes(kind)) {
+  const needsPassword = options.authenticate === 'directory' || options.authenticate === 'tokens';
+  if (needsPassword && ['tcp', 'udp', 'modems'].includes(kind)) {
     throw new ClusterError(
       'invalid-options',
       `option authenticate: ${scheme}:// carries no password; ${kind === 'modems' ? 'give a function' : 'use a protocol with needsLogin'}`,

@@ -13,6 +13,7 @@ import { devicesOf } from '../api/directory.js';
 import { gatewayLimits } from '../api/gateway-options.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { limitGuesses } from '../api/limit-guesses.js';
+import { openDeviceLogin } from '../api/provisioning.js';
 import { refuseRevoked } from '../api/refuse-revoked.js';
 import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
 
@@ -103,11 +104,6 @@ function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
 
 function toSettings(node: HostNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
   const { authenticate, paused = false } = options;
-  const named: Record<'directory' | 'certificate', Authenticate> = {
-    directory: devicesOf(node).authenticate,
-    certificate: admitCertificate,
-  };
-  const check = typeof authenticate === 'string' ? named[authenticate] : authenticate;
   return {
     ...defaultLimits,
     // The device list of a Zigbee bridge is large, and a lamp that has said `online` may be quiet for days.
@@ -120,8 +116,15 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     hasTopics: protocol.filters !== undefined,
     isJson: protocol.isJson === true,
     findRoute: protocol.findRoute && guardRoutes(node, protocol),
-    authenticate: check && limitGuesses(guessesOf(node), 'devices', refuseRevoked(node, check)),
+    authenticate: authenticate && limitGuesses(guessesOf(node), 'devices', openLogin(node, authenticate)),
   };
+}
+
+function openLogin(node: HostNode, given: Authenticate | 'directory' | 'tokens' | 'certificate'): Authenticate {
+  if (given === 'certificate') return refuseRevoked(node, admitCertificate);
+  const login = openDeviceLogin(node, typeof given === 'string' ? devicesOf(node).authenticate : given);
+  if (given !== 'tokens') return login;
+  return (attempt) => login(attempt.user === undefined ? { ...attempt, isToken: true } : attempt);
 }
 
 /** A path comes from anybody, and the function may come from a program. */

@@ -51,9 +51,9 @@ export const commonFields = fields({
 const server = {
   /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 takes any free port. */
   listen: text(),
-  /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. `certificate` takes the device that the client's certificate names. */
-  authenticate: either([choice(['directory', 'certificate']), callback<Authenticate>()], {
-    expected: "'certificate', 'directory' or a function",
+  /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. `tokens` also takes its `accessToken` as a password without a user. `certificate` takes the device that the client's certificate names. */
+  authenticate: either([choice(['directory', 'tokens', 'certificate']), callback<Authenticate>()], {
+    expected: "'certificate', 'directory', 'tokens' or a function",
   }),
   /** Allows a listener without logins on an address that other machines can reach. */
   insecure: boolean({ usual: false }),
@@ -181,6 +181,6 @@ export type ListenerSettings = Partial<Resolved<typeof listenerFields>>;
 export const listenerResource = fields({
   ...listenerFields.shape,
   ...moduleFields.shape,
-  /** `directory` takes `product/id` and the device's password. `certificate` takes the device that the client's certificate names. Or `!file` with a module that exports `authenticate`. */
+  /** `directory` takes `product/id` and the device's password. `tokens` also takes its `accessToken` as a password without a user. `certificate` takes the device that the client's certificate names. Or `!file` with a module that exports `authenticate`. */
   authenticate: moduleFields.shape.authenticate,
 });

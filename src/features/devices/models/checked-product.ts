@@ -2,7 +2,8 @@ import { isRecord } from '../../../config/faults.js';
 import type { Logger } from '../../../core/logger.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { Counter, Metrics } from '../../../io/metrics/api.js';
-import type { Checked, Product, ProductModel, ValueModel } from '../api/product.js';
+import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '../api/product.js';
+import { findProvisioning } from '../provisioning/read-provisioning.js';
 import { findOwn } from './document-field.js';
 import { listNames, ValueCheck } from './value-check.js';
 
@@ -16,11 +17,13 @@ type Finding = 'invalid' | 'unknown' | 'commandsRefused';
 
 /** The name of the command, the event and the property of an update. A model need not list them. */
 const firmware = 'firmware';
+const updateAttribute = /^fw_(?:title|version|tag|size|checksum|checksum_algorithm)$/;
 const anything: ValueModel = { type: 'any' };
 
 /** A product that checks messages against its model. */
 export class CheckedProduct implements Product {
   readonly model: ProductModel;
+  readonly provisioning: Provisioning | undefined;
   readonly #deps: ProductDeps;
   readonly #properties: ValueModel;
   /** A product without mistakes has no series. */
@@ -28,6 +31,7 @@ export class CheckedProduct implements Product {
 
   constructor(model: ProductModel, deps: ProductDeps) {
     this.model = model;
+    this.provisioning = findProvisioning(model);
     this.#deps = deps;
     const fields = model.properties && {
       ...model.properties,
@@ -87,6 +91,9 @@ export class CheckedProduct implements Product {
       check.why = 'the input of write is an object with at least one property';
       return input;
     }
+    // ThingsBoard announces an update in shared attributes.
+    if (Object.keys(input).every((name) => updateAttribute.test(name) && !Object.hasOwn(properties, name)))
+      return input;
     for (const name of Object.keys(input)) {
       const property = findOwn(properties, name);
       if (property === undefined) check.why ??= this.#lacks('property', name, properties);

@@ -1,5 +1,14 @@
 import { isRecord, pathToText } from '../../../config/faults.js';
-import type { Field, FieldFault, FieldPath, Group, Resolved, ResolvedShape, Shape } from '../../../config/field.js';
+import type {
+  Field,
+  FieldFault,
+  FieldPath,
+  Group,
+  ReadOptions,
+  Resolved,
+  ResolvedShape,
+  Shape,
+} from '../../../config/field.js';
 import { boolean, choice, number, text } from '../../../config/kinds.js';
 import { readValue } from '../../../config/read.js';
 import { findSpelling } from '../../../config/similar-names.js';
@@ -54,6 +63,15 @@ export class DocumentField {
     return this.#read(group, Object.fromEntries(given.map(([name, field]) => [name, field.given?.value ?? null])));
   }
 
+  /** Reads a map whose secrets may name variables. */
+  secrets<S extends Shape>(
+    group: Group<S>,
+    options: Pick<ReadOptions, 'variables' | 'variablePrefix'>,
+  ): ResolvedShape<S>;
+  secrets(group: Group, options: ReadOptions): unknown {
+    return this.#read(group, this.value, { ...options, hidesTexts: true });
+  }
+
   /** The fields of a map; none if it is missing. */
   entries(): readonly (readonly [string, DocumentField])[] {
     if (this.value === undefined) return [];
@@ -105,10 +123,10 @@ export class DocumentField {
     return toError([{ path, about: 'value', message: path.length === 0 ? why : `${pathToText(path)}: ${why}` }]);
   }
 
-  #read<F extends Field>(field: F, value?: unknown): Resolved<F>;
-  #read(field: Field, value: unknown = this.value ?? null): unknown {
+  #read<F extends Field>(field: F, value?: unknown, more?: ReadOptions): Resolved<F>;
+  #read(field: Field, value: unknown = this.value ?? null, more?: ReadOptions): unknown {
     const faults: FieldFault[] = [];
-    const options = { from: 'file', allowsEmpty: true } as const;
+    const options = { from: 'file', allowsEmpty: true, ...more } as const;
     const result = readValue(field, { value, typed: this.#typed, path: this.#path, options, faults });
     if (faults.length > 0) throw toError(faults.slice(0, 10));
     return result;

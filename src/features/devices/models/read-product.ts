@@ -1,9 +1,11 @@
+import type { Variables } from '../../../config/field.js';
 import { errorText } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { parseJsonInSlices } from '../../../core/sliced-json.js';
 import { joinSteps, type Sliced } from '../../../core/time/slices.js';
 import type { ProductModel, ThingModel } from '../api/product.js';
 import { productFields } from '../products/product-fields.js';
+import { readProvisioning } from '../provisioning/read-provisioning.js';
 import { readAliyunModel } from './aliyun-model.js';
 import { DocumentField } from './document-field.js';
 import { readDtdlModel } from './dtdl-model.js';
@@ -12,22 +14,38 @@ import { readOwnModel } from './own-model.js';
 
 const membersPerSlice = 100;
 
-/** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Throws `invalid-options`. */
-export function* readProductInSlices(document: unknown, defaultName: string, typed?: unknown): Sliced<ProductModel> {
+/** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Its secrets may name `variables`. Throws `invalid-options`. */
+export function* readProductInSlices(
+  document: unknown,
+  defaultName: string,
+  typed?: unknown,
+  variables?: Variables,
+): Sliced<ProductModel> {
   const root = new DocumentField(document, [], typed);
   const foreign = root.part('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
   root.part('kind').given?.word(['product']);
-  const settings = root.fields(productFields, ['kind', 'name', 'product', 'model', 'properties', 'events', 'commands']);
+  const settings = root.fields(productFields, [
+    'kind',
+    'name',
+    'product',
+    'model',
+    'properties',
+    'events',
+    'commands',
+    'provisioning',
+  ]);
   const base = yield* readModelField(root.part('model'));
   const own = yield* joinSteps(readOwnModel(root), membersPerSlice);
-  return withoutUndefined({
+  const model: ProductModel = withoutUndefined({
     name: findName(root) ?? defaultName,
     ...settings,
     properties: merge(base.properties, own.properties),
     events: merge(base.events, own.events),
     commands: merge(base.commands, own.commands),
   });
+  readProvisioning(root.part('provisioning'), model, variables);
+  return model;
 }
 
 function findName(root: DocumentField): string | undefined {

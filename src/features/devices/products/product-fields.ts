@@ -14,6 +14,7 @@ import {
   number,
   text,
 } from '../../../config/kinds.js';
+import { provisioningFields } from '../provisioning/provisioning-fields.js';
 
 /** The types of values. */
 export const valueTypes = ['number', 'integer', 'boolean', 'text', 'time', 'object', 'list', 'any'] as const;
@@ -98,4 +99,6 @@ export const productFields = fields({
   silentAfterMs: duration(),
   /** Its devices may log in with the MD5 signature of JetLinks. */
   login: choice(['jetlinks']),
+  /** Lets a new device present a secret of the product, and get one of its own. */
+  provisioning: provisioningFields,
 });

@@ -1,4 +1,5 @@
 import { basename } from 'node:path';
+import type { Variables } from '../../../config/field.js';
 import { findYamlLimits } from '../../../config/yaml-limits.js';
 import { withYaml } from '../../../config/yaml.js';
 import type { Clock } from '../../../core/clock.js';
@@ -20,12 +21,13 @@ export async function readProductFiles(
   sources: readonly (string | ResourceSource)[],
   warn?: Warn,
   pause?: () => Promise<void>,
+  variables?: Variables,
 ): Promise<readonly ProductModel[]> {
   const fileOf = new Map<string, string>();
   const models: ProductModel[] = [];
   for (const source of await readResourceFiles(sources, undefined)) {
     const read = function* (document: unknown, typed: unknown): Sliced<ProductModel> {
-      const model = yield* readProductInSlices(document, basename(source.file).replace(/\..*/, ''), typed);
+      const model = yield* readProductInSlices(document, basename(source.file).replace(/\..*/, ''), typed, variables);
       const other = fileOf.get(model.name);
       if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
       fileOf.set(model.name, source.file);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../../../src/core/text.js';
 import type { LoginDeps } from '../../../../src/features/broker/logins/login-deps.js';
-import { createThingsBoardLogin } from '../../../../src/features/broker/logins/thingsboard-login.js';
+import { createTokenLogin } from '../../../../src/features/broker/logins/token-login.js';
 import { limitGuesses } from '../../../../src/features/devices/api/limit-guesses.js';
 import { RecordIndex } from '../../../../src/features/devices/directory/record-index.js';
 import { guessesOf } from '../../../../src/host/node-guesses.js';
@@ -42,7 +42,7 @@ describe('logins by a token', () => {
   it('are limited for a client with a certificate too, which then goes on to the next login', async () => {
     const { cluster, node, devices } = await startFleet();
     await cluster.settle(devices.put('p/a', { secrets: { accessToken: 'right' } }));
-    const login = createThingsBoardLogin({ node } as unknown as LoginDeps);
+    const login = createTokenLogin({ node } as unknown as LoginDeps, ['thingsboard']);
     const logIn = async (user: string, name: string): Promise<string> => {
       const certificate = { authorized: true, names: [name] };
       const attempt = { clientId: user, remote: '10.0.0.1:1', user, password: undefined, certificate };

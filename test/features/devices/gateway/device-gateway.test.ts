@@ -7,7 +7,6 @@ import { JsonProtocol } from '../../../../src/features/devices/gateway/json-prot
 import { SessionTable } from '../../../../src/features/devices/session/session-table.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import type {
-  DeviceFault,
   DeviceMessage,
   DeviceProtocol,
   DeviceRef,
@@ -459,7 +458,7 @@ interface RunningGateway {
 
 /** Throws for every topic that ends in `bad`, as a user's parser might. */
 class BrokenProtocol extends JsonProtocol {
-  override decode(message: TransportMessage): DeviceMessage | DeviceFault {
+  override decode(message: TransportMessage): ReturnType<JsonProtocol['decode']> {
     if (message.topic.endsWith('bad')) throw new RangeError('no bytes left');
     return super.decode(message);
   }

@@ -61,6 +61,8 @@ describe('a product', () => {
     product.checkReport({ firmware: '2.0' });
     product.checkEvent('firmware', { state: 'failed' });
     deepEqual([product.checkCommand('firmware', { id: '1' }).isRefused, counted], [false, []]);
+    equal(product.checkCommand('write', { fw_title: 'a', fw_size: 1 }).isRefused, false);
+    equal(product.checkCommand('write', { fw_title: 'a', total: 1 }).isRefused, true);
     equal(product.checkCommand('write', { firmware: '3' }).isRefused, true);
     const own = open({ properties: { firmware: 'integer' }, commands: { firmware: { input: 'number' } } });
     deepEqual(

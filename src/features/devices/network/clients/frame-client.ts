@@ -39,6 +39,7 @@ export class FrameClient implements DeviceClient {
   readonly takesOver = true;
   readonly onlineForMs: number | undefined;
   allows: DeviceClient['allows'] = admitAll.allows;
+  pass: DeviceClient['pass'];
   readonly #context: ComponentContext;
   readonly #wire: FrameWire;
   readonly #idle: IdleTimer;

@@ -27,6 +27,7 @@ export class RequestClient implements DeviceClient {
   /** Of the latest request. */
   remote = '';
   allows: DeviceClient['allows'] = admitAll.allows;
+  pass: DeviceClient['pass'];
   /** The credentials are checked again after this time. */
   admittedUntil = 0;
   readonly #context: ComponentContext;

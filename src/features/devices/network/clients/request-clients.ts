@@ -1,3 +1,4 @@
+import { remoteToSource } from '../../../../core/ip-range.js';
 import { textToBytes } from '../../../../core/text.js';
 import { TurnBudget } from '../../../../core/time/turn-budget.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
@@ -12,6 +13,8 @@ export interface Credentials {
   readonly password: string | undefined;
   /** See `ConnectAttempt.isToken`. */
   readonly isToken?: boolean;
+  /** See `ConnectAttempt.isEnrolling`. */
+  readonly isEnrolling?: boolean;
   readonly certificate: PeerCertificate | undefined;
 }
 
@@ -46,7 +49,9 @@ export class RequestClients {
     }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
     // A hook can decide by the address, so an admission holds only for the host that got it.
-    const key = JSON.stringify([user, password, isToken, certificate, remote.slice(0, remote.lastIndexOf(':'))]);
+    // A client that has proved nothing may have a whole range of addresses.
+    const host = credentials.isEnrolling === true ? [remoteToSource(remote)] : remote.slice(0, remote.lastIndexOf(':'));
+    const key = JSON.stringify([user, password, isToken, certificate, host]);
     const known = this.#clients.get(key);
     if (known !== undefined && clock.now() < known.admittedUntil) return known.onRequest(remote);
     return this.#context.hasRoom(this.#asking, remote) ? this.#admit(key, credentials) : 'overloaded';
@@ -68,14 +73,15 @@ export class RequestClients {
     const { user = credentials.user } = admission;
     // A token may have gone to another device.
     if (this.#clients.get(key)?.user !== user) this.#clients.get(key)?.end('not-authorized');
-    const client = this.#open(key, { ...credentials, user });
+    const client = this.#open(key, { ...credentials, user }, admission.pass);
     if (typeof client === 'string') return client;
     client.allows = admission.allows;
+    client.pass = admission.pass;
     client.admittedUntil = this.#context.clock.now() + admissionMs;
     return client;
   }
 
-  #open(key: string, { user, remote }: Credentials): FoundClient {
+  #open(key: string, { user, remote }: Credentials, pass?: RequestClient['pass']): FoundClient {
     const known = this.#clients.get(key);
     if (known !== undefined) return known.onRequest(remote);
     if (this.#isStopped) return 'retry';
@@ -85,6 +91,7 @@ export class RequestClients {
       this.#clients.delete(key);
       counters.clients -= 1;
     });
+    client.pass = pass;
     this.#clients.set(key, client);
     counters.clients += 1;
     counters.accepted += 1;

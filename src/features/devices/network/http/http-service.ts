@@ -3,6 +3,7 @@ import { emptyBytes } from '../../../../core/bytes.js';
 import { after } from '../../../../core/clock.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
+import { provisionUser } from '../../api/login-pass.js';
 import {
   type Accept,
   type ComponentContext,
@@ -97,11 +98,11 @@ export class HttpService implements ConnectionService {
     const { settings } = this.#context;
     const route = findRoute(request, path, settings);
     const credentials = readCredentials(request, stream.connection, settings.proxies);
-    const login = withRouteLogin(credentials, route, settings);
+    const login = toLogin(credentials, route, settings);
     const found = this.#clients.find(login);
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
-    stream.stranger.leave();
+    if (route.isEnrolling !== true) stream.stranger.leave();
     if (route.payloadAt !== undefined) return this.#download(exchange, login, route.topic, route.payloadAt);
     if (method === 'GET' && route.payload === undefined) return this.#poll(exchange, client, route);
     const format = findFormat(request);
@@ -216,6 +217,11 @@ function refuse(response: ServerResponse, outcome: MessageOutcome | 'bad-credent
   if (response.statusCode === 401) response.setHeader('www-authenticate', 'Basic realm="devices"');
   if (response.statusCode === 503) response.setHeader('retry-after', '5');
   response.end(why === undefined ? `${outcome}\n` : `${outcome}: ${why}\n`);
+}
+
+function toLogin(credentials: Credentials, route: RequestRoute, settings: ComponentSettings): Credentials {
+  if (route.isEnrolling !== true) return withRouteLogin(credentials, route, settings);
+  return { ...credentials, user: provisionUser, password: undefined, isEnrolling: true };
 }
 
 function findRoute(request: IncomingMessage, path: string, settings: ComponentSettings): RequestRoute {

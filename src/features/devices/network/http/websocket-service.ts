@@ -74,6 +74,7 @@ export class WebSocketService implements ConnectionService {
       const client = this.#createClient(socket, stream, { ...credentials, user: admission.user ?? credentials.user });
       this.#clients.add(client);
       client.allows = admission.allows;
+      client.pass = admission.pass;
       client.open(this.#accept);
     });
   }

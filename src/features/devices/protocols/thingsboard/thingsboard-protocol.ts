@@ -18,6 +18,7 @@ import { findName, nameToRef } from '../../directory/device-name.js';
 import { isName, payloadFault, valueToPayload } from '../payloads.js';
 import { FirmwareMessages, toSharedAttributes } from './firmware-messages.js';
 import { answerWith, gatewayBase, GatewayMessages, usualProduct } from './gateway-messages.js';
+import { decodeProvision } from './provision-messages.js';
 import { type Body, findKeys, findLooseJson, findReports, pickKeys } from './thingsboard-payloads.js';
 import {
   type DeviceTopic,
@@ -25,6 +26,7 @@ import {
   findThingsBoardRoute,
   isThingsBoardTopic,
   longForm,
+  provisionTopic,
   type TopicForm,
 } from './thingsboard-topics.js';
 
@@ -45,6 +47,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, payload, response } = message;
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
+    if (topic === provisionTopic) return decodeProvision(payload);
     const device = findDevice(client);
     if (device === undefined) return payloadFault('a device of ThingsBoard gives its access token as the user name');
     if (topic.startsWith('v2/fw/')) {
@@ -60,10 +63,14 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    if (!isThingsBoardTopic(filter)) return undefined;
+    if (!isThingsBoardTopic(filter) || filter.startsWith('/provision/')) return undefined;
     const found = findDeviceTopic(filter);
     if (found !== undefined) this.#forms.set(client, { ...this.#forms.get(client), [found.what]: found.form });
     return findDevice(client);
+  }
+
+  grantsFilter(filter: string): boolean {
+    return filter === '/provision/response';
   }
 
   claimsFilter(filter: string): boolean {

@@ -19,6 +19,9 @@ export interface DeviceTopic {
   readonly id: string;
 }
 
+/** A device without a token asks for one on this topic. */
+export const provisionTopic = '/provision/request';
+
 const me = 'v1/devices/me';
 
 /** The form of the first release of ThingsBoard, which most devices use. */
@@ -54,7 +57,7 @@ const byStart = new Map(
 
 /** Whether a topic or filter belongs to the device API or the gateway API. */
 export function isThingsBoardTopic(topic: string): boolean {
-  return /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[ta](?:\/[jp])?$|(?:[ar]\/re[qs]|fw\/(?:request|response))\/|fw\/error$))/.test(
+  return /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[ta](?:\/[jp])?$|(?:[ar]\/re[qs]|fw\/(?:request|response))\/|fw\/error$)|\/provision\/(?:request|response)$)/.test(
     topic,
   );
 }
@@ -67,9 +70,14 @@ export function findDeviceTopic(topic: string): DeviceTopic | undefined {
 }
 
 /** The HTTP and CoAP API has the token in its paths, and otherwise says the same as the topics. */
-export function findThingsBoardRoute({ path, method, findQuery }: DeviceRequest): RequestRoute | undefined {
+export function findThingsBoardRoute(request: DeviceRequest): RequestRoute | undefined {
+  const { path, method } = request;
+  if (path === 'api/v1/provision' && method === 'send') return { topic: provisionTopic, isEnrolling: true };
   const [, token, what = ''] = /^api\/v1\/([^/]+)\/(.+)$/.exec(path) ?? [];
-  if (token === undefined) return undefined;
+  return token === undefined ? undefined : toRoute(token, what, request);
+}
+
+function toRoute(token: string, what: string, { method, findQuery }: DeviceRequest): RequestRoute {
   const route = { token, isOwnForm: true };
   if (method === 'send') {
     const [, reply] = /^rpc\/(.+)$/.exec(what) ?? [];

@@ -1,0 +1,33 @@
+import { Principal, type PrincipalFacts } from '../../../cluster/access/principal.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import type { LoginPass } from '../../devices/api/login-pass.js';
+import { type Admitted, keepPass } from '../access/admitted.js';
+
+/** The two topics of a client that may only ask for a secret. */
+export interface EnrolTopics {
+  readonly ask: string;
+  readonly answer: string;
+}
+
+/** Those of a device of the JSON protocol. */
+export function enrolTopicsOf(user: string): EnrolTopics {
+  return { ask: `${toOwnName(user)}/ask/provision`, answer: `${toOwnName(user)}/answer/provision` };
+}
+
+/** Admits such a client. It has no right to a session, so it cannot take the client id or the stored messages of another one. */
+export function admitEnrolling(
+  facts: Omit<PrincipalFacts, 'grants'>,
+  { ask, answer }: EnrolTopics,
+  pass: LoginPass,
+): Admitted {
+  const base = answer.slice(0, answer.lastIndexOf('/') + 1);
+  const principal = new Principal({
+    ...facts,
+    grants: {
+      'mqtt-publish': (topic) => topic === ask,
+      'mqtt-subscribe': ({ filter, group }) => group === undefined && [answer, `${base}+`, `${base}#`].includes(filter),
+      'mqtt-read': (topic) => topic === answer,
+    },
+  });
+  return { kind: 'admitted', principal: keepPass(principal, pass), user: facts.name, untilMs: pass.untilMs ?? 0 };
+}

@@ -1,0 +1,69 @@
+import { textToBytes } from '../../../core/text.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { guessesOf } from '../../../host/node-guesses.js';
+import { devicesOf } from '../../devices/api/directory.js';
+import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
+import { hasProvisioning } from '../../devices/api/provisioning.js';
+import { type BrokerAuthenticate, type BrokerLoginAnswer, type BrokerRights, nextLogin } from '../access.js';
+import type { Login } from '../access/admitted.js';
+import { admitEnrolling } from './enrolling-client.js';
+import type { LoginDeps } from './login-deps.js';
+
+/** The logins whose user name is a token. */
+export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];
+
+const provisionTopics = { ask: '/provision/request', answer: '/provision/response' };
+
+/**
+ * The logins `thingsboard` and `device-tokens`. Both know the same tokens, so each gives the rights of all `kinds` that the listener has.
+ * A device of ThingsBoard without a token has the user name `provision`, or that client id and no user name.
+ */
+export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly string[]): Login {
+  const [isThingsBoard, hasOwnTopics] = [kinds.includes('thingsboard'), kinds.includes('device-tokens')];
+  // All devices of ThingsBoard have the same topics, so they may read only those on which the broker passes nothing from client to client.
+  const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
+  const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
+  const byToken = checkTokens(node, (device) => {
+    if (!hasOwnTopics) return shared;
+    const isBelow = (topic: string): boolean => topic.startsWith(`${device}/`);
+    const mayUse = (topic: string): boolean => isBelow(topic) || (isThingsBoard && isOfThingsBoard(topic));
+    return { mayPublish: mayUse, maySubscribe: mayUse, mayRead: (topic) => isBelow(topic) || isPrivate(topic) };
+  });
+  return (attempt) => {
+    const { user = '', clientId, password } = attempt;
+    const isNew = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
+    if (!isNew || !isPrivate(provisionTopics.answer) || !hasProvisioning(node)) return byToken(attempt);
+    return admitEnrolling({ name: provisionUser }, provisionTopics, { untilMs: node.parts.clock.wallMs() + enrolMs });
+  };
+}
+
+/** The user name is the secret `accessToken` of a device, and there is no password. */
+function checkTokens(node: HostNode, rightsOf: (device: string) => BrokerRights): BrokerAuthenticate {
+  return (attempt) => {
+    const { user = '', password, remote, clientId, certificate } = attempt;
+    if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
+    const secret = textToBytes(user);
+    const check = async (): Promise<BrokerLoginAnswer> => {
+      const admission = await devicesOf(node).authenticate({
+        ...attempt,
+        user: undefined,
+        password: secret,
+        isToken: true,
+      });
+      if (admission.kind === 'admitted') return { ...admission, ...rightsOf(admission.user ?? '') };
+      return admission.reason === 'bad-credentials' ? nextLogin : admission;
+    };
+    // With a certificate, the name may be meant for the next login. So it has a count of its own, and is never held back.
+    const names = certificate?.authorized === true ? certificate.names : undefined;
+    const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
+    // The broker limits wrong passwords, but cannot know that this user name is one.
+    return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
+      isRight: ({ kind }) =>
+        kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),
+      held: () => (names === undefined ? { kind: 'refused', reason: 'unavailable' } : nextLogin),
+    });
+  };
+}
+
+const isOfThingsBoard = (topic: string): boolean =>
+  /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[tar]|fw)(?:\/|$))/.test(topic);

@@ -1,0 +1,15 @@
+/** What a built-in login has found out about the secret of a client. A hook that asks `devices.authenticate` SHOULD pass it on. */
+export interface LoginPass {
+  /** When its secret was issued or rotated. The end of an older secret leaves this client connected. */
+  readonly secretSinceMs?: number | undefined;
+  /** The client has only the secret of a product. This gives its device a secret of its own, and rejects with a `ClusterError`. */
+  readonly enrol?: (device: string, secretName: string) => Promise<string>;
+  /** When the connection ends, in milliseconds since 1970. */
+  readonly untilMs?: number;
+}
+
+/** The user of a device of ThingsBoard that has no token yet. */
+export const provisionUser = 'provision';
+
+/** The longest life of a connection that may only ask for a secret. */
+export const enrolMs = 60_000;

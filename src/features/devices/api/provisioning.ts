@@ -1,0 +1,48 @@
+import { findTenant } from '../../../core/tenant-names.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { findName, nameToRef } from '../directory/device-name.js';
+import type { Provisioner } from '../provisioning/provisioner.js';
+import type { Authenticate } from './device.js';
+import { isHook, loadDevices } from './directory.js';
+import { productsOf } from './node-products.js';
+import { refuseRevoked } from './refuse-revoked.js';
+
+/** Only a node that is asked for provisioning loads its code. */
+export async function loadProvisioner(node: HostNode): Promise<Provisioner> {
+  const module = await hostOf(node).keep('code of provisioning', () => import('../provisioning/provisioner.js'));
+  return new module.Provisioner(node, await loadDevices(node));
+}
+
+/** Whether a device that has no login at all can be provisioned at this node. */
+export function hasProvisioning(node: HostNode): boolean {
+  const products = productsOf(node).all();
+  return products.some(({ model, provisioning }) => provisioning !== undefined && findTenant(model.name) === undefined);
+}
+
+/**
+ * Lets a login of the directory also admit the secret of a product. Such a client speaks for no device, and its admission has `pass.enrol`.
+ * The caller MUST give it no other right, so this is not for the hooks of programs.
+ */
+export function withProvisioning(
+  node: HostNode,
+  authenticate: Authenticate,
+  tenants: 'with-tenants' | 'without-tenants',
+): Authenticate {
+  const products = productsOf(node);
+  return async (attempt) => {
+    if (attempt.isEnrolling === true && hasProvisioning(node)) return { kind: 'admitted', allows: () => false };
+    const name = (attempt.password?.length ?? 0) > 0 ? findName(attempt.user) : undefined;
+    if (name === undefined || products.find(nameToRef(name).product)?.provisioning === undefined) {
+      return authenticate(attempt);
+    }
+    if (tenants === 'without-tenants' && findTenant(name) !== undefined) return authenticate(attempt);
+    return (await loadProvisioner(node)).logIn(name, attempt, authenticate);
+  };
+}
+
+/** The login of a gateway or a listener. If it is that of the directory, it also admits the secrets of products. */
+export function openDeviceLogin(node: HostNode, authenticate: Authenticate): Authenticate {
+  const check = refuseRevoked(node, authenticate);
+  return isHook(node, authenticate) ? check : withProvisioning(node, check, 'without-tenants');
+}

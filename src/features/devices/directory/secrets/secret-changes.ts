@@ -1,0 +1,99 @@
+import { ClusterError } from '../../../../core/errors.js';
+import type { Secrets } from '../../../../core/secrets.js';
+import { bytesToHex } from '../../../../io/storage/machine/log-id.js';
+import { changeSecrets, findEnrolRefusal, type SecretChange } from '../../machine/secret-notes.js';
+import type { DeviceRecord } from '../device-record.js';
+import type { Owners } from '../directory-calls.js';
+import type { DirectoryContext } from '../directory-context.js';
+import type { HeldDevices } from '../held-devices.js';
+import type { Holders } from '../holders.js';
+import { openEntry } from '../sealed-secrets.js';
+
+/** What the changes of secrets need. */
+export interface SecretChangesDeps {
+  readonly context: DirectoryContext;
+  readonly owners: Owners;
+  readonly holders: Holders;
+  readonly secrets: Secrets;
+  readonly held: HeldDevices;
+  /** Gives a device an empty entry. False if its tenant has no room. */
+  readonly register: (name: string) => Promise<boolean>;
+}
+
+/** Whether a device can get its first secret. */
+export type Eligibility = 'unknown' | 'registered' | { readonly why: string };
+
+/** Issues and rotates the secrets of devices. The owner of a record decides. The methods reject if it is out of reach. */
+export class SecretChanges {
+  readonly #deps: SecretChangesDeps;
+
+  constructor(deps: SecretChangesDeps) {
+    this.#deps = deps;
+  }
+
+  /** 128 bits, in characters that every transport carries. */
+  draw(): string {
+    return bytesToHex(this.#deps.secrets.randomBytes(16), 0, 16);
+  }
+
+  async findEligibility(device: string): Promise<Eligibility> {
+    const { entry, claim } = await this.#read(device);
+    const why = findEnrolRefusal({ entry, claim });
+    if (why !== undefined) return { why };
+    return entry === undefined ? 'unknown' : 'registered';
+  }
+
+  /** Gives a device a new secret in place of an unused one. Rejects with `unauthorized` if it has used one, and with `overloaded`. */
+  async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
+    const { context, register, held } = this.#deps;
+    if (isUnknown && !(await register(device))) throw new ClusterError('overloaded', 'its tenant has no room for it');
+    const secret = this.draw();
+    const why = await this.#change(device, { kind: 'issue', name, secret, nowMs: Math.floor(context.clock.wallMs()) });
+    if (why !== undefined) throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);
+    held.log(device, 'command', `provisioning gave it a new ${name}`);
+    return secret;
+  }
+
+  /** Resolves with the end of the old secret. Rejects with `not-found` or `conflict`. */
+  async rotate(device: string, name: string, secret: string, overlapMs: number): Promise<number> {
+    const { context, holders, held } = this.#deps;
+    const { entry, entryRevision = 0 } = await this.#read(device);
+    if (!Object.hasOwn(entry?.secrets ?? {}, name)) {
+      throw new ClusterError('not-found', `device ${device} has no secret ${name}: give it one with device put`);
+    }
+    if (entry?.secrets?.[name] === secret) {
+      throw new ClusterError('conflict', `device ${device} has this secret already`);
+    }
+    const nowMs = Math.floor(context.clock.wallMs());
+    // The clock of the node that made the last change may be ahead.
+    const overlap = { sinceMs: Math.max(nowMs, Math.floor(entryRevision / 1000) + 1), untilMs: nowMs + overlapMs };
+    const change = { kind: 'rotate', name, secret, overlap, nowMs } as const;
+    const refuse = (why: unknown): void => {
+      if (typeof why === 'string') throw new ClusterError('conflict', `device ${device}: ${why}`);
+    };
+    refuse(changeSecrets({ entry }, change));
+    // First, so that no crash leaves a rotated secret whose connections never end.
+    await holders.tellOverlap({ device, ...overlap });
+    refuse(await this.#change(device, change));
+    // A short overlap may have ended before the change, and the old secret may have logged in again.
+    if (context.clock.wallMs() + clockErrorMs >= overlap.untilMs) await holders.tellOverlap({ device, ...overlap });
+    held.log(device, 'command', `its ${name} was rotated`);
+    return overlap.untilMs;
+  }
+
+  #change(device: string, change: SecretChange): Promise<string | undefined> {
+    return this.#deps.owners.call(device, 'secret', change).then(({ refusal }) => refusal);
+  }
+
+  /** The record with its secrets as plain text. */
+  async #read(device: string): Promise<DeviceRecord> {
+    const { owners, context } = this.#deps;
+    const { record, isPartial } = await owners.call(device, 'get', {});
+    if (isPartial && record.entryRevision === undefined) {
+      throw new ClusterError('unavailable', `the record of device ${device} is out of reach`);
+    }
+    return { ...record, entry: record.entry && openEntry(context.dataKeys, device, record.entry) };
+  }
+}
+
+const clockErrorMs = 60_000;

@@ -1,0 +1,48 @@
+import { isRecord } from '../../../../config/faults.js';
+import { textToBytes } from '../../../../core/text.js';
+import type { Decoded, DirectoryAnswer } from '../../api/device.js';
+import { provisionUser } from '../../api/login-pass.js';
+import { isName, payloadFault } from '../payloads.js';
+import { usualProduct } from './gateway-messages.js';
+import { findLooseJson } from './thingsboard-payloads.js';
+
+/** A client without a login sends it, so it is small. */
+const requestBytesMax = 8192;
+
+/** Reads a request for a token. The key names the product. */
+export function decodeProvision(payload: Uint8Array): Decoded {
+  const body = payload.length > requestBytesMax ? undefined : findLooseJson(payload);
+  if (!isRecord(body)) {
+    return payloadFault(`a request for provisioning is a JSON object of up to ${requestBytesMax} bytes`);
+  }
+  const { provisionDeviceKey: key, provisionDeviceSecret: secret, credentialsType = 'ACCESS_TOKEN', token = '' } = body;
+  const id = body['deviceName'] === '' ? undefined : (body['deviceName'] ?? undefined);
+  if (typeof key !== 'string' || typeof secret !== 'string' || (id !== undefined && !isName(id))) {
+    return payloadFault('give provisionDeviceKey, provisionDeviceSecret, and a deviceName of up to 128 characters');
+  }
+  // A token that the device chooses could be that of another device, and would lock out both.
+  if (credentialsType !== 'ACCESS_TOKEN' || token !== '') {
+    return toResponse({
+      error: { code: 'invalid-value', message: 'this server gives only access tokens that it has chosen' },
+    });
+  }
+  const device = { product: usualProduct, id: provisionUser };
+  return { kind: 'more', needs: { device, asks: { kind: 'provision-by-key', key, secret, id } }, read: toResponse };
+}
+
+function toResponse({ issued, error }: DirectoryAnswer = {}): Decoded {
+  const value =
+    issued === undefined
+      ? { errorMsg: error?.message, status: error?.code === 'not-found' ? 'NOT_FOUND' : 'FAILURE' }
+      : { credentialsValue: issued['accessToken'], credentialsType: 'ACCESS_TOKEN', status: 'SUCCESS' };
+  const payload = textToBytes(JSON.stringify(value));
+  const message = {
+    topic: '/provision/response',
+    payload,
+    qos: 0,
+    headers: {},
+    isAnswer: true,
+    isPushed: true,
+  } as const;
+  return { kind: 'send', message };
+}

@@ -1,0 +1,48 @@
+import { ClusterError } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import { timeToText } from '../../../core/date-text.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import type { ResourceInfo } from '../../../state/resources/api.js';
+import { replaceSecrets } from '../../../state/resources/api/replace-secrets.js';
+import { resources } from '../../../state/resources/feature.js';
+import { productsOf } from '../api/node-products.js';
+import type { RotatedSecret } from '../api/rotations.js';
+
+const todo = 'change secret, oldSecret and oldSecretUntil in its file, and apply that';
+
+/** Commits the resource of a product with a new secret, and its present one as `oldSecret`. Rejects with `not-found` or `conflict`, and like `apply`. */
+export async function writeProductSecret(node: HostNode, name: string, rotated: RotatedSecret): Promise<void> {
+  const id = `product/${name}`;
+  const resource = await readRunning(node, id);
+  const [present, old] = productsOf(node).find(name)?.provisioning?.secrets ?? [];
+  if (present === undefined) throw new ClusterError('not-found', `${id} has no provisioning`);
+  const nowMs = node.parts.clock.wallMs();
+  const hasOverlap = rotated.oldUntilMs > nowMs;
+  if (hasOverlap && old !== undefined && old.untilMs > nowMs) {
+    throw new ClusterError('conflict', `an old secret of ${id} still counts: wait, or ${todo}`);
+  }
+  const text = replaceSecrets(resource.text, 'provisioning', {
+    secret: rotated.secret,
+    oldSecret: hasOverlap ? present.text : undefined,
+    oldSecretUntil: hasOverlap ? timeToText(rotated.oldUntilMs) : undefined,
+  });
+  if (text === undefined) throw new ClusterError('conflict', `${id} names a variable or a file: ${todo}`);
+  await hostOf(node)
+    .api(resources)
+    .apply([{ file: 'product rotate', text, tenant: findTenant(name) }]);
+}
+
+/** Only the running product has the secret, and it must be that of this text. */
+async function readRunning(node: HostNode, id: string): Promise<ResourceInfo> {
+  const api = hostOf(node).api(resources);
+  const find = async (): Promise<ResourceInfo | undefined> => (await api.get(id)).find((one) => one.id === id);
+  const resource = await find();
+  if (resource === undefined) throw new ClusterError('not-found', `there is no resource ${id}`);
+  const own = (await api.wait(resource.revision, 5000)).find((report) => report.node === node.name);
+  if (own === undefined || own.revision < resource.revision || own.resources.some((one) => one.id === id)) {
+    throw new ClusterError('unavailable', `${id} does not run on node ${node.name}: see scalebus status`);
+  }
+  if ((await find())?.revision === resource.revision) return resource;
+  throw new ClusterError('conflict', `${id} has just been changed: try again`);
+}

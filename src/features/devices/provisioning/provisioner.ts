@@ -1,0 +1,155 @@
+import type { LoginTry } from '../../../cluster/access/guess-limit.js';
+import { heapCosts } from '../../../cluster/access/machine/quotas.js';
+import { throwRefusal } from '../../../cluster/access/usage.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import { ClusterError, errorText, readField } from '../../../core/errors.js';
+import { remoteToHost } from '../../../core/ip-range.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import { textToBytes } from '../../../core/text.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { auditOf } from '../../../host/node-audit.js';
+import { guessesOf } from '../../../host/node-guesses.js';
+import { usageOf } from '../../../host/node-usage.js';
+import type { Admission, Authenticate, ConnectAttempt, DeviceRef } from '../api/device.js';
+import { enrolMs } from '../api/login-pass.js';
+import { productsOf } from '../api/node-products.js';
+import { nameToRef, toName } from '../directory/device-name.js';
+import type { NodeDevices } from '../directory/node-devices.js';
+
+/** A client's claim to a device by the secret of its product. */
+interface Claim {
+  readonly name: string;
+  readonly secret: Uint8Array;
+  readonly remote: string;
+}
+
+/** A request that has its secret in the message, as those of ThingsBoard. */
+export interface KeyRequest {
+  readonly key: string;
+  readonly secret: string;
+  /** Without it the device gets a random id. */
+  readonly id: string | undefined;
+}
+
+/** Gives devices their own secrets for the secret of their product. See docs/decisions/0084-provisioning.md. */
+export class Provisioner {
+  readonly #node: HostNode;
+  readonly #devices: NodeDevices;
+
+  constructor(node: HostNode, devices: NodeDevices) {
+    this.#node = node;
+    this.#devices = devices;
+  }
+
+  /**
+   * Each refused password counts as a guess for the product too, because a guesser can name a new device each time. Above the limit the right
+   * secret gets the answer of a wrong one, and devices with their own secrets still get in.
+   */
+  async logIn(name: string, attempt: ConnectAttempt, authenticate: Authenticate): Promise<Admission> {
+    const { password: secret = emptyBytes, remote } = attempt;
+    const guesses = guessesOf(this.#node);
+    const claim = { name, secret, remote };
+    const guess = toGuess(nameToRef(name).product, claim);
+    if (this.#findSecretEndMs(claim) !== undefined && guesses.allows(guess)) {
+      const admission = await this.#admit(claim);
+      // Guesses that came together have all passed the first look.
+      if (admission !== undefined && guesses.allows(guess)) {
+        if (admission.kind === 'admitted') guesses.note(guess, true);
+        return admission;
+      }
+    }
+    const own = await authenticate(attempt);
+    const isWrong = own.kind === 'refused' && own.reason !== 'unavailable';
+    if (isWrong && guesses.allows(guess)) guesses.note(guess, false);
+    return own;
+  }
+
+  /** Checks the secret, and returns the device with the work that gives it a token. Throws `not-found`, or `overloaded` after too many guesses. */
+  admitByKey(
+    { key, secret: text, id }: KeyRequest,
+    remote: string,
+  ): { readonly device: DeviceRef; readonly enrol: () => Promise<string> } {
+    const guesses = guessesOf(this.#node);
+    const secret = textToBytes(text);
+    const [product] = productsOf(this.#node)
+      .all()
+      .filter(({ model, provisioning }) => provisioning?.key === key && findTenant(model.name) === undefined)
+      .map(({ model }) => model.name);
+    const guess = toGuess(product ?? '', { secret, remote });
+    if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
+    const device = product === undefined ? undefined : { product, id: id ?? this.#devices.secrets.draw() };
+    const claim = device && { name: toName(device), secret, remote };
+    const isRight = claim !== undefined && this.#findSecretEndMs(claim) !== undefined;
+    guesses.note(guess, isRight);
+    if (!isRight || device === undefined) throw new ClusterError('not-found', 'no product has this key and secret');
+    return { device, enrol: () => this.#enrol(claim, 'accessToken') };
+  }
+
+  /** `undefined` if the secret of the product does not open this device. */
+  async #admit(claim: Claim): Promise<Admission | undefined> {
+    const { clock, logger } = this.#node.parts;
+    try {
+      await this.#check(claim);
+    } catch (error) {
+      if (readField(error, 'code') === 'unauthorized') return undefined;
+      logger.debug('a device cannot be provisioned now', { device: claim.name, error });
+      return { kind: 'refused', reason: 'unavailable' };
+    }
+    const enrol = async (device: string, secretName: string): Promise<string> => {
+      if (device === claim.name) return this.#enrol(claim, secretName);
+      throw new ClusterError('unauthorized', 'the client has logged in for another device');
+    };
+    const untilMs = Math.min(clock.wallMs() + enrolMs, this.#findSecretEndMs(claim) ?? 0);
+    return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
+  }
+
+  async #enrol(claim: Claim, secretName: string): Promise<string> {
+    const { name, remote } = claim;
+    const usage = usageOf(this.#node);
+    const owner = `provisioning of ${nameToRef(name).product}`;
+    const entry = { user: name, from: remoteToHost(remote), action: 'devices/provision', subject: name };
+    try {
+      const isUnknown = (await this.#check(claim)) === 'unknown';
+      if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
+      const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);
+      if (isUnknown) usage.left.register(owner, name, heapCosts.record);
+      auditOf(this.#node).record({ ...entry, result: 'done' });
+      return secret;
+    } catch (error) {
+      auditOf(this.#node).record({ ...entry, result: error instanceof ClusterError ? error.code : errorText(error) });
+      throw error;
+    }
+  }
+
+  /** It runs at the login and again at the question, because product and device may have changed. Rejects with `unauthorized`. */
+  async #check(claim: Claim): Promise<'unknown' | 'registered'> {
+    const device = nameToRef(claim.name);
+    const found = await this.#devices.secrets.findEligibility(claim.name);
+    const takesAny = productsOf(this.#node).find(device.product)?.provisioning?.devices === 'any';
+    const refuse = (why: string): never => {
+      this.#devices.host.log(device, 'refused', `it is not provisioned: ${why}`);
+      throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);
+    };
+    if (this.#findSecretEndMs(claim) === undefined) return refuse('the secret of its product has changed');
+    if (typeof found !== 'string') return refuse(found.why);
+    return found === 'unknown' && !takesAny ? refuse('it is not in the directory') : found;
+  }
+
+  /** Until when the secret counts. `undefined` if it is wrong. */
+  #findSecretEndMs({ name, secret }: Claim): number | undefined {
+    const { secrets } = hostOf(this.#node).environment;
+    const nowMs = this.#node.parts.clock.wallMs();
+    // Hashes have one length, so the time of the comparison shows nothing.
+    const given = secrets.hmac(hashKey, secret);
+    const isGiven = (text: string): boolean => secrets.isEqual(secrets.hmac(hashKey, textToBytes(text)), given);
+    const all = productsOf(this.#node).find(nameToRef(name).product)?.provisioning?.secrets ?? [];
+    return all.find(({ text, untilMs }) => nowMs < untilMs && isGiven(text))?.untilMs;
+  }
+}
+
+const hashKey = textToBytes('the secret of a product');
+
+function toGuess(product: string, { secret, remote }: Omit<Claim, 'name'>): LoginTry {
+  return { way: 'devices', remote, account: `${product}/*`, secret };
+}

@@ -1,0 +1,37 @@
+import type { Variables } from '../../../config/field.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import { findIsoTimeMs } from '../../../core/time/epoch.js';
+import type { ProductModel, Provisioning } from '../api/product.js';
+import type { DocumentField } from '../models/document-field.js';
+import { provisioningFields } from './provisioning-fields.js';
+
+/** Models are listed and printed, so the secrets lie beside them. */
+const byModel = new WeakMap<ProductModel, Provisioning>();
+
+/** Reads the field `provisioning` of a product. Without `variables` their names are only checked. Throws `invalid-options`. */
+export function readProvisioning(field: DocumentField, model: ProductModel, variables: Variables | undefined): void {
+  if (field.value === undefined) return;
+  const { secret, devices, key, oldSecret, oldSecretUntil } = field.secrets(provisioningFields, {
+    variables,
+    variablePrefix: 'PRODUCT_',
+  });
+  if ((model.ifUnknown ?? 'refuse') !== 'refuse' || model.ifUnreachable === 'accept') {
+    throw field.error(
+      'the product admits devices with any password: give ifUnknown and ifUnreachable no value but refuse',
+    );
+  }
+  const secrets = [{ text: secret, untilMs: Infinity }];
+  if ((oldSecret ?? oldSecretUntil) !== undefined) {
+    const untilMs = /(?:Z|[+-]\d\d:\d\d)$/.test(oldSecretUntil ?? '') ? findIsoTimeMs(oldSecretUntil ?? '') : undefined;
+    if (oldSecret === undefined || untilMs === undefined) {
+      throw field.error('give oldSecret together with oldSecretUntil, such as 2030-01-31T12:00:00Z');
+    }
+    secrets.push({ text: oldSecret, untilMs });
+  }
+  byModel.set(model, { secrets, devices, key: key ?? toOwnName(model.name) });
+}
+
+/** The provisioning of a model that `readProvisioning` has seen. */
+export function findProvisioning(model: ProductModel): Provisioning | undefined {
+  return byModel.get(model);
+}

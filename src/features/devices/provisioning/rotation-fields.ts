@@ -1,0 +1,15 @@
+import { duration, secret } from '../../../config/kinds.js';
+import { flag } from '../../../host/operations/inputs.js';
+
+/** The inputs of both rotations. */
+export const rotationInputs = {
+  secret: flag('--secret <TEXT>', 'the new secret; a random one by default', secret()),
+  overlapMs: flag(
+    '--overlap <DURATION>',
+    'how long the old secret counts; 1d by default',
+    duration({ least: 0, most: '365d' }),
+  ),
+};
+
+/** The input that names one secret of a device. */
+export const secretName = flag('--name <NAME>', 'which secret of the device; password by default');

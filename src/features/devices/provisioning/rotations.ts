@@ -1,0 +1,56 @@
+import { fields } from '../../../config/kinds.js';
+import { read } from '../../../config/read.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
+import { toName } from '../directory/device-name.js';
+import { holderContract } from '../directory/holders.js';
+import type { SecretChanges } from '../directory/secrets/secret-changes.js';
+import { secretsContract } from './secret-operations.js';
+import { rotationInputs, secretName } from './rotation-fields.js';
+
+const usualOverlapMs = 86_400_000;
+/** An entry keeps several old secrets, in 16 KiB. */
+const secretLengthMax = 1024;
+
+/** See `SecretRotations.rotate`. */
+export async function rotateDevice(
+  node: HostNode,
+  changes: SecretChanges,
+  device: unknown,
+  options: DeviceRotationOptions = {},
+): Promise<RotatedSecret> {
+  const given = read(fields({ name: secretName, ...rotationInputs }), options, { of: 'rotate' });
+  const { name = 'password', secret = changes.draw(), overlapMs = usualOverlapMs } = given;
+  if (name.includes('\0')) {
+    throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
+  }
+  check(node, secret);
+  return { secret, oldUntilMs: await changes.rotate(toName(device), name, secret, overlapMs) };
+}
+
+/** See `SecretRotations.rotateProduct`. */
+export async function rotateProduct(
+  node: HostNode,
+  changes: SecretChanges,
+  product: string,
+  options: RotationOptions = {},
+): Promise<RotatedSecret> {
+  const given = read(fields(rotationInputs), options, { of: 'rotateProduct' });
+  const { secret = changes.draw(), overlapMs = usualOverlapMs } = given;
+  check(node, secret);
+  const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;
+  await (await import('./product-rotation.js')).writeProductSecret(node, product, { secret, oldUntilMs });
+  return { secret, oldUntilMs };
+}
+
+function check({ rpc }: HostNode, secret: string): void {
+  if (secret.length > secretLengthMax) {
+    throw new ClusterError('invalid-options', `option secret: give at most ${secretLengthMax} characters`);
+  }
+  // Such a node would refuse the old secret at once, and never end its connections.
+  const able = new Set(rpc.instances(secretsContract.name).map(({ node }) => node));
+  const older = rpc.instances(holderContract.name).flatMap(({ node }) => (able.has(node) ? [] : node));
+  if (older.length === 0) return;
+  throw new ClusterError('incompatible', `these nodes know no overlap: ${older.join(', ')}; upgrade them first`);
+}

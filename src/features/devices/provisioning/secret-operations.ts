@@ -1,0 +1,57 @@
+import { call } from '../../../cluster/rpc/contract.js';
+import { fields } from '../../../config/kinds.js';
+import { timeToText } from '../../../core/date-text.js';
+import { required } from '../../../host/operations/inputs.js';
+import { defineOperation } from '../../../host/operations/operation.js';
+import { readName, unchanged } from '../../../host/operations/tenant-call.js';
+import { contractOf, defineWire } from '../../../host/operations/wire.js';
+import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
+import { callInScope, inScope, type Scoped } from '../caller-scope.js';
+import { deviceOfTenant } from '../tenant-calls.js';
+import { rotationInputs, secretName } from './rotation-fields.js';
+
+const service = {
+  name: 'scalebus.device-secrets',
+  version: '1.0.0',
+  absent: {
+    code: 'not-found',
+    text: 'no node of this release keeps devices: start one with --mqtt or with a listener',
+  },
+} as const;
+
+type DeviceRotation = Omit<DeviceRotationOptions, 'overlap'> & { readonly device: string };
+type ProductRotation = Omit<RotationOptions, 'overlap'> & { readonly product: string };
+
+/** What people and tools can ask about the secrets of devices and products. */
+export const secretOperations = [
+  defineOperation({
+    summary: 'give a device a new secret, while the old one counts for a time',
+    right: ['manage', 'devices'],
+    input: fields({ device: required('product/id'), name: secretName, ...rotationInputs }),
+    wire: defineWire(service, 'rotate', call<Scoped<DeviceRotation>, RotatedSecret>()),
+    send: inScope<DeviceRotation>,
+    relay: callInScope,
+    tenants: deviceOfTenant,
+    http: 'POST /api/devices/rotate',
+    audit: ['device', 'name'],
+    recorded: { isFrequent: true },
+    cli: { usage: 'device rotate <device>', lines: rotationToLines },
+  }),
+  defineOperation({
+    summary: 'give a product a new secret for provisioning, while the old one counts for a time',
+    right: ['manage', 'resources'],
+    input: fields({ product: required('the name of the product'), ...rotationInputs }),
+    wire: defineWire(service, 'rotateProduct', call<ProductRotation, RotatedSecret>()),
+    tenants: { input: (input, tenant) => ({ ...input, product: readName(tenant, input.product) }), output: unchanged },
+    http: 'POST /api/products/rotate',
+    audit: ['product'],
+    cli: { usage: 'product rotate <product>', lines: rotationToLines },
+  }),
+];
+
+/** The service of every node of this release that keeps devices. */
+export const secretsContract = contractOf(service, secretOperations);
+
+function rotationToLines({ secret, oldUntilMs }: RotatedSecret): readonly string[] {
+  return [secret, `the old secret ends at ${timeToText(oldUntilMs)}`];
+}

@@ -1,0 +1,34 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { deviceRevocationsOf } from '../api/directory.js';
+import { matches } from '../directory/device-info.js';
+import { checkFilter } from '../directory/device-lists.js';
+import type { NodeDevices } from '../directory/node-devices.js';
+import { secretsContract } from './secret-operations.js';
+
+/** Serves the rotations, and ends the logins of old secrets at this node. */
+export function serveSecrets(node: HostNode, devices: NodeDevices): void {
+  devices.host.overlaps.onEnd = ({ device, sinceMs }) =>
+    deviceRevocationsOf(node).revoke(device, {
+      why: 'its old secret has ended',
+      keepsSessions: true,
+      sparesSinceMs: sinceMs,
+    });
+  node.rpc.register(
+    secretsContract,
+    {
+      rotate: async ({ device, scope, ...options }) => {
+        checkFilter({ scope });
+        if (scope === undefined || matches({ scope }, await devices.get(device))) {
+          return devices.rotate(device, options);
+        }
+        throw new ClusterError(
+          'unauthorized',
+          `the account may not use device ${device}: add it to devices in its role`,
+        );
+      },
+      rotateProduct: ({ product, ...options }) => devices.rotateProduct(product, options),
+    },
+    { id: 'node' },
+  );
+}

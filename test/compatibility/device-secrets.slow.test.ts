@@ -1,0 +1,65 @@
+/** Issued and rotated secrets of devices beside a node of the recorded release. */
+import assert from 'node:assert/strict';
+import { textToBytes } from '../../src/core/text.js';
+import type { ClusterNode } from '../../src/index.js';
+import { eventually } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
+import { recordedRelease, todayFolder } from './history.js';
+import { buildRelease, needRelease } from './old-release.js';
+import { loadPackage, loadSources, quiet } from './product.js';
+
+async function logIn({ devices }: ClusterNode, user: string, password: string): Promise<string> {
+  const attempt = {
+    user,
+    password: textToBytes(password),
+    clientId: 'b',
+    certificate: undefined,
+    remote: '127.0.0.1:1',
+  };
+  return (await devices.authenticate(attempt)).kind;
+}
+
+describe(`${recordedRelease} and rotated secrets`, function rotatedSecrets() {
+  this.timeout(240_000);
+  const nodes: ClusterNode[] = [];
+
+  before(function start() {
+    needRelease(this, recordedRelease);
+  });
+  after(async () => {
+    for (const node of nodes.toReversed()) await node.stop();
+  });
+
+  it('knows only the new secret, ends an overlap with a plain one, and keeps others from rotating', async () => {
+    const [released, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    const common = { port: 0, joinTimeoutMs, logger: quiet, label: `device-secrets-${process.pid}` };
+    const node = today.createNode({ ...common, name: 'a', seeds: [] });
+    nodes.push(node);
+    await node.start();
+    // Enough that each node owns some.
+    const names = Array.from({ length: 12 }, (_, index) => `boiler/b${index}`);
+    for (const name of names) {
+      await node.devices.put(name, { secrets: { password: 'first' } });
+      await node.devices.rotate(name, { secret: 'second' });
+    }
+    const old = released.createNode({ ...common, name: 'b', seeds: [node.address] });
+    nodes.push(old);
+    await old.start();
+    await eventually(
+      'the old node has the directory',
+      async () => (await logIn(old, 'boiler/b0', 'second')) === 'admitted',
+    );
+    await eventually('it is known', () => node.rpc.instances('scalebus.device-holder').length === 2);
+    await assert.rejects(node.devices.rotate('boiler/b0'), { code: 'incompatible' });
+    for (const name of names) {
+      const kinds = [
+        await logIn(node, name, 'first'),
+        await logIn(old, name, 'first'),
+        await logIn(old, name, 'second'),
+      ];
+      assert.deepEqual(kinds, ['admitted', 'refused', 'admitted']);
+      await old.devices.put(name, { secrets: { password: 'third' } });
+      assert.deepEqual([await logIn(node, name, 'first'), await logIn(node, name, 'third')], ['refused', 'admitted']);
+    }
+  });
+});

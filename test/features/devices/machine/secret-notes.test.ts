@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import {
+  changeSecrets,
+  findEnrolRefusal,
+  findProof,
+  type SecretChange,
+  type SecretTexts,
+  withRemovedNotes,
+} from '../../../../src/features/devices/machine/secret-notes.js';
+
+function change(secrets: SecretTexts, ...changes: readonly SecretChange[]): SecretTexts {
+  return changes.reduce((before, one) => {
+    const after = changeSecrets({ entry: { secrets: before } }, one);
+    return typeof after === 'string' ? assert.fail(after) : after;
+  }, secrets);
+}
+
+const name = 'password';
+const issue = (secret: string): SecretChange => ({ kind: 'issue', name, secret, nowMs: 1 });
+const use = (secret: string): SecretChange => ({ kind: 'use', name, secret });
+const rotate = (secret: string, nowMs: number, untilMs: number): SecretChange => ({
+  kind: 'rotate',
+  name,
+  secret,
+  nowMs,
+  overlap: { sinceMs: nowMs, untilMs },
+});
+const valid = (secrets: SecretTexts, nowMs: number): string[] =>
+  ['a', 'b', 'c'].filter((given) => findProof(secrets, ({ password }) => password === given, name, nowMs));
+
+describe('the notes of secrets', () => {
+  it('let a secret be issued again until it is used, and the second of two steps sees the first', () => {
+    const twice = change({}, issue('a'), issue('b'), issue('b'));
+    assert.deepEqual(valid(twice, 2), ['b']);
+    assert.throws(() => change(twice, use('a')), /was replaced/);
+    assert.throws(() => change(twice, use('b'), use('b'), issue('c')), /secret of its own/);
+  });
+
+  it('count what an older node did: a login, or a new password', () => {
+    const secrets = change({}, issue('a'));
+    assert.equal(findEnrolRefusal({ entry: { secrets } }), undefined);
+    assert.match(findEnrolRefusal({ entry: { secrets }, claim: { version: 5 } }) ?? '', /of its own/);
+    assert.match(findEnrolRefusal({ entry: { secrets: { ...secrets, password: 'b' } } }) ?? '', /of its own/);
+    assert.deepEqual(valid({ ...change({ password: 'a' }, rotate('b', 10, 100)), password: 'c' }, 20), ['c']);
+  });
+
+  it('issue nothing for a device that is disabled, has a parent, or has any other secret', () => {
+    for (const entry of [{ disabled: true }, { parent: 'p/g' }, { secrets: { secureKey: 'k' } }]) {
+      assert.equal(typeof changeSecrets({ entry }, issue('a')), 'string');
+    }
+  });
+
+  it('end each old secret at its time, and none after a newer one', () => {
+    const secrets = change({ password: 'a' }, rotate('b', 10, 100), rotate('b', 10, 100), rotate('c', 20, 200));
+    assert.deepEqual(
+      [99, 100, 200].map((nowMs) => valid(secrets, nowMs)),
+      [['a', 'b', 'c'], ['b', 'c'], ['c']],
+    );
+    assert.deepEqual(valid(change({ password: 'a' }, rotate('b', 10, 100), rotate('c', 20, 50)), 50), ['c']);
+    const many = ['b', 'c', 'd', 'e', 'f'].map((secret, index) => rotate(secret, 10 + index, 100));
+    assert.throws(() => change({ password: 'a' }, ...many), /4 old secrets/);
+  });
+
+  it('go with the secret that a user replaces, and stay if it is given again', () => {
+    const secrets = change({ password: 'a' }, rotate('b', 10, 100));
+    assert.deepEqual(withRemovedNotes(secrets, { password: 'b' }), { password: 'b' });
+    assert.deepEqual(Object.values(withRemovedNotes(secrets, { password: 'c' })), ['c', '']);
+  });
+});
