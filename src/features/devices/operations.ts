@@ -34,6 +34,7 @@ import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { askForCommand, callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
 import { commandFields, filter, labels, product } from './operation-inputs.js';
+import { secretOperations } from './provisioning/secret-operations.js';
 import { putWithinHeap } from './put-within-heap.js';
 import { findHistoryRemovers } from './remove-device.js';
 import { escapeControls } from '../../core/log-text.js';
@@ -374,6 +375,7 @@ export const operations = [
     cli: { usage: 'device rm <device>', show: printRemoval },
   }),
   ...protocolOperations,
+  ...secretOperations,
   defineOperation({
     ...view,
     summary: 'list the products, with their models',

@@ -9,6 +9,8 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.bridges/replay", {"action":"bridges/replay","subject":["name"],"isBare":true}],
   ["scalebus.bridges/resume", {"action":"bridges/resume","subject":["name"],"isBare":true}],
   ["scalebus.bridges/skip", {"action":"bridges/skip","subject":["name"],"isBare":true}],
+  ["scalebus.device-secrets/rotate", {"action":"devices/rotate","subject":["device","name"],"isFrequent":true}],
+  ["scalebus.device-secrets/rotateProduct", {"action":"products/rotate","subject":["product"]}],
   ["scalebus.devices/command", {"action":"devices/command","subject":["device","name"],"isFrequent":true}],
   ["scalebus.devices/commandAll", {"action":"devices/command-all","subject":["product","parent","label","filter","name"]}],
   ["scalebus.devices/kick", {"action":"devices/kick","subject":["device"]}],

@@ -30,7 +30,7 @@ const openOperations = `
   streams streams/{stream} streams/{stream}/events streams/{stream}/append streams/{stream}/remove streams/{stream}/reset
   clients clients/kick clients/end-session retained retained/remove
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
-  devices/put devices/kick devices/remove products
+  devices/put devices/kick devices/remove devices/rotate products products/rotate
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
   rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear`;
 
@@ -110,6 +110,22 @@ describe('the administrators of tenants', () => {
     const rest = await site.read(acme, 'rules?after=fan');
     assert.deepEqual([rest.match(/"name":"[^"]+"/g), rest.includes('"next"')], [['"name":"hot"'], false]);
     assert.match(await site.read('root', 'devices'), /tenant--acme\.boiler\/b1/);
+  });
+
+  it('rotate only the secrets of their own devices and products', async () => {
+    const device = 'boiler/b7';
+    await site.read('admin@zeta', 'devices/put', { device, entry: { secrets: { password: 'old' } } });
+    await site.apply('admin@zeta', '{ kind: product, name: lamp, provisioning: { secret: sixteen-characters } }');
+    for (const [address, body] of [
+      ['devices/rotate', { device }],
+      ['products/rotate', { product: 'lamp' }],
+    ] as const) {
+      const foreign = await site.ask(acme, address, body);
+      assert.deepEqual([foreign.status, foreign.text.includes('tenant--')], [404, false]);
+      assert.match(await site.read('admin@zeta', address, body), /oldUntilMs/);
+    }
+    await site.read('admin@zeta', 'devices/remove', { device });
+    await site.read('admin@zeta', 'resources/delete', { ids: ['product/lamp'] });
   });
 
   it('get the same error for the thing of another tenant as for none', async () => {

@@ -184,6 +184,15 @@ export const mqttWays: Readonly<Record<string, Way>> = {
     await setPassword(key);
     return { ...toUser(site, name, { username: `boiler/${name}` }), revoke: () => setPassword('another') };
   }),
+  'device-tokens': createWay(async (site, name) => {
+    const setToken = (accessToken: string): Promise<unknown> =>
+      site.node.devices.put(`boiler/${name}`, { secrets: { accessToken } });
+    await setToken(`token-${name}`);
+    return {
+      ...toUser(site, name, { username: `token-${name}`, password: '' }),
+      revoke: () => setToken(`other-${name}`),
+    };
+  }),
   jetlinks: createWay(async (site, name) => {
     const text = '{ kind: product, name: lamp, login: jetlinks }';
     await site.node.resources.apply([{ file: 'lamp.yaml', text }]);

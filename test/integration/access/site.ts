@@ -198,6 +198,7 @@ export class Site {
       { kind: 'devices' },
       { kind: 'jetlinks' },
       { kind: 'thingsboard' },
+      { kind: 'device-tokens' },
       { kind: 'password-file', file: this.file('passwords', '') },
       { kind: 'jwt', secret: jwtSecret },
       { kind: 'sql', database, query: 'users ${username}', aclQuery: 'rules ${username}' },

@@ -113,6 +113,12 @@ describe('the OpenAPI document', function document() {
     for (const path of ['devices', 'devices/live', 'clients', 'retained']) await check(path, undefined, /r1/);
     await checkHistory(device);
     await check('devices/kick', { device });
+    await check('devices/put', { device, entry: { secrets: { password: 'old' } } });
+    await check('devices/rotate', { device }, /oldUntilMs/);
+    await check('resources/apply', {
+      text: '{ kind: product, name: new, provisioning: { secret: sixteen-characters } }',
+    });
+    await check('products/rotate', { product: 'new' }, /oldUntilMs/);
     await until('devices', 'offline');
     await check('devices/command', { device, name: 'stop', ifOffline: 'keep' });
     await check('devices/command-all', { product: 'room', name: 'stop' }, /r1/);
