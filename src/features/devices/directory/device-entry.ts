@@ -63,12 +63,13 @@ export function checkTexts(option: string, texts: unknown = {}): void {
 
 /** Applies a change: each label, setting and secret on its own. An empty text removes one. Returns `present` itself if nothing changes. */
 export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntry): DeviceEntry {
+  const secrets = present?.secrets;
   const parent = change.parent ?? present?.parent;
   const entry: DeviceEntry = withoutUndefined({
     parent: parent === '' ? undefined : parent,
     labels: changeFields(present?.labels, change.labels),
     settings: changeFields(present?.settings, change.settings),
-    secrets: changeFields(present?.secrets, withRemovedNotes(present?.secrets, change.secrets)),
+    secrets: changeFields(secrets, withRemovedNotes(secrets, change.secrets)),
     disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
   });
   const text = JSON.stringify(entry);

@@ -92,8 +92,9 @@ export class CheckedProduct implements Product {
       return input;
     }
     // ThingsBoard announces an update in shared attributes.
-    if (Object.keys(input).every((name) => updateAttribute.test(name) && !Object.hasOwn(properties, name)))
+    if (Object.keys(input).every((name) => updateAttribute.test(name) && !Object.hasOwn(properties, name))) {
       return input;
+    }
     for (const name of Object.keys(input)) {
       const property = findOwn(properties, name);
       if (property === undefined) check.why ??= this.#lacks('property', name, properties);
