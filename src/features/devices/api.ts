@@ -86,6 +86,39 @@ export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
   readonly secretNames?: readonly string[];
   /** Commands that wait for it. */
   readonly kept?: readonly { readonly id: string; readonly name: string; readonly untilMs: number }[];
+  /** Missing if no value is wanted. When its `version` or `state` changes, the device has an event on `/device-state/{product}/{device}`. */
+  readonly wanted?: DeviceWanted;
+}
+
+/** `in-sync`: the device has all wanted values. `refused`: the device, its protocol or its model has said no. */
+export type WantedState = 'in-sync' | 'pending' | 'refused';
+
+/** The values that one device should have: its own, and those of its labels and its product. */
+export interface DeviceWanted {
+  /** Grows when the values change. */
+  readonly version: number;
+  readonly values: Readonly<Record<string, unknown>>;
+  readonly state: WantedState;
+  /** The reason of `refused`. */
+  readonly why?: string;
+}
+
+/** When a device counts as having the values of one call of `want`. */
+export interface WantOptions {
+  /** A reported number may differ by this much, for devices that round. @defaultValue 0 */
+  readonly tolerance?: number;
+  /** With `delivery`, a property that the device has never reported counts when its `write` has succeeded. @defaultValue 'report' */
+  readonly confirm?: 'report' | 'delivery';
+}
+
+/** What was set for one device, product or label. */
+export interface WantedValues {
+  readonly target: string;
+  readonly values: Readonly<Record<string, unknown>>;
+  /** The options of the properties that have some. */
+  readonly options?: Readonly<Record<string, WantOptions>>;
+  /** When it last changed, in milliseconds since 1970. */
+  readonly changedMs: number;
 }
 
 /** Selects devices. All given fields must match. */
