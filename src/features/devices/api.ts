@@ -41,6 +41,15 @@ export interface Devices extends SecretRotations {
   history(device: DeviceName, options?: DeviceHistoryOptions): Promise<readonly DevicePoint[]>;
   /** The last connects, refusals, unreadable and dropped messages and commands, oldest first. */
   log(device: DeviceName): Promise<readonly DeviceLogEntry[]>;
+  /**
+   * Sets the values that devices should have. `target` is `product/id`, `product/*` or `label=value`. Only the given properties change, and `null`
+   * removes one. Rejects with `invalid-value` if the model refuses a value, and with `not-found` for a device that nobody has seen or added.
+   */
+  want(target: string, values: Readonly<Record<string, unknown>>, options?: WantOptions): Promise<WantedValues>;
+  /** Removes all wanted values of a target. The devices keep what they have. Returns false if there were none. */
+  unwant(target: string): Promise<boolean>;
+  /** What was set for one target, or else for all products and labels. `get` has what follows from it for a device. */
+  wanted(target?: string): Promise<readonly WantedValues[]>;
   /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. With `isToken`, the password is its secret `accessToken`. */
   readonly authenticate: Authenticate;
 }
@@ -128,6 +137,7 @@ export interface DeviceFilter {
   /** Names, as `product/id`. */
   readonly devices?: readonly string[];
   readonly parent?: string;
+  readonly wanted?: WantedState;
 }
 
 /** Asks for one page of devices. */

@@ -1,8 +1,11 @@
 import { userHeader } from '../../cluster/access/system-names.js';
+import { isLabelSelector } from '../../cluster/access/scope.js';
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import { findTenant, toClusterName } from '../../core/tenant-names.js';
 import type { Devices } from './api.js';
 import type { Products } from './api/node-products.js';
+import type { Scoped } from './caller-scope.js';
 import { commandedBy, type SignedOptions } from './directory/cluster-commands.js';
 import { matches } from './directory/device-info.js';
 import { checkFilter } from './directory/device-lists.js';
@@ -20,7 +23,22 @@ export function devicesHandlers(
     if (scope === undefined || matches({ scope }, await devices.get(device))) return device;
     throw new ClusterError('unauthorized', `the account may not use device ${device}: add it to devices in its role`);
   };
+  const allowedTarget = async ({ target, scope }: Scoped<{ readonly target: string }>): Promise<string> => {
+    checkFilter({ scope });
+    if (typeof target !== 'string' || !(isLabelSelector(target) || /^[^/]*\/\*$/.test(target))) {
+      return allowed({ device: target, scope });
+    }
+    if (covers(scope, target)) return target;
+    throw new ClusterError('unauthorized', `the account may not use all of ${target}: add it to devices in its role`);
+  };
   return {
+    want: async ({ target, scope, values, ...options }) =>
+      devices.want(await allowedTarget({ target, scope }), values, options),
+    unwant: async (input) => devices.unwant(await allowedTarget(input)),
+    wanted: async ({ target, scope, tenant } = {}) => {
+      if (target !== undefined) return devices.wanted(await allowedTarget({ target, scope }));
+      return (await devices.wanted(undefined, tenant)).filter((one) => covers(scope, one.target));
+    },
     list: (query) => devices.list({ ...query }),
     count: (filter) => devices.count({ ...filter }),
     watch: (filter, { signal }) => devices.watch({ ...filter, signal }),
@@ -44,6 +62,12 @@ export function devicesHandlers(
         .map(({ model }) => model)
         .toSorted((left, right) => left.name.localeCompare(right.name)),
   };
+}
+
+/** Says whether a scope has every device that a product or a label can ever have. */
+function covers(scope: readonly string[] | undefined, target: string): boolean {
+  const all = toClusterName(findTenant(target), '*');
+  return scope?.some((selector) => selector === '*' || selector === all || selector === target) ?? true;
 }
 
 /** The account is in a header, because an earlier release refuses an input with a field that it does not know. */

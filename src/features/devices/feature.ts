@@ -1,12 +1,13 @@
 import { callLater } from '../../host/call-later.js';
-import { defineFeature, type FeatureHost } from '../../host/feature.js';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { takers } from '../../state/takers/feature.js';
 import type { Devices } from './api.js';
-import { devicesOf, devicesRef, loadDevices, secretPutsOf } from './api/directory.js';
+import { devicesOf, devicesRef, loadDevices, secretPutsOf, wantedCode } from './api/directory.js';
+import { deviceServices } from './api/device-services.js';
 import { toName } from './directory/device-name.js';
 import { convertIdleRecords } from './directory/idle-records.js';
 import { removeDevice } from './remove-device.js';
@@ -20,6 +21,10 @@ export const devices = defineFeature({
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),
+  extensions: [
+    extend(wantedCode, () => import('./wanted/node-wanted.js')),
+    extend(deviceServices, () => import('./wanted/wanted-answers.js')),
+  ],
   api: (host) => createApi(host),
   onRunning: (host) => convertIdleRecords(host, devicesOf(host)),
 });
@@ -29,6 +34,7 @@ function createApi(host: FeatureHost): Devices {
   return {
     ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'read']),
     ...callLater(load, ['history', 'log', 'rotate', 'rotateProduct']),
+    ...callLater(load, ['want', 'unwant', 'wanted']),
     put: async (device, entry) => {
       const directory = await load();
       const put = (): ReturnType<Devices['put']> => directory.put(device, entry);

@@ -1,5 +1,50 @@
-import { data, duration } from '../../config/kinds.js';
+import type { ServiceInstance } from '../../cluster/rpc/api.js';
+import { call } from '../../cluster/rpc/contract.js';
+import { choice, data, duration } from '../../config/kinds.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { anyText, flag, names, optional, pairs, required, unchecked } from '../../host/operations/inputs.js';
+import { defineWire, idempotent } from '../../host/operations/wire.js';
+import type { DeviceFilter, DeviceState } from './api.js';
+import type { Scoped } from './caller-scope.js';
+
+/** The service that has the methods of the operations. */
+export const service = {
+  name: 'scalebus.devices',
+  version: '1.0.0',
+  absent: { code: 'not-found', text: 'no node keeps devices: start one with --mqtt or with a listener' },
+} as const;
+
+/** The tag of a service whose node knows wanted state. */
+export const wantedTag = 'wanted-state';
+
+/** The method that counts devices. */
+export const count = {
+  ...defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
+  findAble: findForFilter,
+};
+
+/** `findAble` of a method that takes a filter. */
+export async function findForFilter(
+  input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[] | undefined> {
+  return readField(input, 'wanted') === undefined ? undefined : findWithWanted(await instances());
+}
+
+/** The nodes that know wanted state; `undefined` if all do. Throws `incompatible` if none does. */
+export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
+  const able = instances.filter(({ tags }) => wantedTag in tags).map(({ node }) => node);
+  if (able.length === instances.length) return undefined;
+  if (able.length > 0) return able;
+  throw new ClusterError('incompatible', 'no node that keeps devices knows wanted state: upgrade the nodes first');
+}
+
+/** The flag that chooses devices by their wanted state. */
+export const wanted = flag(
+  '--wanted <STATE>',
+  'only devices in this wanted state',
+  choice(['in-sync', 'pending', 'refused']),
+);
 
 /** The flag that chooses a product. */
 export const product = flag('--product <NAME>', 'only devices of this product');
@@ -12,6 +57,7 @@ export const filter = {
   product,
   parent: optional('only devices behind this one'),
   label: optional('each as name=value', names),
+  wanted,
 };
 
 /** The inputs of a command. */

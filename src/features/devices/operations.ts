@@ -33,8 +33,9 @@ import { infoToLines, outcomeToText, productToLine, statusToLine } from './comma
 import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { askForCommand, callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
-import { commandFields, filter, labels, product } from './operation-inputs.js';
 import { secretOperations } from './provisioning/secret-operations.js';
+import { commandFields, count, filter, findForFilter, labels, product, service, wanted } from './operation-inputs.js';
+import { wantedOperations } from './wanted/wanted-operations.js';
 import { putWithinHeap } from './put-within-heap.js';
 import { findHistoryRemovers } from './remove-device.js';
 import { escapeControls } from '../../core/log-text.js';
@@ -57,12 +58,10 @@ export type AboutDevice<More = unknown> = Scoped<{ readonly device: string } & M
 
 type Command = Omit<DeviceCommandOptions, 'signal'> & { readonly name: string; readonly input?: unknown };
 
-const service = {
-  name: 'scalebus.devices',
-  version: '1.0.0',
-  absent: { code: 'not-found', text: 'no node keeps devices: start one with --mqtt or with a listener' },
-} as const;
-const list = defineWire(service, 'list', call<Scoped<DeviceQuery> | undefined, DevicePage>(idempotent));
+const list = {
+  ...defineWire(service, 'list', call<Scoped<DeviceQuery> | undefined, DevicePage>(idempotent)),
+  findAble: findForFilter,
+};
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
 const get = defineWire(service, 'get', call<AboutDevice, DeviceInfo>(idempotent));
 const read = defineWire(service, 'read', call<AboutDevice, DeviceValues>(idempotent));
@@ -131,7 +130,7 @@ export const operations = [
     ...view,
     summary: 'count the devices in each state',
     input: fields(filter),
-    wire: defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
+    wire: count,
     send: toFilter,
     relay: callInScope,
     http: 'GET /api/devices/count',
@@ -143,6 +142,7 @@ export const operations = [
     flags: fields({
       product,
       labels,
+      wanted,
       state: flag('--state <STATE>', 'only devices in this state', choice(['online', 'offline', 'silent', 'unknown'])),
     }),
     run: async (work, query) => {
@@ -265,9 +265,9 @@ export const operations = [
     events: itemEvents,
     audit: ['product', 'parent', 'label', 'filter', 'name'],
     answer: (input, request) => {
-      const { product: given, parent, labels: wanted, ...rest } = toFilter(input, request.caller);
-      const chosen = withoutUndefined({ product: given === '*' ? undefined : given, parent, labels: wanted });
-      return followInScope(request, 'manage', commandAll, { ...rest, filter: chosen });
+      const { product: given, parent, labels: chosenLabels, wanted: state, ...rest } = toFilter(input, request.caller);
+      const all = { product: given === '*' ? undefined : given, parent, labels: chosenLabels, wanted: state };
+      return followInScope(request, 'manage', commandAll, { ...rest, filter: withoutUndefined(all) });
     },
     commands: ['device command'],
   }),
@@ -279,19 +279,19 @@ export const operations = [
       wait: flag('--wait <UNTIL>', 'when the command is done', choice(['replied', 'sent'])),
       keepMs: flag('--keep <DURATION>', 'keep the command for a device that is away, such as 1h', duration()),
     }),
-    run: async (work, { device: target, name, input, labels: wanted, wait, keepMs }) => {
+    run: async (work, { device: target, name, input, labels: given, wait, keepMs }) => {
       const { timeoutMs } = work;
       const ifOffline = keepMs === undefined ? undefined : ('keep' as const);
       const sent = withoutUndefined({ name, input: work.toValue(input), timeoutMs, wait, ifOffline, keepMs });
       if (target !== '*' && !target.endsWith('/*')) {
-        if (Object.keys(wanted).length > 0) {
+        if (Object.keys(given).length > 0) {
           throw new ClusterError('invalid-options', "with --label, give '*' or 'product/*' as the device");
         }
         // Longer than the command, so that its reason arrives.
         const result = await work.ask(command, { device: target, ...sent }, { timeoutMs: timeoutMs + 15_000 });
         return work.print(result, outcomeToText(result));
       }
-      const chosen = { ...(target === '*' ? {} : { product: target.slice(0, -2) }), labels: wanted };
+      const chosen = { ...(target === '*' ? {} : { product: target.slice(0, -2) }), labels: given };
       let [all, failed] = [0, 0];
       for await (const outcome of work.follow(commandAll, { filter: chosen, ...sent })) {
         all += 1;
@@ -374,6 +374,7 @@ export const operations = [
     http: 'POST /api/devices/remove',
     cli: { usage: 'device rm <device>', show: printRemoval },
   }),
+  ...wantedOperations,
   ...protocolOperations,
   ...secretOperations,
   defineOperation({

@@ -2,6 +2,7 @@ import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { isHeardLate } from '../../cluster/access/revocations.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
+import type { HistorySources } from './directory/device-history.js';
 import { DirectoryWire } from './directory/device-record.js';
 import { holderContract, Holders } from './directory/holders.js';
 import { EndedLogins } from './directory/ended-logins.js';
@@ -19,10 +20,14 @@ import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
-import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf } from './api/directory.js';
+import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf, wantedCode } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
 import { productsOf } from './api/node-products.js';
 import { serveSecrets } from './provisioning/serve-secrets.js';
+import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { wantedTag } from './operation-inputs.js';
+import { wishRole } from './wanted/wanted-gate.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -61,12 +66,8 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),
-      history: {
-        streams: node.api(streams),
-        ofBridge: must(ofBridge, 'bridges that read history'),
-        loadRecorded: () => loadRecorded(node),
-        prefixOf: (edge) => parts.access.prefixOf?.(edge),
-      },
+      history: historySourcesOf(node, must(ofBridge, 'bridges that read history')),
+      loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of wanted state'),
     },
   );
   const following = node.members$.subscribe(() => {
@@ -81,20 +82,39 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
   const ended = followEndedLogins(node, devices);
+  const unwatch = watchWanted(node, devices);
   serveHolder(node, devices, ended);
   const handlers = devicesHandlers(devices, productsOf(node), (device, options) => removeDevice(node, device, options));
-  rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '' } });
+  rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '', [wantedTag]: '' } });
   const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
   const metrics = showDevices(node, devices, events);
   const stop = async (): Promise<void> => {
     await devices.stop();
     following.unsubscribe();
     unlisten();
+    unwatch();
     unlistenTenants();
     ended.stop();
     metrics.stop();
   };
   return { directory: devices, stop };
+}
+
+function historySourcesOf(node: FeatureHost, ofBridge: HistorySources['ofBridge']): HistorySources {
+  return {
+    streams: node.api(streams),
+    ofBridge,
+    loadRecorded: () => loadRecorded(node),
+    prefixOf: (edge) => node.parts.access.prefixOf?.(edge),
+  };
+}
+
+/** Loads wanted state if this node has had it before, or as soon as another node has it. */
+function watchWanted(node: FeatureHost, { wantedGate }: NodeDevices): Unlisten {
+  // The gate reports a failure.
+  const open = (): void => void wantedGate.open();
+  if (node.storage !== undefined && hasStoredRole(node.storage.state, wishRole)) open();
+  return watchRole(node.clusterParts.placementTable, wishRole, open);
 }
 
 function showDevices({ parts }: FeatureHost, devices: NodeDevices, events: Record<string, number>): CounterMetrics {
@@ -134,7 +154,7 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
 
 /** Lets other nodes reach the devices of this one. */
 function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins): void {
-  const { host, index, queries } = devices;
+  const { host, index, queries, wantedGate } = devices;
   // First, because a node with only the other service counts as one of an earlier release.
   serveSecrets(node, devices);
   const { held } = host;
@@ -165,6 +185,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       search: (keys) => index.find(keys),
       has: (name) => held.find(name) !== undefined,
       visit: (visit) => host.visits.receive(visit),
+      refreshWishes: async () => (await wantedGate.open()).refresh(),
       list: (input) => queries.listOwned(input),
       count: (filter) => queries.countOwned(filter),
     },

@@ -79,7 +79,8 @@ export const productsOfTenant: TenantCall<void, readonly ProductModel[]> = {
     }),
 };
 
-function toClusterScope({ scope = ['*'] }: Scoped<object>, tenant: string): readonly string[] {
+/** The scope of a caller of a tenant, which has only devices of that tenant. */
+export function toClusterScope({ scope = ['*'] }: Scoped<object>, tenant: string): readonly string[] {
   return scope.map((selector) => readName(tenant, selector));
 }
 

@@ -3,7 +3,8 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { checkRunning } from '../../../host/running-node.js';
 import type { Devices, ReadDeviceHistory } from '../api.js';
-import type { NodeDevices } from '../directory/node-devices.js';
+import type { NodeDevices, WantedParts } from '../directory/node-devices.js';
+import type { RunningWanted } from '../wanted/wanted-gate.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 
 /** The directory of a running node. */
@@ -17,6 +18,9 @@ export const devicesRef: FeatureRef<RunningDevices, Devices> = { name: 'devices'
 
 /** Its value reads the history of devices from the database that the named bridge writes. */
 export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory> = { name: 'history of devices' };
+
+/** Its value starts wanted state. So a cluster that wants nothing never loads that code. */
+export const wantedCode: ExtensionPoint<(parts: WantedParts) => RunningWanted> = { name: 'wanted state' };
 
 /** What programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {

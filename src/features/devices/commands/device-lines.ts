@@ -1,7 +1,14 @@
 import pc from 'picocolors';
 import { toJson } from '../../../core/plain-json.js';
 import { timeToText } from '../../../core/date-text.js';
-import type { DeviceCommandOutcome, DeviceInfo, DeviceLogEntry, DeviceStatus, DeviceValues } from '../api.js';
+import type {
+  DeviceCommandOutcome,
+  DeviceInfo,
+  DeviceLogEntry,
+  DeviceStatus,
+  DeviceValues,
+  WantedValues,
+} from '../api.js';
 import type { ProductModel } from '../api/product.js';
 import { escapeControls } from '../../../core/log-text.js';
 
@@ -9,13 +16,14 @@ const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown:
 
 /** One device for a person. */
 export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width = 0): string {
-  const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled } = status;
+  const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled, wanted } = status;
   const facts = Object.entries({
     since: sinceMs === undefined ? undefined : timeToText(sinceMs),
     on: node,
     via,
     behind: edge,
     reason,
+    wanted: wanted?.state,
   });
   const words = [
     ...facts.filter(([, value]) => value !== undefined).map((fact) => fact.join(' ')),
@@ -31,7 +39,7 @@ export function infoToLines(
   { properties, timesMs }: DeviceValues,
   log: readonly DeviceLogEntry[],
 ): readonly string[] {
-  const { registered, parent, settings = {}, secretNames = [], kept = [] } = info;
+  const { registered, parent, settings = {}, secretNames = [], kept = [], wanted } = info;
   const lines = [
     `entry     ${registered ? 'in the directory' : 'none'}`,
     ...(parent === undefined ? [] : [`parent    ${parent}`]),
@@ -40,10 +48,17 @@ export function infoToLines(
     ...Object.entries(properties).map(
       ([name, value]) => `value     ${name} = ${toJson(value)} at ${timeToText(timesMs[name] ?? 0)}`,
     ),
+    ...Object.entries(wanted?.values ?? {}).map(([name, value]) => `wanted    ${name} = ${toJson(value)}`),
+    ...(wanted?.why === undefined ? [] : [`refused   ${wanted.why}`]),
     ...kept.map(({ id, name, untilMs }) => `kept      ${name} as ${id} until ${timeToText(untilMs)}`),
     ...log.map(({ timeMs, node, kind, text }) => `log       ${timeToText(timeMs)} ${node} ${kind}: ${text}`),
   ];
   return [statusToLine(info), ...lines.map(escapeControls)];
+}
+
+/** The wanted values of one target. */
+export function wishToLine({ target, values, options }: WantedValues): string {
+  return escapeControls(`${target}  ${toJson(values)}${options === undefined ? '' : `  ${toJson(options)}`}`);
 }
 
 /** How a command ended. */

@@ -1,6 +1,6 @@
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api.js';
+import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus, DeviceWanted } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import { secretNamesOf } from './sealed-secrets.js';
@@ -11,15 +11,24 @@ export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'p
   readonly version: number;
   /** The epoch of the node that has the device now. */
   readonly epoch?: number;
+  readonly wanted?: Pick<DeviceWanted, 'version' | 'state'>;
 }
 
 /** A filter, and the devices that its user may see: `*`, `product/*`, `product/id` or `label=value`. */
 export interface ScopedFilter extends DeviceFilter {
   readonly scope?: readonly string[] | undefined;
+  /** See `toSentFilter`. */
+  readonly withWanted?: Pick<DeviceFilter, 'devices'>;
 }
 
 /** A query with a scope. */
 export type ScopedQuery = DeviceQuery & ScopedFilter;
+
+/** A filter for the way to other nodes. An earlier release ignores `wanted` and would select all its devices, so it gets an empty list of names. */
+export function toSentFilter<Filter extends ScopedFilter>(filter: Filter): Filter {
+  if (filter.wanted === undefined) return filter;
+  return { ...filter, devices: [], withWanted: withoutUndefined({ devices: filter.devices }) };
+}
 
 function toStatus(device: string, { claim }: DeviceRecord): DeviceStatus {
   if (claim === undefined) return { device, state: 'unknown' };
@@ -29,27 +38,31 @@ function toStatus(device: string, { claim }: DeviceRecord): DeviceStatus {
 
 /** What watchers learn of a record. */
 export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
-  const { entry, claim, revision: version } = record;
+  const { entry, claim, sync, revision: version } = record;
+  const wanted = sync?.state && { version: sync.version, state: sync.state };
   const epoch = claim?.session === undefined ? undefined : claim.epoch;
   return Object.assign(
     toStatus(name, record),
-    withoutUndefined({ labels: entry?.labels, parent: entry?.parent, version, epoch }),
+    withoutUndefined({ labels: entry?.labels, parent: entry?.parent, version, epoch, wanted }),
   );
 }
 
 /** What callers learn of a record. */
-export function toInfo(device: string, record: DeviceRecord): DeviceInfo {
+export function toInfo(device: string, record: DeviceRecord, wanted?: DeviceWanted): DeviceInfo {
   const { secrets, ...entry } = record.entry ?? {};
   const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({
     secretNames: secrets && secretNamesOf(secrets),
     kept: kept.length > 0 ? kept : undefined,
+    wanted,
   });
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
 }
 
 /** The part of a query that needs no record. */
-export function matchesName({ product, devices, search, scope }: ScopedQuery, name: string): boolean {
+export function matchesName(query: ScopedQuery, name: string): boolean {
+  const { product, search, scope } = query;
+  const { devices } = query.withWanted ?? query;
   if (product !== undefined && nameToRef(name).product !== product) return false;
   if (devices?.includes(name) === false) return false;
   if (search === undefined) return true;
@@ -62,6 +75,7 @@ export function matchesName({ product, devices, search, scope }: ScopedQuery, na
 export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): boolean {
   const { device, labels = {} } = info;
   if (!matchesName(query, device) || (query.state ?? info.state) !== info.state) return false;
+  if (query.wanted !== undefined && query.wanted !== info.wanted?.state) return false;
   if (query.parent !== undefined && query.parent !== (info.parent ?? info.via)) return false;
   if (Object.entries(query.labels ?? {}).some(([label, value]) => findLabel(labels, label) !== value)) return false;
   return query.scope?.some((selector) => selects(selector, device, labels)) ?? true;

@@ -3,7 +3,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
 import { checkTexts } from './device-entry.js';
-import type { ScopedFilter, ScopedQuery } from './device-info.js';
+import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.js';
 import { toName } from './device-name.js';
 import type { OwnerCalls, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
@@ -29,7 +29,11 @@ const labelsMax = 100;
 
 /** Throws `invalid-options` for a wrong filter. A misspelled field must not select every device. */
 export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): void {
-  checkOptionNames(filter, new Set(['product', 'labels', 'devices', 'parent', 'scope', ...more]), 'a device filter');
+  checkOptionNames(
+    filter,
+    new Set(['product', 'labels', 'devices', 'parent', 'wanted', 'scope', ...more]),
+    'a device filter',
+  );
   // Each label is compared for each device.
   if (typeof filter.labels === 'object' && Object.keys(filter.labels ?? {}).length > labelsMax) {
     throw new ClusterError('invalid-options', `option labels: give at most ${labelsMax} labels`);
@@ -45,12 +49,13 @@ export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): vo
   }
   for (const name of filter.devices ?? []) toName(name);
   if (filter.state !== undefined) checkWord('state', filter.state, new Set(states));
+  if (filter.wanted !== undefined) checkWord('wanted', filter.wanted, new Set(['in-sync', 'pending', 'refused']));
 }
 
 /** Reads a page, sorted by name. Each node is asked once, unless its answer ends before the page is full. */
 export async function listDevices(sources: ListSources, given: ScopedQuery): Promise<DevicePage> {
   checkFilter(given, 'state', 'search', 'limit', 'after');
-  const { limit = 100, after: first = '', ...query } = given;
+  const { limit = 100, after: first = '', ...query } = toSentFilter(given);
   checkInteger('limit', limit, 1, 1000);
   const found: DeviceInfo[] = [];
   for (let after: string | undefined = first; after !== undefined && found.length <= limit;) {
@@ -81,7 +86,7 @@ function nameOf({ device }: DeviceInfo): string {
 /** Counts the devices of each state. */
 export async function countDevices(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
   checkFilter(filter);
-  return countByState(sources, filter);
+  return countByState(sources, toSentFilter(filter));
 }
 
 /** Counts the devices of a filter with `registeredOf`. A node that does not know this field counts by the rest of the filter. */

@@ -7,6 +7,8 @@ import type { Codec } from '../../../io/codec/api.js';
 import { plainByte } from '../../../io/codec/msgpack-forms.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
+import { mergeSyncs, type Sync } from '../wanted/machine/device-sync.js';
+import type { Wish } from '../wanted/machine/wish.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { PackedValue, replaceValues } from './kept/packed-values.js';
 
@@ -31,7 +33,7 @@ export interface KeptCommand extends Order {
 
 /** Everything that the cluster keeps of one device. At its owner, each `input` and `output` may be a `PackedValue`. */
 export interface DeviceRecord {
-  /** Grows with each change of the claim or the entry. */
+  /** Grows with each change of the claim, the entry or the wanted state. */
   readonly revision: number;
   readonly entry?: DeviceEntry | undefined;
   /** The revision at which the entry was last changed or removed. */
@@ -42,6 +44,9 @@ export interface DeviceRecord {
   readonly kept?: readonly KeptCommand[] | undefined;
   /** How the last kept commands ended. */
   readonly ended?: readonly (readonly [id: string, outcome: DeviceCommandOutcome])[] | undefined;
+  /** The values that are wanted of this device alone. It is beside the entry, because an earlier release drops the unknown fields of an entry. */
+  readonly wish?: Wish | undefined;
+  readonly sync?: Sync | undefined;
   /** An encoded `Activity`, which most readers of a record do not need. */
   readonly activity?: Uint8Array | undefined;
 }
@@ -199,7 +204,8 @@ export class DirectoryWire {
     const { entry, entryRevision } = kept ?? noRecord;
     if (others.some((other) => !sameBytes(this.encode([other.entry]), this.encode([entry])))) dropped?.();
     const joined = all.map(({ record }) => record).reduce((one, other) => this.#join(one, other));
-    return this.writeRecord(name, { ...joined, entry, entryRevision });
+    const { wish, ...rest } = joined;
+    return this.writeRecord(name, { ...rest, entry, entryRevision, ...(entry && wish && { wish }) });
   }
 
   #join(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
@@ -209,6 +215,7 @@ export class DirectoryWire {
       ...(removed > 0 && { removed }),
       claim: mergeClaims(one.claim, other.claim),
       ...mergeCommands(one, other),
+      ...mergeWanted(one, other, removed),
       activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),
     };
   }
@@ -221,6 +228,13 @@ export function mapValues(record: DeviceRecord, change: (value: unknown, place: 
     ([id, one], at) => [id, 'output' in one ? { ...one, output: change(one.output, `ended ${at}`) } : one] as const,
   );
   return { ...record, ...(kept && { kept }), ...(ended && { ended }) };
+}
+
+/** The later wish stays, unless it was that of a device that was removed since. */
+function mergeWanted(one: DeviceRecord, other: DeviceRecord, removed: number): Pick<DeviceRecord, 'wish' | 'sync'> {
+  const wish = (other.wish?.changedMs ?? 0) > (one.wish?.changedMs ?? 0) ? other.wish : one.wish;
+  const sync = mergeSyncs(one.sync, other.sync);
+  return { ...(wish && 1000 * wish.changedMs >= removed && { wish }), ...(sync && { sync }) };
 }
 
 function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecord, 'kept' | 'ended'> {

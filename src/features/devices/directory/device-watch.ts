@@ -3,7 +3,7 @@ import { readField } from '../../../core/errors.js';
 import { topicSegment } from '../../../core/topic.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceState, DeviceStatus } from '../api.js';
-import { matches, type ScopedFilter, type StateEvent } from './device-info.js';
+import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './device-info.js';
 import { findStateName } from './device-name.js';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
@@ -75,7 +75,8 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       for (const watched of this.#changed) {
         this.#changed.delete(watched);
         if (watched.told === watched.event.state) continue;
-        const { version: _version, epoch: _epoch, labels: _labels, parent: _parent, ...value } = watched.event;
+        const { version: _version, epoch: _epoch, wanted: _wanted, ...rest } = watched.event;
+        const { labels: _labels, parent: _parent, ...value } = rest;
         watched.told = value.state;
         return { done: false, value };
       }
@@ -146,7 +147,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       if (!this.#all.has(this)) return;
       const known = after === '' ? this.#digests.get(slot) : undefined;
       const page: OwnerCalls['states'][1] = await this.#owners.call(slot, 'states', {
-        filter: this.#filter,
+        filter: toSentFilter(this.#filter),
         after,
         digest: known,
       });

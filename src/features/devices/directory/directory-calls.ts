@@ -1,7 +1,8 @@
 import type { SortedPage } from '../../../core/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { SecretChange } from '../machine/secret-notes.js';
-import type { DeviceEntry, DeviceInfo, DeviceState } from '../api.js';
+import type { DeviceEntry, DeviceInfo, DeviceState, DeviceWanted } from '../api.js';
+import type { Wish, WishChange } from '../wanted/machine/wish.js';
 import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
 import type { DeviceRecord, KeptCommand } from './device-record.js';
@@ -37,9 +38,15 @@ export interface SlotCursor {
 export interface OwnerCalls {
   /** The record has only the outcome of the command with this id, unless it has nothing but outcomes. Nodes of earlier releases send nothing, and get all. */
   readonly get: [
-    { readonly outcomeOf?: string } | undefined,
-    { readonly record: DeviceRecord; readonly isPartial: boolean },
+    { readonly outcomeOf?: string; readonly withWanted?: true } | undefined,
+    {
+      readonly record: DeviceRecord;
+      readonly isPartial: boolean;
+      /** `null` if nothing is wanted. It is missing if the owner cannot tell. */
+      readonly wanted?: DeviceWanted | null;
+    },
   ];
+  readonly want: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly secret: [SecretChange, { readonly refusal?: string }];
   readonly remove: [undefined, boolean];

@@ -37,7 +37,9 @@ export type DirectoryEvent =
   | 'refused'
   | 'registered'
   | 'kept'
-  | 'forgotten';
+  | 'forgotten'
+  | 'wanted-written'
+  | 'wanted-refused';
 
 /** Publishes an event about a device. If the bus refuses it, that is logged. */
 export function announce({ bus, logger }: DirectoryContext, topic: string, key: string, value: object): void {

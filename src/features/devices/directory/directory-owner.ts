@@ -3,6 +3,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Secrets } from '../../../core/secrets.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
+import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
 import { CommandSender } from './command-sender.js';
@@ -45,6 +46,10 @@ export class DirectoryOwner implements Owners {
   readonly index: RecordIndex;
   /** Hears of stored values that a limit has ended. */
   onDrop: (name: string, why: string) => void = () => undefined;
+  /** Wanted state sets it when it is loaded. */
+  changeWish: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
+    Promise.reject(wishesOutOfReach());
+  readonly #wanted: WantedGate;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #records: OwnedRecords;
@@ -56,9 +61,11 @@ export class DirectoryOwner implements Owners {
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   readonly #handlers: Handlers = {
     get: async ({ key, slot }, wish) => ({
+      ...(wish?.withWanted === true && (await this.#readWanted(key))),
       record: toAnswer(this.#records.read(key), wish, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
+    want: async ({ key }, change) => this.#wanted.open().then(() => this.changeWish(key, change)),
     put: ({ key }, input) => this.#put(key, input),
     secret: ({ key }, change) => this.#secrets.change(key, change),
     remove: ({ key }) => this.#remove(key),
@@ -68,14 +75,15 @@ export class DirectoryOwner implements Owners {
       await this.#context.pacer.take((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#kept.keep(key, command);
     },
-    tell: (_call, news) => this.#tell(news),
+    tell: (_call, news) => this.tell(news),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),
     count: ({ slot }, input) => this.queries.count(slot, input),
     states: ({ slot }, input) => this.queries.states(slot, input),
   };
 
-  constructor(context: DirectoryContext, deps: OwnerDeps) {
+  constructor(context: DirectoryContext, deps: OwnerDeps, wanted: WantedGate) {
+    this.#wanted = wanted;
     const { placement, wire, slots, holders } = deps;
     this.#context = context;
     this.#deps = deps;
@@ -93,6 +101,7 @@ export class DirectoryOwner implements Owners {
         this.index.onLoaded(slot);
         this.#sweeper.onLoaded(slot);
         this.#secrets.onLoaded(slot);
+        this.#records.reviewer?.onLoaded(slot);
       },
       released: (slot) => this.#records.release(slot),
     });
@@ -101,7 +110,7 @@ export class DirectoryOwner implements Owners {
     this.index = new RecordIndex(context, deps.secrets, this.#records);
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
-    this.queries = new SlotQueries(this.#records, context.pacer);
+    this.queries = new SlotQueries(this.#records, context.pacer, wanted);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, (name) => this.#kept.wake(name));
     this.#sweeper.restart();
@@ -112,6 +121,10 @@ export class DirectoryOwner implements Owners {
   /** See `PlacedRole.missingNodes`. */
   get missingNodes(): readonly string[] {
     return this.#records.role.missingNodes;
+  }
+
+  get records(): OwnedRecords {
+    return this.#records;
   }
 
   slotOf(name: string): number {
@@ -160,6 +173,19 @@ export class DirectoryOwner implements Owners {
     throw new ClusterError('incompatible', `the device directory of this node does not know ${kind}: update it`);
   }
 
+  /** A version that somebody has seen is stored first, so that it never stands for other values. */
+  async #readWanted(name: string): Promise<Pick<OwnerCalls['get'][1], 'wanted'>> {
+    const records = this.#records;
+    await this.#wanted.starting;
+    const { reviewer } = records;
+    if (reviewer === undefined) return this.#wanted.isOpen ? {} : { wanted: null };
+    const before = records.read(name);
+    const { wanted = null, isStored } = reviewer.describe(name, before);
+    if (isStored) return { wanted };
+    await records.write([{ name, before, after: before }]);
+    return { wanted: reviewer.describe(name, records.read(name)).wanted ?? null };
+  }
+
   async #put(name: string, { entry: given, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
     const change = unmarkChange(given);
     const before = this.#records.read(name);
@@ -197,8 +223,11 @@ export class DirectoryOwner implements Owners {
     return true;
   }
 
-  /** Large records change in several writes. If one fails, the caller repeats all news, which changes nothing twice. */
-  async #tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
+  /**
+   * Takes news about devices of one slot that this node owns. Large records change in several writes. If one fails, the caller repeats all news, which
+   * changes nothing twice.
+   */
+  async tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
     const evictions: Eviction[] = [];
     const parts = splitNews(news, (name) => this.#records.weigh(name));
     await forEachAtOnce(parts, parts.length, async (part) => {

@@ -40,6 +40,7 @@ export const holderContract = defineService('scalebus.device-holder', {
     has: call<string, boolean>(),
     search: call<readonly string[], IndexAnswer>(),
     visit: call<Visit, boolean>(),
+    refreshWishes: call<undefined>({ idempotent: true }),
     list: call<NodeCalls['list'][0], NodeCalls['list'][1]>(),
     count: call<NodeCalls['count'][0], NodeCalls['count'][1]>(),
   },
@@ -84,6 +85,20 @@ export class Holders {
   /** Tells all nodes when an old secret ends. A node that is out of reach learns it like a revocation. Never rejects. */
   async tellOverlap(overlap: DeviceOverlap): Promise<void> {
     await this.revoke(overlapToKey(overlap), 'has a new secret', overlap);
+  }
+
+  /** Lets all nodes read the wishes for products and labels again. Resolves with false if one has not done it. Never rejects. */
+  async refreshWishes(): Promise<boolean> {
+    const asked = this.#nodesWith('refreshWishes').map((node) =>
+      this.#client.refreshWishes(undefined, { node, timeoutMs: 3 * answerMs }),
+    );
+    return (await Promise.allSettled(asked)).every(({ status }) => status === 'fulfilled');
+  }
+
+  /** The nodes that keep device records and do not know wanted state. */
+  listWithoutWishes(): readonly string[] {
+    const able = new Set(this.#nodesWith('refreshWishes'));
+    return this.#nodesWith('has').filter((node) => !able.has(node));
   }
 
   /** Says whether a node keeps a device although another client wants it. */

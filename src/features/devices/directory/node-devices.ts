@@ -30,7 +30,11 @@ import type {
   DeviceState,
   DeviceValues,
   DeviceVerdict,
+  DeviceWanted,
+  WantedValues,
+  WantOptions,
 } from '../api.js';
+import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
@@ -65,6 +69,16 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly store: StateStore | undefined;
   /** The `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
+  readonly loadWanted: () => Promise<(parts: WantedParts) => RunningWanted>;
+}
+
+/** What wanted state gets of the directory. */
+export interface WantedParts {
+  readonly context: DirectoryContext;
+  readonly deps: OwnerDeps;
+  readonly owner: DirectoryOwner;
+  /** Gives a device an entry. */
+  readonly put: (name: string) => Promise<unknown>;
 }
 
 /** For this time after a device has connected, a backup may still have values from its earlier node. */
@@ -75,6 +89,7 @@ export class NodeDevices implements Devices {
   readonly host: GatewayHost;
   /** Answers other nodes about the records of this one. */
   readonly queries: SlotQueries;
+  readonly wantedGate: WantedGate;
   readonly #sources: ListSources;
   readonly index: RecordIndex;
   readonly secrets: SecretChanges;
@@ -90,7 +105,11 @@ export class NodeDevices implements Devices {
   constructor(context: DirectoryContext, deps: NodeDevicesDeps) {
     this.#context = context;
     this.#deps = deps;
-    this.#owner = new DirectoryOwner(context, deps);
+    this.wantedGate = new WantedGate(context, async () => {
+      const start = await deps.loadWanted();
+      return () => start({ context, deps, owner: this.#owner, put: (name) => this.put(name) });
+    });
+    this.#owner = new DirectoryOwner(context, deps, this.wantedGate);
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
@@ -119,7 +138,28 @@ export class NodeDevices implements Devices {
 
   async get(device: DeviceName): Promise<DeviceInfo> {
     const name = toName(device);
-    return toInfo(name, await this.#record(name));
+    const { record, wanted } = await this.#owner.call(name, 'get', { withWanted: true });
+    return toInfo(name, record, wanted ?? undefined);
+  }
+
+  async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
+    return (await this.wantedGate.open()).want(target, values, options);
+  }
+
+  async unwant(target: string): Promise<boolean> {
+    return this.wantedGate.isOpen && (await this.wantedGate.open()).unwant(target);
+  }
+
+  /** Without a target, it lists the products and labels of `tenant`. */
+  async wanted(target?: string, tenant?: string): Promise<readonly WantedValues[]> {
+    return this.wantedGate.isOpen ? (await this.wantedGate.open()).list(target, tenant) : [];
+  }
+
+  /** Answers a device. It must not hear that nothing is wanted only because the owner of its record cannot tell. */
+  async askWanted(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
+    const { wanted } = await this.#owner.call(toName(device), 'get', { withWanted: true });
+    if (wanted === undefined && this.wantedGate.isOpen) throw wishesOutOfReach();
+    return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
   list(query: ScopedQuery = {}): Promise<DevicePage> {
@@ -225,11 +265,12 @@ export class NodeDevices implements Devices {
   /** Answers a protocol. Rejects if records are out of reach. */
   async answer({ device, children, via }: DirectoryQuestion): Promise<DirectoryAnswer> {
     if (children !== undefined) return { products: await this.#search.findProducts(device, children) };
-    const [{ settings = {}, parent, registered }, { properties }] = await Promise.all([
+    const [{ settings = {}, parent, registered, wanted }, { properties }] = await Promise.all([
       this.get(device),
       this.read(device),
     ]);
-    return via !== undefined && registered && parent !== refToName(via) ? {} : { settings, properties };
+    if (via !== undefined && registered && parent !== refToName(via)) return {};
+    return { settings: { ...settings, ...wanted?.values }, properties };
   }
 
   async authenticate({ user, password = emptyBytes, isToken }: ConnectAttempt): Promise<Admission> {
@@ -256,6 +297,7 @@ export class NodeDevices implements Devices {
   /** Records and events may have been lost, or two halves of the cluster have met. */
   onMembersChanged(): void {
     this.#owner.onMembersChanged();
+    this.wantedGate.onMembersChanged();
     this.host.held.onMembersChanged();
     this.host.held.outbox.backups?.onMembersChanged();
     for (const watch of this.#watches) watch.compareSoon();
@@ -264,6 +306,7 @@ export class NodeDevices implements Devices {
   async stop(): Promise<void> {
     this.#oldNodes.stop();
     this.host.overlaps.stop();
+    this.wantedGate.stop();
     const { held } = this.host;
     const { backups } = held.outbox;
     await Promise.all([held.stop(), backups?.held.storeAll()]);

@@ -1,5 +1,6 @@
 import { deviceTopic } from '../api/device-topic.js';
 import type { PlacedRole } from '../../../state/placement/api.js';
+import type { DeviceWanted } from '../api.js';
 import { toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
 import type { DeviceRecord, DirectoryWire } from './device-record.js';
@@ -16,6 +17,19 @@ export interface RecordUpdate {
   readonly after: DeviceRecord;
 }
 
+/** Keeps the wanted state in the records up to date. */
+export interface RecordReviewer {
+  /** Gets each record that is about to be written, and returns it with its present state. */
+  revise(name: string, record: DeviceRecord): DeviceRecord;
+  /** The present wanted state, and whether the record has it already. It changes nothing. */
+  describe(
+    name: string,
+    record: DeviceRecord,
+  ): { readonly wanted: DeviceWanted | undefined; readonly isStored: boolean };
+  /** The slot has other records now. */
+  onLoaded(slot: number): void;
+}
+
 /** Heads that cost as much as the work on one device. */
 const headsPerDevice = 100;
 /** Most of a usual record is its activity, which is not decoded with it. */
@@ -28,6 +42,8 @@ export class OwnedRecords {
   readonly names: SortedNames;
   /** Hears each change, also one that then fails. */
   onWrite: (update: RecordUpdate) => void = () => undefined;
+  /** Only in a cluster that has wanted values. */
+  reviewer: RecordReviewer | undefined;
   readonly #context: DirectoryContext;
   readonly #usage: Usage;
 
@@ -99,7 +115,7 @@ export class OwnedRecords {
     await writing;
     await context.pacer.take(updates.length / 2);
     for (const { name, before, after } of revised) {
-      if (!isNews(before, after)) continue;
+      if (!isNews(before, after) && !hasOtherWanted(before, after)) continue;
       context.count('changed');
       announce(context, stateTopic(nameToRef(name)), name, toStateEvent(name, after));
     }
@@ -121,8 +137,10 @@ export class OwnedRecords {
   }
 
   #revise(update: RecordUpdate): RecordUpdate {
-    const { name, before, after } = update;
-    if (before.claim === after.claim && before.entry === after.entry && before.kept === after.kept) return update;
+    const { name, before } = update;
+    const after = this.reviewer?.revise(name, update.after) ?? update.after;
+    const isSame = before.claim === after.claim && before.entry === after.entry && before.kept === after.kept;
+    if (isSame && !hasOtherWanted(before, after)) return after === update.after ? update : { name, before, after };
     const revision = Math.max(before.revision + 1, Math.floor(this.#context.clock.wallMs()) * 1000);
     return {
       name,
@@ -130,6 +148,10 @@ export class OwnedRecords {
       after: { ...after, revision, ...(before.entry === after.entry ? {} : { entryRevision: revision }) },
     };
   }
+}
+
+function hasOtherWanted({ sync: one }: DeviceRecord, { sync: other }: DeviceRecord): boolean {
+  return one?.version !== other?.version || one?.state !== other?.state;
 }
 
 /** Watchers also follow the node of a device: if the record is lost with that node, they alone can tell. */

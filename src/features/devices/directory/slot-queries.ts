@@ -1,6 +1,7 @@
 import { mergeKeys } from '../../../core/collections/sorted-pages.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
+import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
 import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
@@ -18,9 +19,11 @@ const visitedMax = 100_000;
 export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #pacer: Pacer;
+  readonly #wanted: WantedGate;
   #scanned = 0;
 
-  constructor(records: OwnedRecords, pacer: Pacer) {
+  constructor(records: OwnedRecords, pacer: Pacer, wanted: WantedGate) {
+    this.#wanted = wanted;
     this.#records = records;
     this.#pacer = pacer;
   }
@@ -36,7 +39,7 @@ export class SlotQueries {
 
   async list(slot: number, { query, after, limit }: OwnerCalls['list'][0]): Promise<readonly DeviceInfo[]> {
     const infos: DeviceInfo[] = [];
-    await this.#select(slot, query, after, ({ device }, record) => infos.push(toInfo(device, record)) < limit);
+    await this.#select(slot, query, after, ({ device }, record) => infos.push(this.#toInfo(device, record)) < limit);
     return infos;
   }
 
@@ -49,7 +52,7 @@ export class SlotQueries {
       });
       return counts;
     }
-    if (query.scope !== undefined || query.parent !== undefined || Object.keys(query.labels ?? {}).length > 0) {
+    if ((query.scope ?? query.parent ?? query.wanted) !== undefined || Object.keys(query.labels ?? {}).length > 0) {
       await this.#select(slot, query, '', ({ state }) => (counts[state] += 1) > 0);
       return counts;
     }
@@ -62,6 +65,7 @@ export class SlotQueries {
 
   async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
     const { names } = this.#records;
+    if (this.#wanted.isBehind) await this.#awaitWishes(query);
     const slots = await this.#sortSlots();
     const prefix = query.product === undefined ? '' : refToName({ product: query.product, id: '' });
     const items: DeviceInfo[] = [];
@@ -75,6 +79,7 @@ export class SlotQueries {
       if (weight > 0) await this.#pacer.take(weight);
       const info = isNamed ? this.#findInfo(query, name) : undefined;
       if (info !== undefined) items.push(info);
+      if (this.#records.reviewer !== undefined && isNamed) await this.#pacer.take(0.5);
       if (items.length === limit || visited === visitedMax) return { slots, items, next: name };
     }
     return { slots, items };
@@ -111,7 +116,24 @@ export class SlotQueries {
   #findInfo(query: ScopedQuery, name: string): DeviceInfo | undefined {
     const record = this.#records.read(name);
     if (record.entry === undefined && record.claim === undefined) return undefined;
-    return matches(query, toStateEvent(name, record)) ? toInfo(name, record) : undefined;
+    return this.#findState(query, name, record) && this.#toInfo(name, record);
+  }
+
+  /** The stored wanted state is behind until a walk has reached the record, so a filter gets the present one. */
+  #findState(query: ScopedQuery, name: string, record: DeviceRecord): StateEvent | undefined {
+    const state = toStateEvent(name, record);
+    if (query.wanted === undefined) return matches(query, state) ? state : undefined;
+    if (!matches(query, { ...state, wanted: { version: 0, state: query.wanted } })) return undefined;
+    return this.#records.reviewer?.describe(name, record).wanted?.state === query.wanted ? state : undefined;
+  }
+
+  #toInfo(name: string, record: DeviceRecord): DeviceInfo {
+    return toInfo(name, record, this.#records.reviewer?.describe(name, record).wanted);
+  }
+
+  async #awaitWishes({ wanted }: ScopedQuery): Promise<void> {
+    await this.#wanted.starting;
+    if (wanted !== undefined && this.#wanted.isBehind) throw wishesOutOfReach();
   }
 
   async #sortSlots(): Promise<readonly number[]> {
@@ -146,6 +168,7 @@ export class SlotQueries {
     after: string,
     take: (state: StateEvent, record: DeviceRecord) => boolean,
   ): Promise<void> {
+    if (this.#wanted.isBehind) await this.#awaitWishes(query);
     const names: string[] = [];
     await this.#scan(slot, (name) => {
       if (name > after && matchesName(query, name)) names.push(name);
@@ -156,8 +179,8 @@ export class SlotQueries {
       if (weight > 0) await this.#pacer.take(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
-      const state = toStateEvent(name, record);
-      if (matches(query, state) && !take(state, record)) return;
+      const state = this.#findState(query, name, record);
+      if (state !== undefined && !take(state, record)) return;
     }
   }
 }

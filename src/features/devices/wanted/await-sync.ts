@@ -1,0 +1,65 @@
+import { ClusterError } from '../../../core/errors.js';
+import { hasFields } from '../../../core/value-paths.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+import type { DeviceFilter, DeviceState, WantedState } from '../api.js';
+import { nameToRef } from '../directory/device-name.js';
+import type { Values } from './machine/wish.js';
+import { toTarget } from './wish-checks.js';
+
+type Count = (filter: DeviceFilter) => Promise<Readonly<Record<DeviceState, number>>>;
+
+const pauseMsMin = 500;
+
+/** The argument of `device want`. Throws `invalid-value`. */
+export function toValues(given: unknown): Values {
+  if (hasFields(given)) return given;
+  throw new ClusterError('invalid-value', `give the wanted values as a JSON object, such as '{"limit":80}'`);
+}
+
+/** Shows progress until no online device of a target is pending. Rejects if one has refused, or if the time is over. */
+export async function awaitSync(work: GuestWork, target: string, waitMs: number, count: Count): Promise<void> {
+  const { terminal } = work;
+  const { clock } = terminal;
+  const endMs = clock.now() + waitMs;
+  const filter = toFilter(target);
+  const countAll = async (wanted: WantedState): Promise<{ all: number; online: number }> => {
+    const counts = await count({ ...filter, wanted });
+    return { all: Object.values(counts).reduce((sum, one) => sum + one, 0), online: counts.online };
+  };
+  for (let shown = ''; ;) {
+    const begunMs = clock.now();
+    // In this order, a device that ends its write meanwhile is not missed.
+    const [pending, refused, synced] = [
+      await countAll('pending'),
+      await countAll('refused'),
+      await countAll('in-sync'),
+    ];
+    const sums = {
+      inSync: synced.all,
+      pending: pending.online,
+      away: pending.all - pending.online,
+      refused: refused.all,
+    };
+    const text = `${sums.inSync} in sync, ${sums.pending} pending, ${sums.away} away, ${sums.refused} refused`;
+    if (sums.pending === 0) {
+      work.print(sums, text);
+      if (sums.refused === 0) return;
+      throw new ClusterError('remote', `${sums.refused} devices have refused; see scalebus device ls --wanted refused`);
+    }
+    if (clock.now() >= endMs || terminal.signal.aborted) {
+      throw new ClusterError('deadline-exceeded', `${text}; the cluster goes on without this command`);
+    }
+    if (text !== shown) terminal.note(text);
+    shown = text;
+    // A count reads all records, so it must leave most of the time to the writes.
+    await work.pause(Math.min(endMs - clock.now(), Math.max(pauseMsMin, 3 * (clock.now() - begunMs))));
+  }
+}
+
+function toFilter(target: string): DeviceFilter {
+  const { kind, name } = toTarget(target);
+  if (kind === 'device') return { devices: [name] };
+  if (kind === 'product') return { product: nameToRef(name).product };
+  const at = name.indexOf('=');
+  return { labels: { [name.slice(0, at)]: name.slice(at + 1) } };
+}

@@ -1,0 +1,156 @@
+import { isLabelSelector, selects } from '../../../cluster/access/scope.js';
+import { must } from '../../../core/assert.js';
+import { sameBytes } from '../../../core/bytes.js';
+import { hashText } from '../../../core/hash.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { hasFields } from '../../../core/value-paths.js';
+import type { WantedValues, WantOptions } from '../api.js';
+import type { Product } from '../api/product.js';
+import { isWithinLimits } from '../directory/activity.js';
+import { nameToRef } from '../directory/device-name.js';
+import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
+import type { DirectoryContext } from '../directory/directory-context.js';
+import type { Goal } from './machine/device-sync.js';
+import { hasValues, optionsOf, type Wish } from './machine/wish.js';
+import { hasProperty } from './wish-checks.js';
+import { isRemoved, type WishRows } from './wish-table.js';
+
+/** A wish that applies to a device. */
+interface Layer {
+  readonly wish: Wish;
+  readonly isOfLabel: boolean;
+}
+
+const labelsMax = 16;
+const cachedMax = 256;
+
+/** This node's copy of the wishes for products and labels, and what follows from them for a device. They stay encoded, which takes far less memory. */
+export class KnownWishes {
+  readonly #products: DirectoryContext['products'];
+  readonly #wire: DirectoryWire;
+  /** With the removed ones. */
+  #rows = new Map<string, Uint8Array>();
+  #wanting = new Set<string>();
+  /** Devices with the same product and labels share one goal. */
+  readonly #goals = new Map<string, { readonly product: Product | undefined; readonly goal: Goal | undefined }>();
+
+  constructor(products: DirectoryContext['products'], wire: DirectoryWire) {
+    this.#products = products;
+    this.#wire = wire;
+  }
+
+  replace(rows: WishRows): void {
+    this.#rows = new Map(rows);
+    this.#wanting = new Set(rows.filter(([, bytes]) => !isRemoved(bytes, this.#wire)).map(([target]) => target));
+    this.#goals.clear();
+  }
+
+  /** The wishes that are missing in these rows, or older there. */
+  listNewerThan(rows: WishRows): WishRows {
+    const others = new Map(rows);
+    return [...this.#rows].filter(([target, bytes]) => {
+      const other = others.get(target);
+      if (other === undefined || sameBytes(other, bytes)) return other === undefined;
+      return this.#wire.decode<Wish>(bytes).changedMs > this.#wire.decode<Wish>(other).changedMs;
+    });
+  }
+
+  /** Sorted by target. */
+  list(isAsked: (target: string) => boolean): readonly WantedValues[] {
+    return [...this.#wanting]
+      .filter(isAsked)
+      .toSorted()
+      .map((target) => ({ target, ...this.#read(target) }));
+  }
+
+  /** `undefined` if nothing is wanted of the device. It runs for each write of a record. */
+  findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
+    const targets = this.#wanting.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
+    const own = hasValues(wish) ? wish : undefined;
+    if (targets.length === 0 && own === undefined) return undefined;
+    const productName = nameToRef(name).product;
+    const product = this.#products.find(productName);
+    const key = JSON.stringify([productName, targets, own && [name, own.changedMs]]);
+    const cached = this.#goals.get(key);
+    if (cached !== undefined && cached.product === product) return cached.goal;
+    const labels = targets.filter(isLabelSelector);
+    const layers = [
+      ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
+      ...targets
+        .filter((target, index) => index < labelsMax || !isLabelSelector(target))
+        .map((target) => ({ wish: this.#read(target), isOfLabel: isLabelSelector(target) })),
+    ];
+    const fault = labels.length > labelsMax ? `more than ${labelsMax} of its labels have wanted values` : undefined;
+    const goal = joinLayers(layers, product, fault);
+    if (this.#goals.size >= cachedMax) this.#goals.clear();
+    this.#goals.set(key, { product, goal });
+    return goal;
+  }
+
+  /** The strongest first: the labels by their names, then the product. */
+  #listTargets(name: string, labels: Readonly<Record<string, string>>): readonly string[] {
+    const tenant = findTenant(name);
+    const ofLabels = Object.keys(labels)
+      .toSorted()
+      .map((label) => toClusterName(tenant, `${label}=${labels[label]}`))
+      // The name of a label can look like that of a tenant's label.
+      .filter((target) => this.#wanting.has(target) && isLabelSelector(target) && selects(target, name, labels));
+    const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
+    return this.#wanting.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
+  }
+
+  #read(target: string): Wish {
+    return this.#wire.decode(must(this.#rows.get(target), 'a wish of the table'));
+  }
+}
+
+/** For each property, the first layer that has it counts. */
+function joinLayers(
+  layers: readonly Layer[],
+  product: Product | undefined,
+  given: string | undefined,
+): Goal | undefined {
+  const seen = new Set<string>();
+  const values = new Map<string, unknown>();
+  const options = new Map<string, WantOptions>();
+  let fault = given;
+  for (const { wish, isOfLabel } of layers) {
+    const added: [string, unknown][] = [];
+    for (const [name, value] of Object.entries(wish.values)) {
+      const isForOthers = isOfLabel && product?.model.properties !== undefined && !hasProperty(product, name);
+      if (seen.has(name) || isForOthers) continue;
+      seen.add(name);
+      const checked = checkValue(product, name, value);
+      if ('why' in checked) fault ??= checked.why;
+      else added.push([name, checked.value]);
+    }
+    if (!isWithinLimits([...values, ...added].map(([name, value]) => [name, 0, value]))) {
+      fault ??= 'its wanted values are more than the latest values of a device may be';
+      break;
+    }
+    for (const [name, value] of added) {
+      const own = optionsOf(wish, name);
+      values.set(name, value);
+      if (own !== undefined) options.set(name, own);
+    }
+  }
+  return values.size === 0 && fault === undefined ? undefined : toGoal(values, options, fault);
+}
+
+/** The model converts a value as it converts the reports that it is compared with. */
+function checkValue(product: Product | undefined, name: string, value: unknown): { value: unknown } | { why: string } {
+  const checked = product?.checkCommand('write', { [name]: value });
+  if (checked?.isRefused === true) return { why: checked.why ?? name };
+  return { value: hasFields(checked?.value) ? checked.value[name] : value };
+}
+
+function toGoal(
+  values: ReadonlyMap<string, unknown>,
+  options: ReadonlyMap<string, WantOptions>,
+  fault: string | undefined,
+): Goal {
+  const sorted = [...values.keys()].toSorted().map((name) => [name, values.get(name), options.get(name)]);
+  const text = JSON.stringify([sorted, fault]);
+  const digest = (hashText(text) >>> 0) * 2 ** 20 + (hashText(text, 1) >>> 12) + 1;
+  return { values: Object.fromEntries(values), options: Object.fromEntries(options), digest, fault };
+}

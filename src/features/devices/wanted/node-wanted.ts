@@ -1,0 +1,163 @@
+import { throwRefusal } from '../../../cluster/access/usage.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import { createSerializer } from '../../../core/time/serializer.js';
+import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import type { WantedValues, WantOptions } from '../api.js';
+import { type Products, productsOf } from '../api/node-products.js';
+import type { Product } from '../api/product.js';
+import type { WantedParts } from '../directory/node-devices.js';
+import { Rounds } from '../directory/rounds.js';
+import { KnownWishes } from './known-wishes.js';
+import { changeWish, hasValues, noWish, type Wish, type WishChange } from './machine/wish.js';
+import type { RunningWanted } from './wanted-gate.js';
+import { WantedRecords } from './wanted-records.js';
+import { checkByModels, checkSize, type Target, toChange, toTarget } from './wish-checks.js';
+import { WishTable } from './wish-table.js';
+
+/** See `wantedCode`. */
+export function extend(host: FeatureHost): (parts: WantedParts) => RunningWanted {
+  return (parts) => new NodeWanted(host, parts);
+}
+
+const restoredAtOnce = 64;
+
+/** Wanted state on one node: it takes changes, follows the table of wishes, and looks after its share of the devices. */
+class NodeWanted implements RunningWanted {
+  readonly known: Promise<void>;
+  readonly #parts: WantedParts;
+  readonly #products: Products;
+  readonly #table: WishTable;
+  readonly #wishes: KnownWishes;
+  readonly #records: WantedRecords;
+  readonly #rounds: Rounds;
+  readonly #metrics: CounterMetrics;
+  readonly #inTurn = createSerializer();
+  /** A reading that has not begun yet. It serves all who ask until then. */
+  #nextReading: Promise<void> | undefined;
+  #digest: number | undefined;
+  #models: readonly Product[];
+  #onKnown: () => void = () => undefined;
+
+  constructor(host: FeatureHost, parts: WantedParts) {
+    const { context, deps, owner } = parts;
+    this.#parts = parts;
+    this.#products = productsOf(host);
+    this.#models = this.#products.all();
+    this.#table = new WishTable(context, deps);
+    this.#wishes = new KnownWishes(context.products, deps.wire);
+    this.#records = new WantedRecords(context, owner, deps.holders, this.#wishes);
+    this.known = new Promise((resolve) => {
+      this.#onKnown = resolve;
+    });
+    this.#rounds = new Rounds(context, 500, () => this.#check());
+    this.#rounds.restart(0);
+    owner.changeWish = (name, change) => this.#changeOwned(name, change);
+    const help = 'Devices that a node has in memory because they wait for their wanted values';
+    this.#metrics = new CounterMetrics(host.parts, () => [
+      { name: 'scalebus_devices_wanted_waiting', help, labels: {}, value: this.#records.size },
+    ]);
+  }
+
+  async want(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
+    const target = toTarget(given);
+    const change = toChange(values, options);
+    checkByModels(target, change.values, this.#products);
+    const older = this.#parts.deps.holders.listWithoutWishes();
+    if (older.length > 0) {
+      const text = `the devices of ${older.join(', ')} would not get wanted values: upgrade these nodes first`;
+      throw new ClusterError('incompatible', text);
+    }
+    if (target.kind === 'device') await this.#register(target.name);
+    return { target: target.name, ...(await this.#change(target, change)).wish };
+  }
+
+  async unwant(given: unknown): Promise<boolean> {
+    return (await this.#change(toTarget(given), {})).isChanged;
+  }
+
+  async list(given: unknown, tenant: string | undefined): Promise<readonly WantedValues[]> {
+    const target = given === undefined ? undefined : toTarget(given);
+    if (target?.kind === 'device') {
+      const { wish } = (await this.#parts.owner.call(target.name, 'get', {})).record;
+      return hasValues(wish) ? [{ target: target.name, ...wish }] : [];
+    }
+    await this.refresh();
+    return this.#wishes.list((one) => (target === undefined ? findTenant(one) === tenant : one === target.name));
+  }
+
+  refresh(): Promise<void> {
+    this.#nextReading ??= this.#inTurn(() => {
+      this.#nextReading = undefined;
+      return this.#read();
+    });
+    return this.#nextReading;
+  }
+
+  onMembersChanged(): void {
+    this.#rounds.restart();
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+    this.#table.stop();
+    this.#records.stop();
+    this.#metrics.stop();
+  }
+
+  async #change(
+    { kind, name }: Target,
+    change: WishChange,
+  ): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
+    return kind === 'device' ? this.#parts.owner.call(name, 'want', change) : this.#table.call(name, 'change', change);
+  }
+
+  /** A device without an entry is forgotten after some days offline, and its wish would go with it. */
+  async #register(name: string): Promise<void> {
+    const { entry, claim } = (await this.#parts.owner.call(name, 'get', {})).record;
+    if (entry === undefined && claim !== undefined) await this.#parts.put(name);
+  }
+
+  /** Runs at the owner of the device's record. */
+  async #changeOwned(name: string, change: WishChange): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
+    const { context, owner, deps } = this.#parts;
+    const before = owner.records.read(name);
+    if (before.entry === undefined && change.values !== undefined) {
+      throw new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
+    }
+    const present = before.wish ?? noWish;
+    // A merge drops a wish that is older than a removal.
+    const wish = changeWish(present, change, Math.max(context.clock.wallMs(), (before.removed ?? 0) / 1000));
+    if (wish === present) return { wish, isChanged: false };
+    checkSize(wish.values);
+    const findGrowth = (): number => deps.wire.encode(wish).length - deps.wire.encode(present).length;
+    throwRefusal(owner.records.findRefusal(name, 'asked', findGrowth));
+    await owner.records.write([{ name, before, after: { ...before, wish } }]);
+    return { wish, isChanged: true };
+  }
+
+  async #check(): Promise<void> {
+    await this.refresh();
+    const models = this.#products.all();
+    const earlier = new Set(this.#models);
+    if (models.length !== earlier.size || models.some((model) => !earlier.has(model))) this.#records.walkAll();
+    this.#models = models;
+  }
+
+  async #read(): Promise<void> {
+    const { digest, isPartial, rows } = await this.#table.call('table', 'read', this.#digest);
+    if (rows === undefined) return;
+    // Both holders of the table are lost, or in the other half of the cluster. Each node that has read it is a further copy.
+    const lost = isPartial ? this.#wishes.listNewerThan(rows) : [];
+    for (let at = 0; at < lost.length; at += restoredAtOnce) {
+      await this.#table.call('table', 'restore', lost.slice(at, at + restoredAtOnce));
+    }
+    this.#wishes.replace([...new Map([...rows, ...lost])]);
+    this.#digest = digest;
+    // Until now no record was reviewed, because each would have seemed to have no goal.
+    this.#parts.owner.records.reviewer = this.#records;
+    this.#records.walkAll();
+    this.#onKnown();
+  }
+}

@@ -1,0 +1,126 @@
+import type { ServiceInstance } from '../../../cluster/rpc/api.js';
+import { call } from '../../../cluster/rpc/contract.js';
+import { choice, duration, fields, number } from '../../../config/kinds.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import { defineCommand } from '../../../host/commands/command.js';
+import { flag, optional, required, unchecked } from '../../../host/operations/inputs.js';
+import { defineOperation } from '../../../host/operations/operation.js';
+import { readName, unchanged } from '../../../host/operations/tenant-call.js';
+import { defineWire, idempotent } from '../../../host/operations/wire.js';
+import type { WantedValues, WantOptions } from '../api.js';
+import { callInScope, inScope, type Scoped } from '../caller-scope.js';
+import { wishToLine } from '../commands/device-lines.js';
+import { count, findWithWanted, service } from '../operation-inputs.js';
+import { toClusterScope } from '../tenant-calls.js';
+
+type Wanting = WantOptions & { readonly target: string; readonly values: Readonly<Record<string, unknown>> };
+/** `tenant` says whose products and labels are listed. */
+type Asking = Scoped<{ readonly target?: string; readonly tenant?: string }>;
+
+const want = { ...defineWire(service, 'want', call<Scoped<Wanting>, WantedValues>(idempotent)), findAble };
+const unwant = { ...defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>()), findAble };
+const wanted = {
+  ...defineWire(service, 'wanted', call<Asking | undefined, readonly WantedValues[]>(idempotent)),
+  findAble,
+};
+
+const about = 'product/id, product/* or label=value';
+const options = {
+  tolerance: flag('--tolerance <NUMBER>', 'a reported number may differ by this much', number({ least: 0 })),
+  confirm: flag(
+    '--confirm <BY>',
+    'delivery: for devices that never report these values',
+    choice(['report', 'delivery']),
+  ),
+};
+
+/** What people and tools can ask about wanted state. */
+export const wantedOperations = [
+  defineOperation({
+    right: ['manage', 'devices'],
+    summary: 'set the values that a device, a product or the devices with a label should have',
+    input: fields({
+      target: required(about),
+      values: required('properties with their values; null removes one', unchecked<Wanting['values']>()),
+      ...options,
+    }),
+    wire: want,
+    send: inScope<Wanting>,
+    relay: callInScope,
+    tenants: { input: toClusterTarget, output: toOwnWish },
+    http: 'POST /api/devices/want',
+    audit: ['target'],
+    commands: ['device want'],
+  }),
+  defineCommand({
+    usage: 'device want <target> <values>',
+    summary: "set the values that product/id, 'product/*' or label=value should have",
+    flags: fields({
+      ...options,
+      waitMs: flag('--wait <DURATION>', 'show progress until no device is pending, at most this long', duration()),
+    }),
+    run: async (work, { target, values, waitMs, ...given }) => {
+      const { toValues, awaitSync } = await import('./await-sync.js');
+      const wish = await work.ask(want, { target, values: toValues(work.toValue(values)), ...withoutUndefined(given) });
+      work.print(wish, wishToLine(wish));
+      if (waitMs !== undefined) await awaitSync(work, wish.target, waitMs, (filter) => work.ask(count, filter));
+    },
+  }),
+  defineOperation({
+    right: ['manage', 'devices'],
+    summary: 'remove all wanted values of a device, a product or a label',
+    input: fields({ target: required(about) }),
+    wire: unwant,
+    send: inScope<{ target: string }>,
+    relay: callInScope,
+    tenants: { input: toClusterTarget, output: unchanged },
+    http: 'POST /api/devices/unwant',
+    audit: ['target'],
+    cli: {
+      usage: 'device unwant <target>',
+      show: ({ print }, hadValues, { target }) => {
+        if (!hadValues)
+          throw new ClusterError('not-found', `${target} has no wanted values; see scalebus device wanted`);
+        print({ target, removed: true }, `removed the wanted values of ${target}`);
+      },
+    },
+  }),
+  defineOperation({
+    right: ['view', 'devices'],
+    summary: 'list the wanted values of products and labels, or of one target',
+    input: fields({ target: optional(about) }),
+    wire: wanted,
+    send: inScope<{ target?: string }>,
+    relay: callInScope,
+    tenants: { input: toClusterAsking, output: (wishes) => wishes.map(toOwnWish) },
+    http: 'GET /api/devices/wanted',
+    cli: {
+      usage: 'device wanted [target]',
+      empty: 'no values are wanted here; set some with scalebus device want',
+      lines: wishToLine,
+    },
+  }),
+];
+
+function toClusterTarget<Input extends Scoped<{ readonly target: string }>>(input: Input, tenant: string): Input {
+  return { ...input, target: readName(tenant, input.target), scope: toClusterScope(input, tenant) };
+}
+
+function toClusterAsking(input: Asking | undefined, tenant: string): Asking {
+  const target = readField(input, 'target');
+  const scope = toClusterScope(input ?? {}, tenant);
+  return { tenant, scope, ...(target !== undefined && { target: readName(tenant, target) }) };
+}
+
+function toOwnWish(wish: WantedValues): WantedValues {
+  return { ...wish, target: toOwnName(wish.target) };
+}
+
+async function findAble(
+  _input: unknown,
+  instances: () => Promise<readonly ServiceInstance[]>,
+): Promise<readonly string[] | undefined> {
+  return findWithWanted(await instances());
+}

@@ -1,0 +1,199 @@
+import { Alarm } from '../../../core/time/alarm.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { findTenant, toOwnText } from '../../../core/tenant-names.js';
+import type { DeviceWanted } from '../api.js';
+import type { DeviceRecord } from '../directory/device-record.js';
+import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
+import type { DirectoryOwner } from '../directory/directory-owner.js';
+import type { Holders } from '../directory/holders.js';
+import type { OwnedRecords, RecordReviewer } from '../directory/owned-records.js';
+import { devicesPerTurn } from '../directory/pacer.js';
+import type { KnownWishes } from './known-wishes.js';
+import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
+import { DueNames } from './machine/due-names.js';
+import { type Reviewed, WantedWriter } from './wanted-writer.js';
+
+/** What one node holds in memory, however many devices are pending. */
+export const wantedLimits = { writesMax: 512, readyMax: 8192, waitingMax: 50_000, lateMs: 300_000 };
+
+const walksMax = 16;
+const retryMs = 5000;
+const noValues: ReadonlyMap<string, unknown> = new Map();
+
+/**
+ * Keeps the devices whose records this node owns at their goals. Each write of a record passes here, and a walk through the records follows each
+ * change of the wishes. A device that is in sync or away has no timer and no entry.
+ */
+export class WantedRecords implements RecordReviewer {
+  readonly #context: DirectoryContext;
+  readonly #records: OwnedRecords;
+  readonly #wishes: KnownWishes;
+  readonly #writer: WantedWriter;
+  readonly #due = new DueNames(wantedLimits);
+  readonly #writing = new Set<string>();
+  /** Slots that need a walk as soon as there is room, and those that have one. */
+  readonly #toWalk = new Set<number>();
+  readonly #walking = new Set<number>();
+  /** Slots with devices that `#due` had no room for, or whose walk has failed. */
+  readonly #late = new Set<number>();
+  readonly #alarm: Alarm;
+  readonly #lateAlarm: Alarm;
+  #isStopped = false;
+
+  constructor(context: DirectoryContext, owner: DirectoryOwner, holders: Holders, wishes: KnownWishes) {
+    this.#context = context;
+    this.#records = owner.records;
+    this.#wishes = wishes;
+    this.#writer = new WantedWriter(context, owner, holders, (name, record) => this.#review(name, record));
+    this.#alarm = new Alarm(context.clock, () => this.#proceed());
+    this.#lateAlarm = new Alarm(context.clock, () => {
+      for (const slot of this.#late) this.onLoaded(slot);
+      this.#late.clear();
+    });
+  }
+
+  /** The devices that this node has in memory for their writes. */
+  get size(): number {
+    return this.#due.size + this.#writing.size;
+  }
+
+  revise(name: string, record: DeviceRecord): DeviceRecord {
+    const { sync, write } = this.#review(name, record);
+    this.#plan(name, write);
+    return sync === record.sync ? record : { ...record, sync };
+  }
+
+  describe(
+    name: string,
+    record: DeviceRecord,
+  ): { readonly wanted: DeviceWanted | undefined; readonly isStored: boolean } {
+    const { sync, goal } = this.#review(name, record, true);
+    const isStored = sync === record.sync || !isKnown(record);
+    if (goal === undefined || sync?.state === undefined) return { wanted: undefined, isStored };
+    const tenant = findTenant(name);
+    const fault = tenant === undefined || goal.fault === undefined ? goal.fault : toOwnText(tenant, goal.fault);
+    const { version, state, refusal } = sync;
+    return { wanted: withoutUndefined({ version, values: goal.values, state, why: fault ?? refusal }), isStored };
+  }
+
+  onLoaded(slot: number): void {
+    this.#toWalk.add(slot);
+    this.#alarm.set(0);
+  }
+
+  /** The wishes or the models have changed. */
+  walkAll(): void {
+    for (const slot of this.#records.role.owned()) this.onLoaded(slot);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#alarm.stop();
+    this.#lateAlarm.stop();
+  }
+
+  /** With `isAsked`, a device without a record gets the values of its product too: its first question can come before the news of its connection. */
+  #review(name: string, record: DeviceRecord, isAsked = false): Reviewed {
+    const goal = isAsked || isKnown(record) ? this.#wishes.findGoal(name, record) : undefined;
+    const { claim, sync } = record;
+    if (goal === undefined && sync === undefined) return { goal, sync };
+    const { clock } = this.#context;
+    const reported = goal === undefined ? noValues : this.#readValues(record);
+    const isOnline = claim?.session !== undefined && claim.state === 'online';
+    return { goal, ...reviewSync(sync, { goal, reported, session: claim?.session, isOnline, nowMs: clock.wallMs() }) };
+  }
+
+  #readValues(record: DeviceRecord): ReadonlyMap<string, unknown> {
+    return new Map(this.#records.wire.activityOf(record).values.map(([name, , value]) => [name, value]));
+  }
+
+  #plan(name: string, write: Pick<PlannedWrite, 'dueMs'> | undefined): void {
+    // The end of the attempt plans the next one.
+    if (this.#writing.has(name)) return;
+    if (write === undefined) return this.#due.delete(name);
+    const nowMs = this.#context.clock.wallMs();
+    if (this.#due.set(name, write.dueMs, nowMs)) return this.#wake(write.dueMs - nowMs);
+    const slot = this.#records.role.slotOf(name);
+    if (write.dueMs <= nowMs) this.onLoaded(slot);
+    else this.#walkLater(slot, wantedLimits.lateMs);
+  }
+
+  #wake(delayMs: number): void {
+    if (this.#writing.size < wantedLimits.writesMax) this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
+  }
+
+  #walkLater(slot: number, delayMs: number): void {
+    this.#late.add(slot);
+    this.#lateAlarm.set(this.#context.clock.now() + delayMs);
+  }
+
+  #proceed(): void {
+    if (this.#isStopped) return;
+    const nowMs = this.#context.clock.wallMs();
+    while (this.#writing.size < wantedLimits.writesMax) {
+      const name = this.#due.take(nowMs);
+      if (name === undefined) break;
+      void this.#write(name);
+    }
+    for (const slot of this.#toWalk) {
+      if (this.#walking.size >= walksMax || !this.#due.hasRoom) break;
+      if (!this.#walking.has(slot)) void this.#walk(slot);
+    }
+    // The two clocks differ by fractions of a millisecond.
+    this.#wake(Math.max(1, this.#due.nextMs - nowMs));
+  }
+
+  async #write(name: string): Promise<void> {
+    const records = this.#records;
+    let next: Pick<PlannedWrite, 'dueMs'> | undefined;
+    this.#writing.add(name);
+    try {
+      await this.#writer.attempt(name);
+      next = this.#review(name, records.read(name)).write;
+    } catch (error) {
+      reportRetry(this.#context, error);
+      if (records.role.owns(name)) next = { dueMs: this.#context.clock.wallMs() + retryMs };
+    }
+    this.#writing.delete(name);
+    this.#plan(name, next);
+    this.#wake(0);
+  }
+
+  async #walk(slot: number): Promise<void> {
+    const { role } = this.#records;
+    this.#toWalk.delete(slot);
+    this.#walking.add(slot);
+    try {
+      const names: string[] = [];
+      await this.#records.walk(slot, (name) => names.push(name));
+      while (names.length > 0 && !this.#isStopped) await this.#reviewSome(names);
+    } catch (error) {
+      reportRetry(this.#context, error);
+      if ([...role.owned()].includes(slot)) this.#walkLater(slot, retryMs);
+    }
+    this.#walking.delete(slot);
+    this.#alarm.set(0);
+  }
+
+  /** Takes as many names as one turn has room for, and stores the states that have changed with one write. */
+  async #reviewSome(names: string[]): Promise<void> {
+    const records = this.#records;
+    const taken: string[] = [];
+    let weight = 0;
+    for (let name = names.pop(); name !== undefined; name = weight < devicesPerTurn ? names.pop() : undefined) {
+      taken.push(name);
+      weight += 1 + 2 * records.weigh(name);
+    }
+    await this.#context.pacer.take(weight);
+    const updates = taken.flatMap((name) => {
+      const before = records.read(name);
+      const after = this.revise(name, before);
+      return after === before ? [] : [{ name, before, after }];
+    });
+    await records.write(updates);
+  }
+}
+
+function isKnown({ entry, claim }: DeviceRecord): boolean {
+  return entry !== undefined || claim !== undefined;
+}

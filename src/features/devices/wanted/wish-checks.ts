@@ -1,0 +1,81 @@
+import { isLabelSelector } from '../../../cluster/access/scope.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findJsonFault } from '../../../core/json-data.js';
+import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../core/option-checks.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import { hasFields } from '../../../core/value-paths.js';
+import type { WantOptions } from '../api.js';
+import type { Products } from '../api/node-products.js';
+import type { Product } from '../api/product.js';
+import { isSmall } from '../directory/activity.js';
+import { findName, nameToRef } from '../directory/device-name.js';
+import type { Values, Wish, WishChange } from './machine/wish.js';
+
+/** What a wish is for. `name` is written as in the right `devices`. */
+export interface Target {
+  readonly kind: 'device' | 'product' | 'label';
+  readonly name: string;
+}
+
+const propertiesMax = 64;
+const labelLengthMax = 256;
+const optionNames: ReadonlySet<string> = new Set(['tolerance', 'confirm']);
+
+/** Throws `invalid-value`. */
+export function toTarget(given: unknown): Target {
+  if (typeof given === 'string' && given.length <= labelLengthMax && isLabelSelector(given) && !given.endsWith('=')) {
+    return { kind: 'label', name: given };
+  }
+  const name = typeof given === 'string' && !isLabelSelector(given) ? findName(given) : undefined;
+  if (name !== undefined) return { kind: nameToRef(name).id === '*' ? 'product' : 'device', name };
+  const text = `name a target as product/id, product/* or label=value, such as site=north, not ${describeGiven(given)}`;
+  throw new ClusterError('invalid-value', text);
+}
+
+/** Checks what a caller gave. Throws `invalid-value`, `invalid-options` or `too-large`. */
+export function toChange(values: unknown, options: WantOptions): WishChange & { readonly values: Values } {
+  checkOptionNames(options, optionNames, 'want');
+  const { tolerance = 0, confirm = 'report' } = options;
+  checkNumber('tolerance', tolerance, 0, 1e15);
+  checkWord('confirm', confirm, new Set(['report', 'delivery']));
+  if (!hasFields(values) || Object.keys(values).length === 0) {
+    throw new ClusterError('invalid-value', 'give the wanted values as an object, such as {"limit":80}');
+  }
+  // A change may remove each property and set as many others.
+  checkSize(values, 2 * propertiesMax);
+  const fault = findJsonFault(values);
+  if (fault !== undefined) throw new ClusterError('invalid-value', `values.${fault.path}: ${fault.why}`);
+  // What JSON loses, such as `undefined`, no device could report.
+  const plain: unknown = JSON.parse(JSON.stringify(values));
+  return { values: hasFields(plain) ? plain : {}, tolerance, confirm };
+}
+
+/** Throws `too-large`. The limits are within those of the latest values, with which the wanted ones are compared. */
+export function checkSize(values: Wish['values'], countMax: number = propertiesMax): void {
+  const names = Object.keys(values);
+  if (names.length <= countMax && names.every(({ length }) => length <= 256) && isSmall('', values)) return;
+  const text = `a target has at most ${propertiesMax} wanted values, with 4 KiB together and names of 256 characters`;
+  throw new ClusterError('too-large', text);
+}
+
+/** Throws `invalid-value` if the model refuses a value. A label can have devices of any product, so one model that takes the value is enough. */
+export function checkByModels({ kind, name }: Target, values: Values, products: Products): void {
+  const own = kind === 'label' ? undefined : products.find(nameToRef(name).product);
+  const all = kind === 'label' ? products.all().filter(({ model }) => findTenant(model.name) === findTenant(name)) : [];
+  for (const [property, value] of Object.entries(values)) {
+    if (value === null) continue;
+    const judges = own === undefined ? all.filter((product) => hasProperty(product, property)) : [own];
+    let why: string | undefined;
+    for (const product of judges) {
+      const checked = product.checkCommand('write', { [property]: value });
+      why = checked.isRefused ? (checked.why ?? property) : undefined;
+      if (why === undefined) break;
+    }
+    if (why !== undefined) throw new ClusterError('invalid-value', why);
+  }
+}
+
+/** Says whether the model of a product lists a property. */
+export function hasProperty({ model }: Product, property: string): boolean {
+  return Object.hasOwn(model.properties ?? {}, property);
+}

@@ -1,0 +1,201 @@
+import { sameBytes } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import { hashBytes, hashText } from '../../../core/hash.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.js';
+import type { DirectoryWire } from '../directory/device-record.js';
+import type { DirectoryContext } from '../directory/directory-context.js';
+import type { OwnerDeps } from '../directory/directory-owner.js';
+import { forgetS } from '../directory/record-sweeper.js';
+import { Rounds } from '../directory/rounds.js';
+import { changeWish, hasValues, noWish, type Wish, type WishChange } from './machine/wish.js';
+import { wishRole } from './wanted-gate.js';
+import { checkSize } from './wish-checks.js';
+
+/** Encoded wishes with their targets. */
+export type WishRows = readonly (readonly [target: string, wish: Uint8Array])[];
+
+/** The calls to the owner of the table: the input and the answer of each. */
+interface TableCalls {
+  readonly change: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];
+  /** There are no rows if the table still has the given digest. */
+  readonly read: [
+    number | undefined,
+    { readonly digest: number; readonly isPartial: boolean; readonly rows?: WishRows },
+  ];
+  /** A node has these wishes, and the owner has begun without them. */
+  readonly restore: [WishRows, undefined];
+}
+
+const ofOperator = { targets: 2000, bytes: 256 * 1024 };
+const ofTenant = { targets: 200, bytes: 64 * 1024 };
+const tenantsBytesMax = 4 * 1024 * 1024;
+/** Removed wishes that are remembered, of the operator and of each tenant. */
+const removedMax = 200;
+/** A longer wish has values. */
+const removedBytesMax = 40;
+
+/** The wishes for products and labels. They are the records of a role with one slot, which only nodes that know wanted state join. */
+export class WishTable {
+  readonly #context: DirectoryContext;
+  readonly #deps: OwnerDeps;
+  readonly #role: PlacedRole;
+  /** Tells the nodes that have missed a change. */
+  readonly #rounds: Rounds;
+  #isTold = true;
+  #digest: number | undefined;
+  readonly #handlers: {
+    readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => Promise<TableCalls[Kind][1]>;
+  } = {
+    change: (target, change) => this.#change(target, change),
+    read: async (_key, digest) => this.#read(digest),
+    restore: (_key, rows) => this.#restore(rows),
+  };
+
+  constructor(context: DirectoryContext, deps: OwnerDeps) {
+    this.#context = context;
+    this.#deps = deps;
+    this.#rounds = new Rounds(context, 500, async () => (this.#isTold ? undefined : this.#tell()));
+    this.#role = deps.placement.join({
+      name: wishRole,
+      slots: 1,
+      strict: deps.isStrict,
+      delaysStartup: false,
+      handle: (call) => this.#handle(call),
+      merge: (_target, sides, dropped) => this.#merge(sides, dropped),
+      loaded: () => this.#tellSoon(),
+    });
+  }
+
+  /** Calls the owner of the table. Rejects like a call of placement. */
+  async call<Kind extends keyof TableCalls>(
+    key: string,
+    kind: Kind,
+    input: TableCalls[Kind][0],
+  ): Promise<TableCalls[Kind][1]> {
+    const { placement, wire } = this.#deps;
+    // Every call is idempotent.
+    return wire.decode(await placement.call({ role: wishRole, key, body: wire.encode([kind, input]), repeat: true }));
+  }
+
+  stop(): void {
+    this.#rounds.stop();
+  }
+
+  async #handle({ key, body }: OwnedCall): Promise<CallResult> {
+    const { wire } = this.#deps;
+    await this.#context.pacer.take(8);
+    const call = wire.decode<[keyof TableCalls, TableCalls[keyof TableCalls][0]]>(body);
+    return { answer: wire.encode(await this.#dispatch(key, call)) };
+  }
+
+  #dispatch<Kind extends keyof TableCalls>(
+    key: string,
+    [kind, input]: [Kind, TableCalls[Kind][0]],
+  ): Promise<TableCalls[Kind][1]> {
+    return this.#handlers[kind](key, input);
+  }
+
+  async #change(target: string, change: WishChange): Promise<TableCalls['change'][1]> {
+    const present = this.#decode(this.#role.read(target));
+    const wish = changeWish(present, change, this.#context.clock.wallMs());
+    if (wish !== present) {
+      checkSize(wish.values);
+      const value = this.#deps.wire.encode(wish);
+      if (hasValues(wish)) this.#checkRoom(target, value.length);
+      await this.#write([
+        ...this.#listForgotten(target).map((key) => ({ key, value: undefined })),
+        { key: target, value },
+      ]);
+    }
+    // The caller may count the pending devices next. Also after a repeated call, each node that answers must have the change by then.
+    await this.#tell();
+    return { wish, isChanged: wish !== present };
+  }
+
+  #read(known: number | undefined): TableCalls['read'][1] {
+    const rows = [...this.#role.records(0)];
+    this.#digest ??= rows.reduce((sum, [target, bytes]) => sum + (hashBytes(bytes, hashText(target)) >>> 0), 0);
+    return { digest: this.#digest, isPartial: this.#role.isPartial(0), ...(known !== this.#digest && { rows }) };
+  }
+
+  async #restore(rows: WishRows): Promise<undefined> {
+    const newer = rows.filter(
+      ([key, bytes]) => this.#decode(bytes).changedMs > this.#decode(this.#role.read(key)).changedMs,
+    );
+    if (newer.length > 0) await this.#write(newer.map(([key, value]) => ({ key, value })));
+  }
+
+  async #write(changes: Parameters<PlacedRole['writeSlot']>[1]): Promise<void> {
+    this.#digest = undefined;
+    await this.#role.writeSlot(0, changes);
+    this.#tellSoon();
+  }
+
+  #tellSoon(): void {
+    this.#digest = undefined;
+    this.#isTold = false;
+    this.#rounds.restart();
+  }
+
+  async #tell(): Promise<void> {
+    this.#isTold = true;
+    if (await this.#deps.holders.refreshWishes()) return;
+    this.#context.count('retried');
+    this.#isTold = false;
+  }
+
+  /** Throws `overloaded` or `disk-full`. A wish that does not grow always has room. */
+  #checkRoom(target: string, bytes: number): void {
+    const tenant = findTenant(target);
+    const present = this.#role.read(target);
+    if (present !== undefined && bytes <= present.length) return;
+    const used = { targets: 1, bytes: target.length + bytes, ofTenants: bytes };
+    for (const [other, value] of this.#role.records(0)) {
+      const owner = findTenant(other);
+      if (owner !== undefined) used.ofTenants += other.length + value.length;
+      if (owner !== tenant || other === target || isRemoved(value, this.#deps.wire)) continue;
+      used.targets += 1;
+      used.bytes += other.length + value.length;
+    }
+    const most = tenant === undefined ? ofOperator : ofTenant;
+    if (used.targets > most.targets || used.bytes > most.bytes) {
+      const text = `at most ${most.targets} products and labels can have wanted values, with ${most.bytes / 1024} KiB together: remove some`;
+      throw new ClusterError('overloaded', text);
+    }
+    if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
+      throw new ClusterError('overloaded', 'the cluster has no room for more wanted values of tenants');
+    }
+    const fault = this.#role.findRoomFault?.(0);
+    if (fault !== undefined) throw fault;
+  }
+
+  /** The removed wishes beside a target that are too old or too many. */
+  #listForgotten(target: string): readonly string[] {
+    const tenant = findTenant(target);
+    const oldMs = this.#context.clock.wallMs() - 1000 * forgetS;
+    return [...this.#role.records(0)]
+      .filter(([other, bytes]) => other !== target && findTenant(other) === tenant && isRemoved(bytes, this.#deps.wire))
+      .map(([other, bytes]) => ({ other, changedMs: this.#decode(bytes).changedMs }))
+      .toSorted((left, right) => right.changedMs - left.changedMs)
+      .filter(({ changedMs }, index) => index >= removedMax || changedMs < oldMs)
+      .map(({ other }) => other);
+  }
+
+  #merge(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+    const [kept, ...others] = sides
+      .map(({ value }) => value)
+      .toSorted((left, right) => this.#decode(right).changedMs - this.#decode(left).changedMs);
+    if (kept !== undefined && others.some((other) => !sameBytes(other, kept))) dropped?.();
+    return kept;
+  }
+
+  #decode(bytes: Uint8Array | undefined): Wish {
+    return bytes === undefined ? noWish : this.#deps.wire.decode(bytes);
+  }
+}
+
+/** Says whether an encoded wish has no values. */
+export function isRemoved(bytes: Uint8Array, wire: DirectoryWire): boolean {
+  return bytes.length <= removedBytesMax && !hasValues(wire.decode<Wish>(bytes));
+}
