@@ -48,8 +48,12 @@ export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): vo
     if (!isRight) throw optionError(option, 'give a list of at most 1000 texts', texts);
   }
   for (const name of filter.devices ?? []) toName(name);
-  if (filter.state !== undefined) checkWord('state', filter.state, new Set(states));
-  if (filter.wanted !== undefined) checkWord('wanted', filter.wanted, new Set(['in-sync', 'pending', 'refused']));
+  checkStates(filter);
+}
+
+function checkStates({ state, wanted }: ScopedQuery): void {
+  if (state !== undefined) checkWord('state', state, new Set(states));
+  if (wanted !== undefined) checkWord('wanted', wanted, new Set(['in-sync', 'pending', 'refused']));
 }
 
 /** Reads a page, sorted by name. Each node is asked once, unless its answer ends before the page is full. */

@@ -265,12 +265,11 @@ export class NodeDevices implements Devices {
   /** Answers a protocol. Rejects if records are out of reach. */
   async answer({ device, children, via }: DirectoryQuestion): Promise<DirectoryAnswer> {
     if (children !== undefined) return { products: await this.#search.findProducts(device, children) };
-    const [{ settings = {}, parent, registered, wanted }, { properties }] = await Promise.all([
+    const [{ settings = {}, parent, registered }, { properties }] = await Promise.all([
       this.get(device),
       this.read(device),
     ]);
-    if (via !== undefined && registered && parent !== refToName(via)) return {};
-    return { settings: { ...settings, ...wanted?.values }, properties };
+    return via !== undefined && registered && parent !== refToName(via) ? {} : { settings, properties };
   }
 
   async authenticate({ user, password = emptyBytes, isToken }: ConnectAttempt): Promise<Admission> {

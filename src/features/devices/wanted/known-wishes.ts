@@ -60,7 +60,7 @@ export class KnownWishes {
     return [...this.#wanting]
       .filter(isAsked)
       .toSorted()
-      .map((target) => ({ target, ...this.#read(target) }));
+      .map((target) => Object.assign({ target }, this.#read(target)));
   }
 
   /** `undefined` if nothing is wanted of the device. It runs for each write of a record. */
@@ -117,8 +117,7 @@ function joinLayers(
   for (const { wish, isOfLabel } of layers) {
     const added: [string, unknown][] = [];
     for (const [name, value] of Object.entries(wish.values)) {
-      const isForOthers = isOfLabel && product?.model.properties !== undefined && !hasProperty(product, name);
-      if (seen.has(name) || isForOthers) continue;
+      if (seen.has(name) || (isOfLabel && lacksProperty(product, name))) continue;
       seen.add(name);
       const checked = checkValue(product, name, value);
       if ('why' in checked) fault ??= checked.why;
@@ -135,6 +134,10 @@ function joinLayers(
     }
   }
   return values.size === 0 && fault === undefined ? undefined : toGoal(values, options, fault);
+}
+
+function lacksProperty(product: Product | undefined, name: string): boolean {
+  return product?.model.properties !== undefined && !hasProperty(product, name);
 }
 
 /** The model converts a value as it converts the reports that it is compared with. */

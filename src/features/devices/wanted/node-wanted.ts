@@ -110,7 +110,12 @@ class NodeWanted implements RunningWanted {
     { kind, name }: Target,
     change: WishChange,
   ): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
-    return kind === 'device' ? this.#parts.owner.call(name, 'want', change) : this.#table.call(name, 'change', change);
+    const { owner, deps } = this.#parts;
+    if (kind === 'device') return owner.call(name, 'want', change);
+    const result = await this.#table.call(name, 'change', change);
+    // The caller may count the pending devices next. The owner of the table tells a node that does not answer now.
+    await deps.holders.refreshWishes();
+    return result;
   }
 
   /** A device without an entry is forgotten after some days offline, and its wish would go with it. */

@@ -27,6 +27,11 @@ interface TableCalls {
   readonly restore: [WishRows, undefined];
 }
 
+/** The answer of a call, and the records that it changes. */
+interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
+  readonly answer: TableCalls[Kind][1];
+}
+
 const ofOperator = { targets: 2000, bytes: 256 * 1024 };
 const ofTenant = { targets: 200, bytes: 64 * 1024 };
 const tenantsBytesMax = 4 * 1024 * 1024;
@@ -40,15 +45,15 @@ export class WishTable {
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #role: PlacedRole;
-  /** Tells the nodes that have missed a change. */
+  /** Tells the nodes about a change, in case its caller dies before it has done that. */
   readonly #rounds: Rounds;
   #isTold = true;
   #digest: number | undefined;
   readonly #handlers: {
-    readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => Promise<TableCalls[Kind][1]>;
+    readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => Handled<Kind>;
   } = {
     change: (target, change) => this.#change(target, change),
-    read: async (_key, digest) => this.#read(digest),
+    read: (_key, digest) => ({ answer: this.#read(digest) }),
     restore: (_key, rows) => this.#restore(rows),
   };
 
@@ -82,54 +87,48 @@ export class WishTable {
     this.#rounds.stop();
   }
 
-  async #handle({ key, body }: OwnedCall): Promise<CallResult> {
+  /** It never waits. When several nodes join at once, the first write can need a new term, and that waits for the running handlers. */
+  #handle({ key, body }: OwnedCall): CallResult {
     const { wire } = this.#deps;
-    await this.#context.pacer.take(8);
-    const call = wire.decode<[keyof TableCalls, TableCalls[keyof TableCalls][0]]>(body);
-    return { answer: wire.encode(await this.#dispatch(key, call)) };
+    const { answer, others } = this.#dispatch(
+      key,
+      wire.decode<[keyof TableCalls, TableCalls[keyof TableCalls][0]]>(body),
+    );
+    if (others === undefined) return { answer: wire.encode(answer) };
+    this.#digest = undefined;
+    return { answer: wire.encode(answer), others, confirmed: () => this.#tellSoon() };
   }
 
-  #dispatch<Kind extends keyof TableCalls>(
-    key: string,
-    [kind, input]: [Kind, TableCalls[Kind][0]],
-  ): Promise<TableCalls[Kind][1]> {
+  #dispatch<Kind extends keyof TableCalls>(key: string, [kind, input]: [Kind, TableCalls[Kind][0]]): Handled<Kind> {
     return this.#handlers[kind](key, input);
   }
 
-  async #change(target: string, change: WishChange): Promise<TableCalls['change'][1]> {
+  #change(target: string, change: WishChange): Handled<'change'> {
     const present = this.#decode(this.#role.read(target));
     const wish = changeWish(present, change, this.#context.clock.wallMs());
-    if (wish !== present) {
-      checkSize(wish.values);
-      const value = this.#deps.wire.encode(wish);
-      if (hasValues(wish)) this.#checkRoom(target, value.length);
-      await this.#write([
-        ...this.#listForgotten(target).map((key) => ({ key, value: undefined })),
-        { key: target, value },
-      ]);
-    }
-    // The caller may count the pending devices next. Also after a repeated call, each node that answers must have the change by then.
-    await this.#tell();
-    return { wish, isChanged: wish !== present };
+    if (wish === present) return { answer: { wish, isChanged: false } };
+    checkSize(wish.values);
+    const value = this.#deps.wire.encode(wish);
+    if (hasValues(wish)) this.#checkRoom(target, value.length);
+    const forgotten = this.#listForgotten(target).map((key) => ({ key, value: undefined }));
+    return { answer: { wish, isChanged: true }, others: [...forgotten, { key: target, value }] };
   }
 
   #read(known: number | undefined): TableCalls['read'][1] {
-    const rows = [...this.#role.records(0)];
-    this.#digest ??= rows.reduce((sum, [target, bytes]) => sum + (hashBytes(bytes, hashText(target)) >>> 0), 0);
-    return { digest: this.#digest, isPartial: this.#role.isPartial(0), ...(known !== this.#digest && { rows }) };
+    const listRows = (): WishRows => [...this.#role.records(0)];
+    this.#digest ??= listRows().reduce((sum, [target, bytes]) => sum + (hashBytes(bytes, hashText(target)) >>> 0), 0);
+    return {
+      digest: this.#digest,
+      isPartial: this.#role.isPartial(0),
+      ...(known !== this.#digest && { rows: listRows() }),
+    };
   }
 
-  async #restore(rows: WishRows): Promise<undefined> {
-    const newer = rows.filter(
-      ([key, bytes]) => this.#decode(bytes).changedMs > this.#decode(this.#role.read(key)).changedMs,
-    );
-    if (newer.length > 0) await this.#write(newer.map(([key, value]) => ({ key, value })));
-  }
-
-  async #write(changes: Parameters<PlacedRole['writeSlot']>[1]): Promise<void> {
-    this.#digest = undefined;
-    await this.#role.writeSlot(0, changes);
-    this.#tellSoon();
+  #restore(rows: WishRows): Handled<'restore'> {
+    const others = rows
+      .filter(([key, bytes]) => this.#decode(bytes).changedMs > this.#decode(this.#role.read(key)).changedMs)
+      .map(([key, value]) => ({ key, value }));
+    return { answer: undefined, ...(others.length > 0 && { others }) };
   }
 
   #tellSoon(): void {

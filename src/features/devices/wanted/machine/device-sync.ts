@@ -106,20 +106,14 @@ export function endWrite(
 ): Sync {
   if (sync.version !== begun.version || sync.triedMs !== begun.triedMs) return sync;
   const { tries = 1, misses = 0 } = sync;
-  switch (end.kind) {
-    case 'unsent': {
-      const dueMs = Math.floor(nowMs + retryDelayMs(afterMiss, misses, random));
-      return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
-    }
-    case 'refused':
-      return change(sync, { misses: undefined, refusal: end.why });
-    case 'taken': {
-      const deliveredTo = end.countsAsDelivery ? begun.session : sync.deliveredTo;
-      return change(sync, { misses: undefined, refusal: undefined, deliveredTo });
-    }
-    case 'unknown':
-      return change(sync, { misses: undefined });
+  if (end.kind === 'refused') return change(sync, { misses: undefined, refusal: end.why });
+  if (end.kind === 'taken') {
+    const deliveredTo = end.countsAsDelivery ? begun.session : sync.deliveredTo;
+    return change(sync, { misses: undefined, refusal: undefined, deliveredTo });
   }
+  if (end.kind === 'unknown') return change(sync, { misses: undefined });
+  const dueMs = Math.floor(nowMs + retryDelayMs(afterMiss, misses, random));
+  return { ...sync, tries: tries - 1, misses: misses + 1, dueMs };
 }
 
 /** Of two halves of the cluster, the later version stays. */
