@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../../../src/core/assert.js';
+import {
+  beginWrite,
+  endWrite,
+  type Facts,
+  reviewSync,
+  type Sync,
+} from '../../../../../src/features/devices/wanted/machine/device-sync.js';
+
+const random = { below: () => 0 };
+const nowMs = 1_000_000_000;
+const facts: Facts = {
+  goal: { values: { on: true }, digest: 7 },
+  reported: new Map(),
+  session: 1,
+  isOnline: true,
+  nowMs,
+};
+const tried: Sync = {
+  version: 5,
+  digest: 7,
+  state: 'in-sync',
+  tries: 8,
+  triedMs: nowMs - 1000,
+  session: 1,
+  dueMs: nowMs + 900_000,
+};
+
+describe('the way of a device to its goal', () => {
+  it('keeps the pauses after a quick drift, and forgets them after a calm time or with a new goal', () => {
+    assert.equal(reviewSync(tried, facts).write?.dueMs, tried.dueMs);
+    assert.equal(reviewSync(tried, { ...facts, nowMs: nowMs + 600_000 }).write?.dueMs, 0);
+    const { sync, write } = reviewSync({ ...tried, digest: 8 }, facts);
+    assert.deepEqual([sync, write?.dueMs], [{ version: 1_000_000, digest: 7, state: 'pending' }, 0]);
+    assert.equal(reviewSync(sync, facts).sync, sync);
+  });
+
+  it('does not wait for a time that a wrong clock has set', () => {
+    assert.equal(reviewSync({ ...tried, state: 'pending', dueMs: 2 * nowMs }, facts).write?.dueMs, 0);
+  });
+
+  it('has growing pauses also while nothing can be sent, which count as no tries', () => {
+    let sync = must(reviewSync(undefined, facts).sync, 'a state');
+    const pauses = [1, 2, 3].map(() => {
+      const begun = beginWrite(sync, 1, nowMs, random);
+      sync = endWrite(begun, begun, { kind: 'unsent' }, { nowMs, random });
+      return (sync.dueMs ?? 0) - nowMs;
+    });
+    assert.deepEqual([pauses, sync.tries], [[250, 500, 1000], 0]);
+  });
+});

@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { changeWish, isReached, noWish } from '../../../../../src/features/devices/wanted/machine/wish.js';
+
+describe('a wish', () => {
+  it('changes only the given values with their options, and gets a later time also from a slow clock', () => {
+    const first = changeWish(noWish, { values: { a: 1, b: 2 }, tolerance: 0.5 }, 100);
+    const second = changeWish(first, { values: { a: 1, c: 3 } }, 50);
+    assert.deepEqual(second, { values: { a: 1, b: 2, c: 3 }, options: { b: { tolerance: 0.5 } }, changedMs: 101 });
+    assert.equal(changeWish(second, { values: { c: 3, d: null }, confirm: 'report' }, 200), second);
+    assert.deepEqual(changeWish(second, {}, 200), { values: {}, changedMs: 200 });
+  });
+
+  it('is reached by the same value, within its tolerance, and by an object with more fields', () => {
+    const reached = [
+      [16.55, 16.6, 0.05],
+      [0.1, Math.fround(0.1)],
+      [5, 5n],
+      [{ a: [1, 'x'] }, { a: [1, 'x'], b: 2 }],
+    ] as const;
+    const missed = [
+      [16.55, 16.6],
+      [16_777_217, 16_777_216],
+      [1, '1'],
+      [0, null],
+      [[1], [1, 2]],
+      [{ a: 1 }, {}],
+      [false, undefined],
+    ] as const;
+    for (const [wanted, reported, tolerance] of reached) assert.ok(isReached(wanted, reported, tolerance));
+    for (const [wanted, reported] of missed) assert.ok(!isReached(wanted, reported));
+  });
+});

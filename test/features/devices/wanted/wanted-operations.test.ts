@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { key, TenantSite } from '../../../cluster/access/tenant-site.js';
+
+describe('the wanted values of accounts', function accounts() {
+  this.timeout(120_000);
+  let site: TenantSite;
+  const want = async (user: string, target: string): Promise<number> =>
+    (await site.ask(user, 'devices/want', { target, values: { by: user } })).status;
+  const listTargets = async (user: string): Promise<unknown> =>
+    (await site.read(user, 'devices/wanted')).match(/(?<="target":")[^"]+/g);
+  const byOf = async (user: string, device: string): Promise<unknown> =>
+    /"by":"([^"]+)"/.exec(await site.read(user, `devices/get?device=${device}`))?.[1];
+
+  before(async () => {
+    site = await TenantSite.start({});
+    const rights = `password: ${key}, view: [devices], manage: [devices], devices: ['pump/*', boiler/b1, site=north]`;
+    for (const user of ['root', 'admin@acme', 'admin@zeta']) {
+      assert.equal((await site.apply(user, `{ kind: account, name: fitter, ${rights} }`)).status, 200);
+      for (const device of ['boiler/b1', 'boiler/b2'])
+        await site.read(user, 'devices/put', { device, entry: { labels: { site: 'south' } } });
+    }
+    await site.plant.pass(3000);
+  });
+
+  it('stay within their tenant', async () => {
+    for (const user of ['root', 'admin@acme']) assert.equal(await want(user, 'site=south'), 200);
+    const users = ['root', 'admin@acme', 'admin@zeta'];
+    const found = [];
+    for (const user of users) found.push([await byOf(user, 'boiler/b2'), await listTargets(user)]);
+    assert.deepEqual(found, [
+      ['root', ['site=south']],
+      ['admin@acme', ['site=south']],
+      [undefined, null],
+    ]);
+    assert.equal(
+      (await site.relay('admin@zeta', 'devices/wanted', { tenant: 'acme', scope: ['*'] })).text.includes('acme'),
+      false,
+    );
+    assert.equal(await site.read('admin@zeta', 'devices/unwant', { target: 'tenant--acme.site=south' }), 'false\n');
+    assert.match(await site.read('admin@acme', 'devices/count?wanted=pending'), /"unknown":2/);
+  });
+
+  for (const user of ['fitter', 'fitter@acme']) {
+    it(`need a scope with all devices of the target, for ${user}`, async () => {
+      for (const target of ['boiler/*', 'boiler/b2', 'site=south', 'Site=north']) {
+        assert.equal(await want(user, target), 403, target);
+        assert.equal((await site.ask(user, 'devices/unwant', { target })).status, 403, target);
+        assert.equal((await site.ask(user, `devices/wanted?target=${encodeURIComponent(target)}`)).status, 403, target);
+      }
+      assert.equal(
+        (await site.relay(user, 'devices/want', { target: 'boiler/*', values: { a: 1 }, scope: ['*'] })).status,
+        403,
+      );
+      for (const target of ['pump/*', 'site=north']) assert.equal(await want(user, target), 200, target);
+      assert.deepEqual(await listTargets(user), ['pump/*', 'site=north']);
+      await site.read(user, 'devices/put', { device: 'boiler/b1', entry: { labels: { site: 'north' } } });
+      assert.deepEqual([await byOf(user, 'boiler/b1'), await want(user, 'boiler/b1')], [user, 200]);
+    });
+  }
+});
