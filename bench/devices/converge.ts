@@ -112,8 +112,9 @@ export async function converge(
   const begunMs = cluster.simulator.now();
   await cluster.settle(devices.want('site=north', { limit: 80 }));
   const isDone = (): boolean => synced >= count;
-  for (let second = 0; second < 600 && !(await cluster.simulator.runUntil(isDone, 1000)); second += 1)
+  for (let second = 0; second < 600 && !(await cluster.simulator.runUntil(isDone, 1000)); second += 1) {
     onPhase?.('during');
+  }
   const convergedMs = Math.round(cluster.simulator.now() - begunMs);
   const { online: inSync } = await cluster.settle(devices.count({ wanted: 'in-sync' }));
   const quietCallbacks = [before, await countQuiet()] as const;

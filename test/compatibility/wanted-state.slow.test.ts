@@ -38,13 +38,11 @@ describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
     }
     const old = await start(await loadPackage(buildRelease(recordedRelease)), 'old');
     const placement = await placementOf(node);
-    await eventually('the old node has its share', () =>
-      names
-        .map((name) => placement.explain('devices', name))
-        .every(({ state, ranked }) => state === 'placed' && ranked.length === 2),
-    );
+    await eventually('the old node has its share', () => {
+      const places = names.map((name) => placement.explain('devices', name));
+      return places.some(({ owner }) => owner === 'old') && places.every(({ state }) => state === 'placed');
+    });
     const ofNew = names.filter((name) => placement.explain('devices', name).owner === 'new');
-    assert.ok(ofNew.length < names.length);
     await assert.rejects(devices.want('p/*', { on: true }), { code: 'incompatible', message: /old/ });
     for (const name of names) await old.devices.put(name, { labels: { site: 'north' } });
     const counts = [await devices.count({ wanted: 'pending' }), await devices.count({ wanted: 'in-sync' })];

@@ -57,10 +57,8 @@ export class WantedGate {
     if (this.#opening !== undefined) return this.#opening;
     this.#opening = this.#start();
     const known = this.#opening
-      .then(async (running) => {
-        await running.known;
-        this.#isKnown = true;
-      })
+      .then((running) => running.known)
+      .then(() => (this.#isKnown = true))
       .catch((error: unknown) => reportRetry(this.#context, error));
     this.#starting = endsInTime(this.#context.clock, startMs, known).then(() => (this.#starting = undefined));
     return this.#opening;

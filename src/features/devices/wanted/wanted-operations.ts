@@ -81,8 +81,9 @@ export const wantedOperations = [
     cli: {
       usage: 'device unwant <target>',
       show: ({ print }, hadValues, { target }) => {
-        if (!hadValues)
+        if (!hadValues) {
           throw new ClusterError('not-found', `${target} has no wanted values; see scalebus device wanted`);
+        }
         print({ target, removed: true }, `removed the wanted values of ${target}`);
       },
     },

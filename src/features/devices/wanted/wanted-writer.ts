@@ -46,8 +46,9 @@ export class WantedWriter {
     const before = records.read(name);
     const { sync, write, goal } = this.#review(name, before);
     const { claim } = before;
-    if (sync === undefined || write === undefined || write.dueMs > clock.wallMs() || claim?.session === undefined)
+    if (sync === undefined || write === undefined || write.dueMs > clock.wallMs() || claim?.session === undefined) {
       return;
+    }
     const begun = beginWrite(sync, claim.session, clock.wallMs(), random);
     // An owner that has lost the slot fails here, and so sends no old values.
     await records.write([{ name, before, after: { ...before, sync: begun } }]);
@@ -116,8 +117,9 @@ function isInvalid(outcome: DeviceCommandOutcome): boolean {
 
 function toEnd(name: string, outcome: DeviceCommandOutcome, countsAsDelivery: boolean): WriteEnd {
   if (outcome.status !== 'failed') return { kind: 'taken', countsAsDelivery };
-  if (outcome.reason !== 'refused' && outcome.reason !== 'invalid')
+  if (outcome.reason !== 'refused' && outcome.reason !== 'invalid') {
     return { kind: canWait(outcome) ? 'unsent' : 'unknown' };
+  }
   const tenant = findTenant(name);
   return {
     kind: 'refused',

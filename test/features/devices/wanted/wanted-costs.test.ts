@@ -42,8 +42,9 @@ describe('the cost of wanted state', function costs() {
       for (const thing of things) thing.say('report', { on: false });
     }
     // The pauses reach their end after 9 writes, and are then from half an hour to an hour.
-    for (const { clientId, writes } of things)
+    for (const { clientId, writes } of things) {
       assert.ok(writes.length >= 10 && writes.length <= 15, `${clientId}: ${writes.length}`);
+    }
     assert.equal(await stateOf(cluster, 'p/d0'), 'refused');
     for (const thing of things.slice(0, 4)) thing.manner = 'obey';
     assert.equal(await stateOf(cluster, 'p/d0', hourMs + wantedLimits.lateMs), 'in-sync');

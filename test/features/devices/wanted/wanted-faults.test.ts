@@ -61,8 +61,9 @@ describe('wanted state under failures', function faults() {
     for (const name of nodes) assert.equal((await cluster.settle(cluster.node(name).devices.wanted())).length, 2);
     for (const [at, name] of nodes.entries()) {
       await cluster.settle(cluster.node(name).devices.put('p/a'));
-      for (const target of ['p/*', 'p/a'])
+      for (const target of ['p/*', 'p/a']) {
         await cluster.settle(cluster.node(name).devices.want(target, { [target]: 10 + at }));
+      }
       await cluster.pass(100);
     }
     await cluster.settle(devices.unwant('site=s'));

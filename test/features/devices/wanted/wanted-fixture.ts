@@ -31,8 +31,9 @@ export class Thing extends SimDevice {
     const { clock } = this.node.parts;
     this.writes.push(input);
     clock.setTimer(after(clock.now(), this.answerMs), () => {
-      if (manner !== 'ignore')
+      if (manner !== 'ignore') {
         this.say('reply', manner === 'refuse' ? { id, error: 'too hot' } : { id, output: input });
+      }
       if (manner === 'obey') this.say('report', input);
     });
   }

@@ -16,8 +16,9 @@ describe('the wanted values of accounts', function accounts() {
     const rights = `password: ${key}, view: [devices], manage: [devices], devices: ['pump/*', boiler/b1, site=north]`;
     for (const user of ['root', 'admin@acme', 'admin@zeta']) {
       assert.equal((await site.apply(user, `{ kind: account, name: fitter, ${rights} }`)).status, 200);
-      for (const device of ['boiler/b1', 'boiler/b2'])
+      for (const device of ['boiler/b1', 'boiler/b2']) {
         await site.read(user, 'devices/put', { device, entry: { labels: { site: 'south' } } });
+      }
     }
     await site.plant.pass(3000);
   });

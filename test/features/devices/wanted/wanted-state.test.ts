@@ -178,12 +178,15 @@ describe('wanted state', () => {
       );
     const many = (from: number): Record<string, number> =>
       Object.fromEntries(Array.from({ length: 40 }, (_, at) => [`v${from + at}`, 1]));
-    for (const target of ['*', 'p', 'site=', '', 5 as never])
+    for (const target of ['*', 'p', 'site=', '', 5 as never]) {
       assert.equal(await codeOf(target, { a: 1 }), 'invalid-value');
-    for (const values of [{}, [1], null, { a: Number.NaN }, { a: () => 1 }])
+    }
+    for (const values of [{}, [1], null, { a: Number.NaN }, { a: () => 1 }]) {
       assert.equal(await codeOf('p/*', values as never), 'invalid-value');
-    for (const options of [{ tolerance: -1 }, { confirm: 'never' }, { wait: 1 }])
+    }
+    for (const options of [{ tolerance: -1 }, { confirm: 'never' }, { wait: 1 }]) {
       assert.equal(await codeOf('p/*', { a: 1 }, options as never), 'invalid-options');
+    }
     assert.deepEqual(
       [await codeOf('p/*', { a: 'x'.repeat(5000) }), await codeOf('p/*', many(0)), await codeOf('p/*', many(40))],
       ['too-large', 'taken', 'too-large'],

@@ -55,8 +55,9 @@ export function changeWish(present: Wish, change: WishChange, nowMs: number): Wi
 
 /** Says whether a reported value is the wanted one. A reported object may have further fields. */
 export function isReached(wanted: unknown, reported: unknown, tolerance = 0): boolean {
-  if (typeof wanted === 'number')
+  if (typeof wanted === 'number') {
     return isNear(wanted, typeof reported === 'bigint' ? Number(reported) : reported, tolerance);
+  }
   if (Array.isArray(wanted)) {
     if (!Array.isArray(reported) || reported.length !== wanted.length) return false;
     return wanted.every((item, index) => isReached(item, reported[index], tolerance));
