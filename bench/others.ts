@@ -81,6 +81,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/devices/main.ts', args),
   },
   {
+    name: 'wanted-state',
+    summary: 'writes and memory while one label brings 100,000 simulated devices, or a given number, to a wanted value',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/devices/wanted.ts', args),
+  },
+  {
     name: 'device-directory',
     summary: 'time and memory for the entries of one million devices, or of a given number',
     smoke: false,

@@ -212,6 +212,10 @@ export type {
   DeviceState,
   DeviceStatus,
   DeviceValues,
+  DeviceWanted,
+  WantedState,
+  WantedValues,
+  WantOptions,
 } from './features/devices/api.js';
 export type {
   ClusterWatch,

@@ -154,6 +154,7 @@ function remedyOf(own: string, copies: Copies | undefined): string {
 const roleWords: ReadonlyMap<string, string> = new Map([
   ['mqtt', 'MQTT sessions and retained messages'],
   ['devices', 'devices'],
+  ['wanted-state', 'wanted values of products and labels'],
   ['$shared', 'shared data'],
   ['$later', 'events of publishAt'],
 ]);

@@ -16,6 +16,8 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.devices/kick", {"action":"devices/kick","subject":["device"]}],
   ["scalebus.devices/put", {"action":"devices/put","subject":["device"],"isFrequent":true}],
   ["scalebus.devices/remove", {"action":"devices/remove","subject":["device",["history","with its history",""]]}],
+  ["scalebus.devices/unwant", {"action":"devices/unwant","subject":["target"]}],
+  ["scalebus.devices/want", {"action":"devices/want","subject":["target"]}],
   ["scalebus.history/compact", {"action":"readings/compact","subject":[]}],
   ["scalebus.history/remove", {"action":"readings/remove","subject":["device"]}],
   ["scalebus.history/write", {"action":"readings/write","subject":["source",["dryRun","checked","stored"]],"isFrequent":true}],

@@ -30,7 +30,7 @@ const openOperations = `
   streams streams/{stream} streams/{stream}/events streams/{stream}/append streams/{stream}/remove streams/{stream}/reset
   clients clients/kick clients/end-session retained retained/remove
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
-  devices/put devices/kick devices/remove devices/rotate products products/rotate
+  devices/put devices/kick devices/remove devices/rotatewant devices/unwant devices/wanted products products/rotate
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
   rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear`;
 
@@ -56,6 +56,7 @@ describe('the administrators of tenants', () => {
       assert.equal(applied.status, 200, applied.text);
       await site.plant.pass(3000);
       await site.read(user, 'devices/put', { device: 'boiler/b1', entry: { labels: { by: `of-${owner}` } } });
+      await site.read(user, 'devices/want', { target: 'floor=2', values: { by: `of-${owner}` } });
       await site.read(user, 'tokens/create', { label: `of-${owner}`, password: key });
       const client = await site.connect(user, 'b1');
       await subscribe(client, 'boiler/b1/command/#', `of-${owner}`);
@@ -74,6 +75,7 @@ describe('the administrators of tenants', () => {
     'devices?product=boiler',
     'devices/get?device=boiler/b1',
     'devices/read?device=boiler/b1',
+    'devices/wanted',
     'devices/history?device=boiler/b1',
     'readings',
     'readings?device=boiler/b1&history=all',

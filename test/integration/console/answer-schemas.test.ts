@@ -122,6 +122,9 @@ describe('the OpenAPI document', function document() {
     await until('devices', 'offline');
     await check('devices/command', { device, name: 'stop', ifOffline: 'keep' });
     await check('devices/command-all', { product: 'room', name: 'stop' }, /r1/);
+    await check('devices/want', { target: 'site=north', values: { heat: 2 }, tolerance: 1 });
+    for (const path of ['wanted', `get?device=${device}`]) await check(`devices/${path}`, undefined, /heat/);
+    await check('devices/unwant', { target: 'site=north' });
     await check('devices/remove', { device });
     for (const path of ['kick', 'end-session']) await check(`clients/${path}`, { clientId: 'r1' });
     await check('retained/remove', { filter: '#' });
