@@ -19,10 +19,10 @@ import { messageToHeapBytes } from './share/heap-bytes.js';
 import { TenantShare } from './share/tenant-share.js';
 import { answerAlarmRequests } from './state/answer-alarm-requests.js';
 import { AlarmEnds } from './state/end-alarms.js';
+import { followRemovals, forgetRemoved } from './state/follow-removals.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
-import { MissedRemovals, type MissedRemovalsDeps } from './state/missed-removals.js';
 import { RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
@@ -64,6 +64,7 @@ export class RunningRule {
   #joins: RuleJoins | undefined;
   #removed: RemovedDevices;
   #isPaused = false;
+  readonly #current = () => ({ keyed: this.keyed, removed: this.#removed });
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
     this.#deps = deps;
@@ -297,40 +298,14 @@ export class RunningRule {
     }
     if (plan.alarm !== undefined) wanted.set('alarm', () => answerAlarmRequests(name, this.#deps, () => this.keyed));
     const { topics } = this.#removed;
-    if (topics.length > 0) wanted.set(['removals', ...topics].join('\n'), () => this.#subscribeRemovals(topics));
+    const follow = () => followRemovals(name, this.#deps, this.monitor, this.#current);
+    if (topics.length > 0) wanted.set(['removals', ...topics].join('\n'), follow);
     for (const [id, subscription] of this.#subscriptions) {
       if (wanted.delete(id)) continue;
       subscription.stop();
       this.#subscriptions.delete(id);
     }
     for (const [id, subscribe] of wanted) this.#subscriptions.set(id, subscribe());
-  }
-
-  #subscribeRemovals(topics: readonly string[]): Pick<BusSubscription, 'stop'> {
-    const { bus, clock, logger, host } = this.#deps;
-    const { name } = this.rule;
-    // A removal that the rule takes as an event would start the timers again, so the key is forgotten behind that event.
-    const take = ({ topic }: BusEvent): void => (this.#removed.isSelected(topic) ? undefined : this.#forget(topic));
-    const events = bus.subscribe(topics, take, {
-      id: `rule ${name} removals`,
-      group: { name: `removal/${name}`, strategy: 'oldest' },
-    });
-    const findRemovals = host?.findRemovals;
-    if (findRemovals === undefined) return events;
-    const current: MissedRemovalsDeps['current'] = () => ({ keyed: this.keyed, removed: this.#removed });
-    const missed = new MissedRemovals({ clock, logger, findRemovals, current });
-    return {
-      stop: () => {
-        events.stop();
-        missed.stop();
-      },
-    };
-  }
-
-  #forget(topic: string): void {
-    for (const key of this.#removed.findKeys(topic)) {
-      this.keyed?.forget(key, topic).catch((error: unknown) => this.monitor.outputFailed(error));
-    }
   }
 
   #onLatest({ topic, value }: BusEvent): void {
@@ -378,7 +353,7 @@ export class RunningRule {
   #onEvent(given: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkRoom('event');
     const taken = this.#take(given, id, isOwn);
-    if (this.#removed.isSelected(given.topic)) this.#forget(given.topic);
+    if (this.#removed.isSelected(given.topic)) forgetRemoved(this.#current(), given.topic, this.monitor);
     return taken;
   }
 
