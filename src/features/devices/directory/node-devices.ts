@@ -162,6 +162,12 @@ export class NodeDevices implements Devices {
     return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
+  /** True if a device has no entry for certain. While members are missing, an owner that began without its records cannot tell. */
+  async lacksEntry(name: string, areMembersMissing: boolean): Promise<boolean> {
+    const { record, isPartial } = await this.#owner.call(name, 'get', {});
+    return record.entry === undefined && !(isPartial && areMembersMissing && record.entryRevision === undefined);
+  }
+
   list(query: ScopedQuery = {}): Promise<DevicePage> {
     return listDevices(this.#sources, query);
   }

@@ -1,0 +1,30 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { eachPage } from '../../../host/operations/paging.js';
+import type { DeviceInfo } from '../api.js';
+import { devicesContract } from '../operations.js';
+import { loadDevices } from './directory.js';
+import { askForLabels } from './follow-labels.js';
+
+export { isSmall, type LastValue, mergeActivity, propertiesMax } from '../directory/activity.js';
+export { findCapturedName, findStateName } from '../directory/device-name.js';
+export { findGoodValues } from '../directory/good-values.js';
+
+/** Like `node.devices.get`, but rejects with `unavailable` while the entry of the device may be on nodes that are out of reach. */
+export async function readWholeInfo(node: HostNode, name: string): Promise<DeviceInfo> {
+  const directory = await loadDevices(node);
+  const info = await directory.get(name);
+  if (info.registered || (await directory.lacksEntry(name, node.cluster.partition.lostCount > 0))) return info;
+  throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');
+}
+
+/** Pages of the devices that selectors such as `site=north` name. It starts the directory only if no node runs it. */
+export async function* eachSelected(
+  node: HostNode,
+  scope: readonly string[],
+  limit: number,
+): AsyncGenerator<readonly DeviceInfo[]> {
+  await askForLabels(node);
+  const client = node.rpc.client(devicesContract);
+  for await (const { devices } of eachPage((after) => client.list({ scope, after, limit }))) yield devices;
+}
