@@ -9,6 +9,8 @@ export interface RuleMessage {
   readonly captures: Readonly<Record<string, string>>;
   /** Further names that expressions know, such as `key`, `previous` and the aggregates of a window. */
   readonly variables?: Readonly<Record<string, unknown>> | undefined;
+  /** What the rule reads of the device of the event: `labels`, `settings`, `wanted` and `latest`. */
+  readonly facts?: Readonly<Record<string, unknown>> | undefined;
   /** Rules with state give each output an id. If an action is repeated after a failure, it gets the same one. */
   readonly id?: string;
   /** What a rule with state publishes. `RuleContext.select` returns it. */

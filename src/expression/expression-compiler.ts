@@ -1,7 +1,7 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import { ClusterError, withoutCode } from '../core/errors.js';
 import type { Sliced } from '../core/time/slices.js';
-import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleValue, WallClock } from './api.js';
+import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleValue, TextPlace, WallClock } from './api.js';
 import { type Budget, errorSteps } from './budget.js';
 import { countExpression } from './counted-expression.js';
 import { createEnvironment } from './environment.js';
@@ -28,6 +28,17 @@ export interface ExpressionScope {
   readonly meter?: WorkMeter | undefined;
   /** Without it, each expression is compiled and checked at once. */
   readonly later?: CompileLater | undefined;
+  readonly offered?: OfferedFacts | undefined;
+  /** The offered names that this compiler knows. Their values are in `facts` of the message. */
+  readonly facts?: readonly string[];
+}
+
+/** Names that only an expression gets which is wrong without them. So they take no name away, and change no correct expression. */
+export interface OfferedFacts {
+  /** The type of each name. */
+  readonly types: Readonly<Record<string, string>>;
+  /** Gets the first use of each name. */
+  readonly used: Map<string, TextPlace>;
 }
 
 /**
@@ -44,6 +55,7 @@ export class ExpressionCompiler {
   readonly #names: readonly string[];
   /** The results of `withVariables`. Each field of each step asks for one, and its expressions keep it. */
   readonly #wider = new Map<string, ExpressionCompiler>();
+  #withFacts: ExpressionCompiler | undefined;
 
   constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
     this.used = used;
@@ -63,11 +75,17 @@ export class ExpressionCompiler {
     for (const name of this.#names.slice(builtInNames.length)) {
       this.#environment.registerVariable(name, untyped.has(name) ? 'dyn' : 'string');
     }
+    for (const name of scope.facts ?? []) this.#environment.registerVariable(name, scope.offered?.types[name] ?? 'dyn');
   }
 
   /** The names that expressions can use. */
   get names(): readonly string[] {
     return this.#names;
+  }
+
+  /** The offered names that expressions have used so far. */
+  get usedFacts(): readonly string[] {
+    return [...(this.#scope.offered?.used.keys() ?? [])];
   }
 
   /** What limits the work of the expressions, if they belong to a tenant. */
@@ -100,13 +118,14 @@ export class ExpressionCompiler {
   compile(given: PlacedText): RuleValue | undefined {
     return this.#plan(given, () => {
       const placed = { ...given, text: repairSpaces(given.text) };
-      return this.#check(placed) === undefined ? undefined : this.#run(placed.text);
+      const compiler = this.#withFactsOf(placed);
+      return compiler.#check(placed) === undefined ? undefined : compiler.#run(placed);
     });
   }
 
   /** The same for an expression that must give true or false. Another result fails the message. */
   compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
-    return this.#plan(condition, () => this.#compileCondition(condition));
+    return this.#plan(condition, () => this.#withFactsOf(condition).#compileCondition(condition));
   }
 
   /** A correct expression as work that pauses. Unless it is simple and gives a short result, it is parsed for each message, so use it only for long values. No budget or meter counts it. */
@@ -125,6 +144,23 @@ export class ExpressionCompiler {
     return later === undefined ? compile() : later.add(text.length, compile);
   }
 
+  #withFactsOf({ text }: PlacedText): ExpressionCompiler {
+    const facts = Object.keys(this.#scope.offered?.types ?? {}).filter((name) => !this.#names.includes(name));
+    if (!facts.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid) return this;
+    this.#withFacts ??= new ExpressionCompiler({ ...this.#scope, facts }, this.#report, this.used);
+    return this.#withFacts;
+  }
+
+  #noteFacts(ast: ASTNode, placed: PlacedText): void {
+    const { facts, offered } = this.#scope;
+    if (facts === undefined || offered === undefined) return;
+    const names = new Set<string>();
+    collectNames(ast, names);
+    for (const name of facts.filter((one) => names.has(one) && !offered.used.has(one))) {
+      offered.used.set(name, placed.place(placed.text.indexOf(name)));
+    }
+  }
+
   #compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
     const text = repairSpaces(condition.text);
     const placed = { ...condition, text };
@@ -134,7 +170,7 @@ export class ExpressionCompiler {
       this.#report(placed.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
       return undefined;
     }
-    const run = this.#run(text);
+    const run = this.#run(placed);
     return (message) => {
       const result = run(message);
       if (typeof result === 'boolean') return result;
@@ -167,11 +203,13 @@ export class ExpressionCompiler {
     return this.budget && findUnmetered(this.#environment.parse(text).ast);
   }
 
-  #run(text: string): RuleValue {
+  #run(placed: PlacedText): RuleValue {
+    const { text } = placed;
     const { warn, budget, meter, functions, clock } = this.#scope;
     const environment = this.#environment;
     const run = parseExpression(environment, text, warn, this.#findInstrument());
     collectNames(run.ast, this.used);
+    this.#noteFacts(run.ast, placed);
     if (budget !== undefined) return this.#runInBudget(text, run, budget);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
     const full =
@@ -197,6 +235,7 @@ export class ExpressionCompiler {
     if (name === 'nowMs') return () => clock.wallMs();
     if (name === 'topic' || name === 'headers' || name === 'source') return (message) => message[name];
     if (this.#scope.variables?.includes(name) === true) return (message) => message.variables?.[name];
+    if (this.#scope.facts?.includes(name) === true) return (message) => message.facts?.[name];
     return (message) => message.captures[name];
   }
 
@@ -208,9 +247,9 @@ export class ExpressionCompiler {
       budget.weigh(result);
       return result;
     };
-    const evaluate = runInLibrary(text, runPaid, this.#clock, ({ value, variables }) => {
+    const evaluate = runInLibrary(text, runPaid, this.#clock, ({ value, variables, facts }) => {
       budget.spend(errorSteps + text.length);
-      budget.weigh([value, variables]);
+      budget.weigh(facts === undefined ? [value, variables] : [value, variables, facts]);
     });
     return (message) => {
       budget.begin();

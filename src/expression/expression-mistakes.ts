@@ -13,6 +13,13 @@ export interface Mistake {
  */
 export function explainMistake(text: string, error: TypeCheckResult['error'], names: readonly string[]): Mistake {
   const [code, summary, offset] = [error?.code, error?.summary ?? 'something else', error?.range?.start ?? 0];
+  const ofDevice = /\bdevice\.(labels|settings|wanted|latest)\b/.exec(withoutTexts(text));
+  if (ofDevice !== null && /^(?:Cannot index|Unknown variable: device)/.test(summary)) {
+    return { offset: ofDevice.index, expected: `${ofDevice[1]} without "device." before it`, found: ofDevice[0] };
+  }
+  if (code === 'no_such_overload' && textWithNumber.test(summary) && /\blabels\b/.test(text)) {
+    return { offset, expected: 'double(…) around a label that is used as a number', found: summary };
+  }
   if (code === 'unknown_variable') return nameMistake(text, offset, summary, names);
   if (code === 'no_such_overload' && /string \+|\+ string/.test(summary)) {
     return { offset, expected: 'string(…) around a number that is added to a text', found: summary };
@@ -33,9 +40,13 @@ export function repairSpaces(text: string): string {
 /** A hint for an error that depends on the values of a message. */
 export function runtimeHint(why: string, value?: unknown): string {
   if (/no such overload: (string \+|[\w<>.]+ \+ (dyn<)?string)/.test(why)) return '; write string(…) around the number';
+  if (textWithNumber.test(why)) return '; one side is a text: write double(…) around it if it holds a number';
   if (value instanceof Uint8Array) return '; the value is bytes: read it with json(value) or string(value)';
   return why.startsWith('No such key') ? '; ask with has(…) first if it may be missing' : '';
 }
+
+/** The words of the library for a text that is compared or calculated with a number. */
+const textWithNumber = /string>? [<>=!*/%-]=? (?:dyn<)?(?:int|double)|(?:int|double)>? [<>=!*/%-]=? (?:dyn<)?string/;
 
 /** `2024-01-01` is a subtraction, with 2022 as the result. */
 export function findDate(text: string): Mistake | undefined {

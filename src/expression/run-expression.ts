@@ -1,6 +1,7 @@
 /** Runs a parsed expression for a message: gives it its names, converts its result, and finds the words for its error. */
 import { ClusterError } from '../core/errors.js';
 import type { Sliced } from '../core/time/slices.js';
+import { hasFields } from '../core/value-paths.js';
 import type { RuleMessage, RuleValue, WallClock } from './api.js';
 import { firstLine } from './environment.js';
 import { runtimeHint } from './expression-mistakes.js';
@@ -126,8 +127,8 @@ function payForResult(result: unknown, counter: StepCounter): unknown {
   return result;
 }
 
-function countSearch({ value, variables }: RuleMessage, most: number): number {
-  return failureSteps + countParts([value, variables], most);
+function countSearch({ value, variables, facts }: RuleMessage, most: number): number {
+  return failureSteps + countParts(facts === undefined ? [value, variables] : [value, variables, facts], most);
 }
 
 /** The same message if the language can read all of it. */
@@ -135,12 +136,14 @@ function toReadableMessage(message: RuleMessage): RuleMessage {
   const value = toReadable(message.value);
   const variables = Object.entries(message.variables ?? {}).map(([name, one]) => [name, toReadable(one)] as const);
   const isSame = value === message.value && variables.every(([name, one]) => one === message.variables?.[name]);
-  return isSame ? message : { ...message, value, variables: Object.fromEntries(variables) };
+  const facts = toReadable(message.facts);
+  if (isSame && facts === message.facts) return message;
+  return { ...message, value, variables: Object.fromEntries(variables), facts: hasFields(facts) ? facts : undefined };
 }
 
 function toContext(message: RuleMessage, clock: WallClock): Record<string, unknown> {
   const { value, topic, headers, source, captures } = message;
-  return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
+  return { ...captures, ...message.facts, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
 }
 
 function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {

@@ -183,6 +183,7 @@ export const operations = [
       events: required('a list of { topic, value, atMs }', unchecked<TrialRequest['events']>()),
       waitMs: optional('time that passes after the last event, such as 10m', duration({ least: 0 })),
       answers: optional('the results of named steps', unchecked<Readonly<Record<string, unknown>>>()),
+      devices: optional('labels, settings, wanted and latest, by product/id', unchecked<TrialRequest['devices']>()),
     }),
     wire: defineWire(rules, 'try', call<TrialRequest, TrialResult>(idempotent)),
     http: 'POST /api/rules/try',

@@ -16,7 +16,7 @@ import { Budget } from '../../expression/budget.js';
 import { WorkMeter } from '../../expression/work-meter.js';
 import { paceFlow } from './pace/paced-steps.js';
 import type { RulePacer } from './pace/rule-pacer.js';
-import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
+import { builtInNames, ExpressionCompiler, type ExpressionScope } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
@@ -24,6 +24,7 @@ import { to } from './steps/to.js';
 import type { FileField } from './fields/file-field.js';
 import { LaterExpressions } from './fields/later-expressions.js';
 import { RuleWeight } from './fields/rule-weight.js';
+import { type FactsPlan, FactsReader } from './facts/read-facts.js';
 import { ruleFields } from './options.js';
 import { tenantSegmentsMax } from '../../core/limits.js';
 import { toClusterName } from '../../core/tenant-names.js';
@@ -35,6 +36,7 @@ export interface CompiledRule extends RuleMemory {
   readonly from: readonly string[];
   readonly placement: RulePlacement;
   readonly capturesOf: CaptureReader;
+  readonly facts: FactsPlan;
   /** The key of what the rule publishes. */
   readonly key: RuleValue<string> | undefined;
   /** The filters that `plan` does not have: `everyMs` without `each`, and those of the program. */
@@ -118,7 +120,9 @@ export class RuleReader {
     const written = this.#admitPatterns(rule, from, weight);
     if (written === undefined) return undefined;
     const patterns = written.flatMap((text) => parsePattern(text));
-    const scope = { expressions: this.#createCompiler(from, patterns, isTimed, later), patterns: written, weight };
+    const offered = new FactsReader();
+    const expressions = this.#createCompiler(from, patterns, isTimed, { later, offered });
+    const scope = { expressions, patterns: written, weight };
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
       stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
@@ -140,7 +144,7 @@ export class RuleReader {
     yield* later.finish();
     const hasProgramFilter = usesProgramFilter(unplanned, field);
     const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter));
-    const read = { node: rule.node, patterns, plan: memory.plan };
+    const read = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasEach && memory.role !== undefined };
     return {
       ...memory,
       name,
@@ -153,17 +157,13 @@ export class RuleReader {
       meter,
       mayWait: outlastsOutputs(flow) || hasProgramFilter,
       capturesOf: createCaptureReader(patterns),
+      facts: offered.finish(patterns, flow.names, this.#deps.report),
       buildActions: (context, fail, pacer) =>
         buildFlow(pacer && meter ? paceFlow(running, pacer, meter) : running, context, fail),
       heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
-      findDoubts: () =>
-        findRuleDoubts({
-          ...read,
-          hasKeys: hasEach && memory.role !== undefined,
-          expressions: reader.outputExpressions,
-        }),
+      findDoubts: () => findRuleDoubts({ ...read, expressions: reader.outputExpressions }),
     };
   }
 
@@ -212,14 +212,14 @@ export class RuleReader {
     from: readonly PlacedText[],
     patterns: readonly TopicPattern[],
     isTimed: boolean,
-    later: LaterExpressions,
+    parts: Pick<ExpressionScope, 'later' | 'offered'>,
   ): ExpressionCompiler {
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
-    return new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, later }, report);
+    return new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, ...parts }, report);
   }
 
   /** The names that every pattern captures. */

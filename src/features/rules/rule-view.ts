@@ -14,6 +14,8 @@ export interface FlowBox {
   readonly if?: string;
   readonly forEach?: string;
   readonly retry?: string;
+  /** The time of an item of `escalate`. */
+  readonly after?: string;
   /** The items of `steps` and `parallel`. */
   readonly steps?: readonly FlowBox[];
   readonly else?: readonly FlowBox[];
@@ -36,6 +38,14 @@ export interface TrialEvent {
   readonly headers?: Readonly<Record<string, string>>;
   /** Sends a request, such as one that acknowledges an alarm. */
   readonly request?: boolean;
+}
+
+/** What a trial knows of one device. Its reports change `latest`. */
+export interface TrialDevice {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly settings?: Readonly<Record<string, unknown>>;
+  readonly wanted?: Readonly<Record<string, unknown>>;
+  readonly latest?: Readonly<Record<string, unknown>>;
 }
 
 /** One thing that happened in a rule, as a trial and a tap show it. */

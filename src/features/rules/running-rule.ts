@@ -5,6 +5,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
+import { RuleFacts } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
 import { KeptOutputs } from './kept-outputs.js';
 import { EventGate, type EventGateDeps } from './pace/event-gate.js';
@@ -18,6 +19,7 @@ import { Backlog } from './share/backlog.js';
 import { messageToHeapBytes } from './share/heap-bytes.js';
 import { TenantShare } from './share/tenant-share.js';
 import { answerAlarmRequests } from './state/answer-alarm-requests.js';
+import { stateKeyOf } from './state/alarm-topic.js';
 import { AlarmEnds } from './state/end-alarms.js';
 import { followRemovals, forgetRemoved } from './state/follow-removals.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
@@ -31,6 +33,8 @@ import { WaitingEvents } from './state/waiting-events.js';
 
 /** An event as it came and as the rule sees it. */
 type TakenEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
+
+type Take = EventGateDeps['take'];
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -62,8 +66,11 @@ export class RunningRule {
   #waiting: WaitingEvents | undefined;
   #runWaiting: RunActions = () => undefined;
   #joins: RuleJoins | undefined;
+  /** From the first version on that reads the device of an event. */
+  #facts: RuleFacts | undefined;
   #removed: RemovedDevices;
   #isPaused = false;
+  readonly #isFull = (): boolean => this.keyed === undefined && this.#running.size >= this.#options.concurrencyMax;
   readonly #current = () => ({ keyed: this.keyed, removed: this.#removed });
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
@@ -76,18 +83,11 @@ export class RunningRule {
     this.monitor = new RuleMonitor(rule.name, deps, this.#share);
     this.#alarmEnds = new AlarmEnds(deps, this.monitor);
     this.#backlog = this.#share && this.#createBacklog(this.#share);
-    const take: EventGateDeps['take'] = (event, id, isOwn) => this.#onEvent(event, id, isOwn);
-    const isFull = (): boolean => this.keyed === undefined && this.#running.size >= options.concurrencyMax;
-    const gate = { clock, cancel: this.#cancel, monitor: this.monitor, isFull, take };
+    const gate = { clock, cancel: this.#cancel, monitor: this.monitor, isFull: this.#isFull, take: this.#complete };
     this.#gate = rule.meter && new EventGate(gate, rule.meter);
     if (takers === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
-    this.#taker = new RuleTaker(
-      takers,
-      rule.name,
-      this.#gate?.take.bind(this.#gate) ?? take,
-      this.#share?.idTables.create(),
-    );
+    this.#taker = new RuleTaker(takers, rule.name, this.#admit, this.#share?.idTables.create());
     if (deps.isPlain === true) return;
     this.#createOutputs = () => new KeptOutputs({ takers, clock, cancel: this.#cancel, refused });
   }
@@ -141,6 +141,8 @@ export class RunningRule {
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));
     this.#useForWaiting(next, joins, run);
+    if (next.facts.names.length > 0) this.#facts ??= this.#createFacts();
+    this.#facts?.use(next, hasSameTopics(old, next));
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
@@ -165,6 +167,7 @@ export class RunningRule {
     const { clock } = this.#deps;
     const { drainMs } = this.#options;
     this.unsubscribe(reason);
+    if (this.#facts !== undefined) await this.#facts.drain(isDeleted ? 0 : drainMs);
     await (this.#backlog ?? this.#gate)?.drain(isDeleted ? 0 : drainMs);
     const clearing = isDeleted ? this.#alarmEnds.run(this.keyed, this.#removed) : undefined;
     const roles = [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
@@ -176,6 +179,7 @@ export class RunningRule {
     giveUp();
     this.#cancel.cancel();
     this.#closeJoins(undefined);
+    this.#facts?.close();
     await this.#unlisted;
   }
 
@@ -189,6 +193,11 @@ export class RunningRule {
 
   #host(): RuleHost {
     return must(this.#deps.host, 'a host for a rule with state');
+  }
+
+  #createFacts(): RuleFacts {
+    const lease = must(this.#host().openFacts?.(this.#share), 'a host that knows devices');
+    return new RuleFacts({ ...this.#deps, monitor: this.monitor, share: this.#share, lease, isFull: this.#isFull });
   }
 
   async #openJoins({ joins: plans, file }: CompiledRule): Promise<RuleJoins> {
@@ -224,9 +233,13 @@ export class RunningRule {
       if (notes !== undefined && this.rule.plan.alarm !== undefined && isAlarm(message.output)) {
         noteAlarm(notes, this.#removed, message.output, message);
       }
-      return this.#run(message);
+      if (this.#facts === undefined) return this.#run(message);
+      return this.#facts.runOutput(message, this.#run, () => this.#removed.findName({ key: stateKeyOf(message) }));
     };
-    const keyed = new KeyedRule({ ...deps, run, isHeld: this.#alarmEnds.isRunning }, plan, { name: role.name, strict });
+    const complete: KeyedRuleDeps['complete'] = (taken) =>
+      this.#facts === undefined ? taken.event : this.#facts.completeForwarded(taken, keyed);
+    const isHeld = this.#alarmEnds.isRunning;
+    const keyed: KeyedRule = new KeyedRule({ ...deps, run, complete, isHeld }, plan, { name: role.name, strict });
     if (this.#isPaused) keyed.state.pause(true);
     return keyed;
   }
@@ -242,10 +255,9 @@ export class RunningRule {
 
   #openWaiting(next: CompiledRule, cluster: RuleCluster | undefined): void {
     if (this.#waiting !== undefined || !this.#keepsEvents(next)) return;
-    this.#waiting = new WaitingEvents(
-      { ...this.#toParts(cluster), outputPacer: this.#gate?.pacer, run: (event) => this.#runWaiting(event) },
-      next.plan,
-    );
+    const run: RunActions = (event) =>
+      this.#facts === undefined ? this.#runWaiting(event) : this.#facts.runKept(event, (one) => this.#runWaiting(one));
+    this.#waiting = new WaitingEvents({ ...this.#toParts(cluster), outputPacer: this.#gate?.pacer, run }, next.plan);
   }
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
@@ -293,7 +305,7 @@ export class RunningRule {
     }
     if (from.length > 0) {
       wanted.set([placement, ...from].join('\n'), () =>
-        bus.subscribe(from, (event) => this.#onBusEvent(event), { ...options, group }),
+        bus.subscribe(from, (event) => this.#admit(event), { ...options, group }),
       );
     }
     if (plan.alarm !== undefined) wanted.set('alarm', () => answerAlarmRequests(name, this.#deps, () => this.keyed));
@@ -342,20 +354,28 @@ export class RunningRule {
     // The outputs of a rule with state wait in its outbox.
     const mayRun = (): boolean => !share.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
     const { monitor } = this;
-    return new Backlog({ clock: this.#deps.clock, share, monitor, mayRun, run: (event) => void this.#onEvent(event) });
+    return new Backlog({ clock: this.#deps.clock, share, monitor, mayRun, run: (event) => void this.#complete(event) });
   }
 
-  #onBusEvent(event: BusEvent): void | Promise<void> {
-    if (this.#backlog === undefined) return this.#gate?.take(event);
-    return this.#backlog.isBusy ? this.#backlog.add(event, messageToHeapBytes(event)) : void this.#onEvent(event);
-  }
+  /** An event waits for the facts of its device first, and then for its turn. */
+  readonly #admit: Take = (event, id, isOwn) =>
+    this.#facts && !this.#isPaused ? this.#facts.admit(this.#enter, event, id, isOwn) : this.#enter(event, id, isOwn);
 
-  #onEvent(given: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+  readonly #enter: Take = (event, id, isOwn) => {
+    if (this.#backlog === undefined) return this.#gate?.take(event, id, isOwn);
+    if (id !== undefined) return this.#complete(event, id, isOwn);
+    return this.#backlog.isBusy ? this.#backlog.add(event, messageToHeapBytes(event)) : void this.#complete(event);
+  };
+
+  readonly #complete: Take = (event, id, isOwn) =>
+    this.#facts && !this.#isPaused ? this.#facts.complete(this.#onEvent, event, id, isOwn) : this.#onEvent(event, id, isOwn);
+
+  readonly #onEvent: Take = (given, id, isOwn) => {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkRoom('event');
     const taken = this.#take(given, id, isOwn);
     if (this.#removed.isSelected(given.topic)) forgetRemoved(this.#current(), given.topic, this.monitor);
     return taken;
-  }
+  };
 
   #take(given: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     const { monitor, rule } = this;
@@ -380,7 +400,7 @@ export class RunningRule {
     return verdict.then(
       (known) => {
         if (this.rule === rule) return this.#follow(known, event, id, isOwn);
-        if (hasSameTopics(this.rule, rule)) return this.#take(given, id, isOwn);
+        if (hasSameTopics(this.rule, rule)) return this.#complete(given, id, isOwn);
         if (id !== undefined) throw new ClusterError('stopped', 'the rule has changed before it took the event');
         return void (this.monitor.counters.lost += 1);
       },
@@ -412,9 +432,10 @@ export class RunningRule {
     return id === undefined ? tracked : undefined;
   }
 
-  #toEvent(given: BusEvent): RuleEvent {
-    const { topic, value, headers, source } = given;
-    return { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
+  #toEvent(given: BusEvent & Pick<RuleEvent, 'facts'>): RuleEvent {
+    const { topic, value, headers, source, facts } = given;
+    const event = { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
+    return facts === undefined ? event : { ...event, facts };
   }
 
   /** The bus waits for it too, which limits their number. */

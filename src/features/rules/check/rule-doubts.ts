@@ -3,7 +3,8 @@ import type { ParsedNode } from 'yaml';
 import type { TopicPattern } from '../../../core/topic.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { collectNames } from '../../../expression/fast-expression.js';
-import { findChild, textOf } from '../fields/yaml-nodes.js';
+import { textToValue } from '../cluster/text-to-value.js';
+import { findChild, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import { canBeMet, type Demand } from './can-be-true.js';
 
@@ -19,7 +20,7 @@ export interface ReadRule {
 
 /** One line for each part of a rule that runs, but will hardly do what its author means. */
 export function findRuleDoubts(rule: ReadRule): string[] {
-  return [...findSharedKey(rule), ...findEndlessAlarm(rule)].map((text) => `rule ${rule.plan.name}: ${text}`);
+  return [...findSharedKey(rule), ...findEndlessAlarm(rule), ...findQuotedSettings(rule)].map((text) => `rule ${rule.plan.name}: ${text}`);
 }
 
 /** An id is unique only within its product. */
@@ -56,6 +57,17 @@ function findEndlessAlarm(rule: ReadRule): string[] {
   const where = window === undefined ? findChild(rule.node, 'where') : undefined;
   if (where === undefined || canBeMet([ends, [parse(rule, where), true]])) return [];
   return [`${lead} that passes where; let where pass the normal values too`];
+}
+
+/** A setting that spells a number is a number, and so equals no text. */
+function findQuotedSettings({ node, expressions }: ReadRule): string[] {
+  if (node === undefined || !expressions.usedFacts.includes('settings')) return [];
+  const comparisons = scalarsOf(node).flatMap((one) => [
+    ...textOf(one).matchAll(/(?<![\w.])(settings\.\w+) *[=!]= *["']([^"']{1,40})["']/g),
+  ]);
+  return comparisons
+    .filter(([, , text = '']) => typeof textToValue(text) !== 'string')
+    .map(([, name, text]) => `${name} never equals the text "${text}", because such a setting gets its type; leave out the quotes`);
 }
 
 function parse({ expressions }: ReadRule, field: ParsedNode): ASTNode {

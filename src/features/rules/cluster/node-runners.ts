@@ -8,6 +8,8 @@ import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
 import { createLocalHost } from './local-host.js';
+import { nodeFactsOf } from './node-facts.js';
+import type { TenantShare } from '../share/tenant-share.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { concernsOf } from '../../../host/concerns.js';
@@ -29,7 +31,7 @@ export interface StartedRunner {
 /** What the rules of a node share, from files and resources alike. */
 interface NodeRunners {
   readonly runners: Set<RuleRunner>;
-  readonly host: Required<Omit<RuleHost, 'findRemovals' | 'notes' | 'concerns' | 'heapLimitBytes'>>;
+  readonly host: Required<Omit<RuleHost, 'findRemovals' | 'openFacts' | 'notes' | 'concerns' | 'heapLimitBytes'>>;
 }
 
 /** Created with the first rule of a node. */
@@ -63,6 +65,7 @@ export async function startRunner(
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),
+      openFacts: (share: TenantShare | undefined) => nodeFactsOf(node).open(tenant, share),
       notes: historyNotesOf(node),
       concerns: concernsOf(node),
       ...ownHost,

@@ -1,5 +1,5 @@
 import type { RuleFault } from '../rule-fault.js';
-import type { RuleActivity, RuleFlow, TrialEvent } from '../rule-view.js';
+import type { RuleActivity, RuleFlow, TrialDevice, TrialEvent } from '../rule-view.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
 
 /** A rule with the sum of its counters on all nodes. */
@@ -59,6 +59,8 @@ export interface TrialRequest {
   readonly waitMs?: number;
   /** The results of named steps. */
   readonly answers?: Readonly<Record<string, unknown>>;
+  /** By `product/id`. Other devices have no labels, settings or values. */
+  readonly devices?: Readonly<Record<string, TrialDevice>>;
 }
 
 /** What happened in a trial, in order. `isCut`: it was ended at 5000 entries. */

@@ -26,6 +26,7 @@ import {
 import { ruleContract } from '../operations.js';
 import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
 import { runTrial } from '../trial/rule-trial.js';
+import { readTrialDevices } from '../trial/trial-devices.js';
 import { readTrialEvent } from '../trial/trial-event.js';
 import { type HeapPool, HeapShare } from '../fields/rule-weight.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
@@ -229,7 +230,8 @@ async function tryRules(
     throw optionError('events', `give a list of at most ${trialEventsMax}`, events);
   }
   checkInteger('waitMs', waitMs, 0, 366 * 86_400_000);
-  const given = { sources, events: events.map((event) => readTrialEvent(event)), waitMs, answers };
+  const devices = readTrialDevices(request.devices);
+  const given = { sources, events: events.map((event) => readTrialEvent(event)), waitMs, answers, devices };
   const { clock } = node.parts;
   const cancel = new CancelSource();
   const activity: RuleActivity[] = [];

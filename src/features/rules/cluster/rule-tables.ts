@@ -1,5 +1,6 @@
 import { parse } from 'csv-parse/sync';
 import { ClusterError, errorText } from '../../../core/errors.js';
+import { textToValue } from './text-to-value.js';
 
 const rowsMax = 100_000;
 const lengthMax = 16 * 1024 * 1024;
@@ -83,10 +84,7 @@ function cellToValue(cell: string, delimiter: string): unknown {
       `${cell} has two meanings in a table with ";": write ${cell.replace('.', '')} or ${cell.replace('.', ',')}`,
     );
   }
-  const number = (delimiter === ';' ? cell.replace(',', '.') : cell).replace('\u2212', '-');
-  if (/^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?(?:e[+-]\d{1,2})?$/i.test(number)) return Number(number);
-  if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true';
-  return cell === '' ? null : cell;
+  return cell === '' ? null : textToValue(cell, delimiter === ';' ? cell.replace(',', '.') : cell);
 }
 
 function refusal(why: string): ClusterError {

@@ -10,6 +10,7 @@ import { faultsToError } from '../rule-fault.js';
 import type { RuleActivity, TrialEvent } from '../rule-view.js';
 import { createLocalHost } from '../cluster/local-host.js';
 import { runTrial, type TrialEnd } from '../trial/rule-trial.js';
+import { readTrialDevices } from '../trial/trial-devices.js';
 import { readTrialEvent } from '../trial/trial-event.js';
 import { CommandFailure, exitCodes } from '../../../host/commands/exit-code.js';
 import type { Work } from '../../../host/commands/command.js';
@@ -19,6 +20,7 @@ import { activityToLine, countersToText } from './rule-lines.js';
 export interface TrialInput {
   readonly file: readonly string[];
   readonly event: readonly string[];
+  readonly device: readonly string[];
   readonly replay?: string;
   readonly waitMs?: number;
   readonly answers: Readonly<Record<string, string>>;
@@ -45,6 +47,7 @@ export async function tryRules(
       ...event.map((text) => readEventFlag(text, toValue)),
     ],
     answers: Object.fromEntries(Object.entries(answers).map(([name, text]) => [name, toValue(text)])),
+    devices: readTrialDevices(Object.fromEntries(input.device.map((text) => readDeviceFlag(text, toValue)))),
     nowMs: terminal.clock.wallMs(),
     waitMs: waitMs ?? 0,
     cancel: {
@@ -85,6 +88,12 @@ function readEventFlag(text: string, toValue: (text: string | undefined) => unkn
     throw new ClusterError('invalid-options', `--event needs a topic and a value, as in '/room/1 {"t":31}'`);
   }
   return readTrialEvent({ topic, value: /^\/?mqtt\//.test(topic) ? textToBytes(rest ?? '') : toValue(rest) });
+}
+
+function readDeviceFlag(text: string, toValue: (text: string) => unknown): readonly [string, unknown] {
+  const [, name, rest] = /^([^{]+?)\s+(\{.*)$/s.exec(text.trim()) ?? [];
+  if (name !== undefined && rest !== undefined) return [name, toValue(rest)];
+  throw new ClusterError('invalid-options', `--device needs a name and JSON, as in 'boiler/b1 {"settings":{"limit":90}}'`);
 }
 
 async function readReplay(file: string): Promise<TrialEvent[]> {

@@ -133,8 +133,8 @@ export class PlanReader {
     const isUsed = (name: string): boolean => this.#hasNames && (used.has(name) || this.#usedEarly.includes(name));
     const { keyCapture, window } = this.#plan;
     const known = new Set(['key', 'nowMs', 'published', keyCapture]);
-    const event =
-      window !== undefined && this.eventExpressions.names.some((name) => used.has(name) && !known.has(name));
+    const ofEvent = [...this.eventExpressions.names, ...this.#expressions.usedFacts];
+    const event = window !== undefined && ofEvent.some((name) => used.has(name) && !known.has(name));
     return { previous: isUsed('previous'), elapsed: isUsed('elapsedMs'), published: isUsed('published'), event };
   }
 

@@ -30,8 +30,8 @@ export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, c
 
 function toShown(cause: RuleMessage | undefined, { showsCauseValue }: RulePlan): unknown {
   if (cause === undefined) return null;
-  const { topic, value, headers, source, captures, variables } = cause;
-  return [topic, showsCauseValue ? value : null, headers, source, captures, variables];
+  const { topic, value, headers, source, captures, variables, facts } = cause;
+  return [topic, showsCauseValue ? value : null, headers, source, captures, variables, facts];
 }
 
 function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {

@@ -196,9 +196,10 @@ export interface ForwardedEvent {
 
 /** Throws `invalid-value`. */
 export function encodeEvent(codec: Codec, { key, takenMs, event, id }: ForwardedEvent): Uint8Array {
-  const { topic, value, headers, source, captures } = event;
-  const fields = [key, takenMs, topic, value, headers, source, captures];
-  if (id !== undefined) fields.push(id);
+  const { topic, value, headers, source, captures, facts } = event;
+  const fields: unknown[] = [key, takenMs, topic, value, headers, source, captures];
+  if (facts !== undefined) fields.push(id, facts);
+  else if (id !== undefined) fields.push(id);
   return writeList(codec, fields);
 }
 
@@ -207,10 +208,11 @@ export function readEvents(codec: Codec, bytes: Uint8Array): ForwardedEvent[] {
   const reader = new ByteReader(bytes);
   const events = [];
   while (reader.remaining > 0) {
-    const [key, takenMs, topic, value, headers, source, captures, id] = readList<
-      [string, number, string, unknown, Texts, string, Texts, string?]
+    const [key, takenMs, topic, value, headers, source, captures, id, facts] = readList<
+      [string, number, string, unknown, Texts, string, Texts, string?, RuleEvent['facts']?]
     >(codec, reader.block(bytes.length));
-    events.push({ key, takenMs, id, event: { topic, value, headers, source, captures, variables: undefined } });
+    const event = { topic, value, headers, source, captures, variables: undefined };
+    events.push({ key, takenMs, id, event: facts === undefined ? event : { ...event, facts } });
   }
   return events;
 }

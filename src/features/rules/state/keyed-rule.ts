@@ -24,7 +24,10 @@ import { RuleState, type RuleStateDeps } from './rule-state.js';
 import { SeenIds } from './seen-ids.js';
 
 /** What a rule with state needs. */
-export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'line'>;
+export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'line'> & {
+  /** See `RuleFacts.completeForwarded`. */
+  readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
+};
 
 /** The role of a rule in placement. */
 export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'isLossless'> {
@@ -376,7 +379,11 @@ export class KeyedRule {
     const isStored = this.#findStored(slot);
     const ids = new Set<string>();
     let refusal: string | undefined;
-    for (const { key, event, id, takenMs } of events) {
+    for (const taken of events) {
+      const { key, id, takenMs } = taken;
+      const event = this.#deps.complete === undefined ? taken.event : this.#deps.complete(taken);
+      if (event === undefined && id !== undefined) refusal ??= 'the rule reads the device of the event';
+      if (event === undefined) continue;
       if (id !== undefined) {
         if (ids.has(id) || isStored(id)) continue;
         refusal ??= this.#prepareReport(slot, key, ids.size === 0, fillMax);

@@ -6,6 +6,10 @@ import {
   topicSegment,
   topicToSegments,
 } from '../../../core/topic.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
+import { findName } from '../../devices/api/device-names.js';
+import { findTopicDevice } from '../facts/fact-names.js';
+import { findEventTenant } from '../machine/alarm-machine.js';
 import type { RuleMessage } from '../api.js';
 import type { KeyState } from '../machine/key-state.js';
 import { singleKey } from '../machine/rule-plan.js';
@@ -95,6 +99,19 @@ export class RemovedDevices {
     const found = [...new Set(candidates)].filter((name) => this.findKeys(`/device/${name}/${removal}`).includes(key));
     const [product = '*', id = ''] = found.length === 1 ? (found[0]?.split('/') ?? []) : [];
     return product === '*' ? undefined : { product: segmentToText(product), id: segmentToText(id) };
+  }
+
+  /** The name in the cluster of the device that a key belongs to alone. Outside of `/device`, the key must be `product/id`. */
+  findName({ key, cause }: { readonly key: string; readonly cause?: RuleMessage | undefined }): string | undefined {
+    const { name: rule, plan } = this.#rule;
+    const ofTopic = cause && findTopicDevice(rule, cause.topic);
+    const tenant = findTenant(rule) ?? (cause && findEventTenant(plan, cause));
+    if (cause !== undefined && ofTopic !== undefined && !cause.topic.startsWith('/device/')) {
+      return key.split('/').includes(ofTopic.slice(ofTopic.lastIndexOf('/') + 1)) ? ofTopic : undefined;
+    }
+    const own = this.findDevice({ key, cause }) ?? this.findDeviceOfKey(key) ?? (ofTopic === undefined ? key : undefined);
+    const name = findName(own);
+    return name && toClusterName(tenant, name);
   }
 
   /** The key of an event that has only the name of the device; `undefined` if `each` needs more. */

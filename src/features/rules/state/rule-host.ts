@@ -4,6 +4,8 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
+import type { FactsLease } from '../facts/rule-facts.js';
+import type { TenantShare } from '../share/tenant-share.js';
 import type { ChangeAnswer } from './change-questions.js';
 
 /** What rules with state or with `with` take from their node. */
@@ -18,6 +20,8 @@ export interface RuleHost {
   openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
   /** Without it a rule learns of removed devices only by their events. */
   readonly findRemovals?: FindRemovals;
+  /** Only rules that read the device of an event need it. `share` is that of a tenant. */
+  openFacts?(share: TenantShare | undefined): FactsLease;
   /** Without it no history learns of alarms. */
   readonly notes?: HistoryNotes;
   /** Without it a full rule only logs. */

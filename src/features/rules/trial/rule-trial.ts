@@ -5,12 +5,13 @@ import { finishWithPauses } from '../../../core/time/slices.js';
 import { findHint } from '../check/rule-hints.js';
 import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
 import { RuleRunner } from '../rule-runner.js';
-import type { RuleActivity, TrialEvent } from '../rule-view.js';
+import type { RuleActivity, TrialDevice, TrialEvent } from '../rule-view.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { createLocalBus } from '../../../cluster/bus/create-local-bus.js';
 import type { TrialRequest, TrialResult } from '../cluster/rule-answers.js';
 import { watchRule } from '../cluster/watch-rule.js';
 import { TrialClock } from './trial-clock.js';
+import { createTrialFacts, type TrialFacts } from './trial-devices.js';
 import { createTrialServices, type RecordOutput, withoutEffects } from './trial-services.js';
 
 /** What a trial runs. */
@@ -19,6 +20,7 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   readonly language: RuleLanguage;
   readonly host: Pick<RuleHost, 'codec' | 'openTable'>;
   readonly events: readonly TrialEvent[];
+  readonly devices?: ReadonlyMap<string, TrialDevice>;
   /** The time at which it begins, unless an event has a time. */
   readonly nowMs: number;
   readonly cancel: Pick<CancelToken, 'cancelled'>;
@@ -45,6 +47,8 @@ class RuleTrial {
   readonly #bus: ReturnType<typeof createLocalBus>;
   /** Some topics of the events, for hints. */
   readonly #topics = new Set<string>();
+  /** Only if a rule reads its device. */
+  #facts: TrialFacts | undefined;
   #isFeeding = false;
   #isEnded = false;
   readonly #record: RecordOutput = (action, target, value) =>
@@ -86,6 +90,7 @@ class RuleTrial {
     const services = createTrialServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
+      openFacts: () => (this.#facts ??= createTrialFacts(clock, this.#setup.devices)),
       openTable: (...table) => this.#setup.host.openTable(...table),
       openMap: async (name) => ({ get: (key) => services.readMap(name, key), close: () => undefined }),
     };
@@ -125,6 +130,7 @@ class RuleTrial {
       return;
     }
     if (this.#topics.size < 1000) this.#topics.add(topic);
+    this.#facts?.onEvent(topic, value);
     this.#isFeeding = true;
     const { local, groups } = this.#bus.publish(topic, value, { headers });
     if (local + groups === 0) this.#report({ ...event, outcome: 'unmatched', why: 'the topic is not in from' });

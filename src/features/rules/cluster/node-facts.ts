@@ -1,0 +1,98 @@
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf, perNode } from '../../../host/host-of.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
+import { findStateName, type LastValue, readWholeInfo } from '../../devices/api/device-facts.js';
+import { devicesOf } from '../../devices/api/directory.js';
+import { DeviceCache } from '../facts/device-cache.js';
+import type { FactsLease } from '../facts/rule-facts.js';
+import type { TenantShare } from '../share/tenant-share.js';
+
+/** Created with the first rule of a node that reads its device. */
+export const nodeFactsOf = perNode('facts of devices', (node) => new NodeFacts(node));
+
+/** One cache for the rules of the operator, and one for each tenant, so that none can push out the devices of another. */
+class NodeFacts {
+  readonly #node: HostNode;
+  readonly #caches = new Map<string | undefined, { readonly cache: DeviceCache; leaseCount: number }>();
+  #following: { readonly states: BusSubscription; stop(): void } | undefined;
+
+  constructor(node: HostNode) {
+    this.#node = node;
+  }
+
+  open(tenant: string | undefined, share: TenantShare | undefined): FactsLease {
+    const { states } = (this.#following ??= this.#follow());
+    const used = this.#caches.get(tenant) ?? { cache: this.#createCache(share), leaseCount: 0 };
+    this.#caches.set(tenant, used);
+    used.leaseCount += 1;
+    return {
+      cache: used.cache,
+      ready: () =>
+        states.ready({ scope: 'cluster' }).catch((error: unknown) => {
+          this.#node.parts.logger.debug('not all nodes know yet that rules follow the directory', { error });
+        }),
+      close: () => {
+        used.leaseCount -= 1;
+        if (used.leaseCount === 0) this.#close(tenant);
+      },
+    };
+  }
+
+  #close(tenant: string | undefined): void {
+    this.#caches.get(tenant)?.cache.close();
+    this.#caches.delete(tenant);
+    if (this.#caches.size > 0) return;
+    this.#following?.stop();
+    this.#following = undefined;
+  }
+
+  #createCache(share: TenantShare | undefined): DeviceCache {
+    const node = this.#node;
+    const bytesMax = (hostOf(node).environment.readHeap?.().limitBytes ?? readHeapLimit()) / 16;
+    return new DeviceCache({
+      clock: node.parts.clock,
+      logger: node.parts.logger,
+      account: share?.events,
+      findBytesMax: () => (share === undefined ? bytesMax : share.events.bytesMax / 2),
+      readDevice: (name) => outsideCalls(() => readWholeInfo(node, name)),
+      readValues: async (name) => {
+        const { properties, timesMs } = await outsideCalls(() => devicesOf(node).read(name));
+        return Object.entries(properties).map(([key, value]): LastValue => [key, timesMs[key] ?? 0, value]);
+      },
+    });
+  }
+
+  /** A node can die between a change and its announcement. */
+  #follow(): { readonly states: BusSubscription; stop(): void } {
+    const { bus, members$ } = this.#node;
+    const doubt = (): void => {
+      for (const { cache } of this.#caches.values()) cache.doubt();
+    };
+    const options = { id: 'devices of rules', onGap: doubt, onDropped: doubt };
+    const states = bus.subscribe('/device-state/*/*', (event) => this.#onState(event), options);
+    let members = '';
+    const following = members$.subscribe(() => {
+      const now = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
+      if (members !== now.join()) doubt();
+      members = now.join();
+    });
+    return {
+      states,
+      stop: () => {
+        states.stop();
+        following.unsubscribe();
+      },
+    };
+  }
+
+  #onState(event: BusEvent): void {
+    const name = findStateName(event);
+    if (name === undefined) return;
+    const tenant = findTenant(name);
+    this.#caches.get(undefined)?.cache.onState(name, event.value);
+    if (tenant !== undefined) this.#caches.get(tenant)?.cache.onState(name, event.value);
+  }
+}

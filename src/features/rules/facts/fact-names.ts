@@ -1,0 +1,44 @@
+import { findTenant } from '../../../core/tenant-names.js';
+import type { TopicPattern } from '../../../core/topic.js';
+import { findCapturedName } from '../../devices/api/device-facts.js';
+import type { RuleMessage } from '../api.js';
+
+/** What expressions can read of the device of an event, with the types that the names have for the compiler. */
+export const factTypes: Readonly<Record<string, string>> = {
+  labels: 'map<string, string>',
+  settings: 'dyn',
+  wanted: 'dyn',
+  latest: 'dyn',
+};
+
+/** The beginning of a device's topic: the tenant, the prefix of an edge, the product and the id. */
+const deviceStart = /^(?:\/\$tenant\/([^/]+))?((?:\/[^/]+)*?)\/device\/([^/]+)\/([^/]+)/;
+
+/** The name in the cluster of the device that a topic belongs to. The rule of a tenant gets only devices of that tenant, whatever the topic says. */
+export function findTopicDevice(rule: string, topic: string): string | undefined {
+  const [, named, prefix = '', product, id] = deviceStart.exec(topic) ?? [];
+  const own = findTenant(rule);
+  if (product === undefined || id === undefined || (own !== undefined && named !== undefined)) return undefined;
+  // The device `boiler/b1` of the edge with the prefix `/hall1` is `boiler/hall1/b1` at the hub.
+  const device = prefix === '' ? id : `${prefix.slice(1)}/${id}`;
+  return findCapturedName({ tenant: own ?? named, product, device });
+}
+
+/** The pattern of the reports of all devices that a pattern selects; `undefined` if it does not select devices. */
+export function findReportPattern({ segments }: TopicPattern): string | undefined {
+  const at = segments.indexOf('device');
+  if (at < 0 || segments.slice(0, at).includes('**')) return undefined;
+  const [product, id] = segments.slice(at + 1);
+  if (product === undefined || (id === undefined && product !== '**')) return undefined;
+  const device = product === '**' ? ['*', '*'] : [product, id === '**' ? '*' : id];
+  return `/${[...segments.slice(0, at + 1), ...device].join('/')}${reportEnd}`;
+}
+
+/** The end of the topic of a report. */
+export const reportEnd = '/message/property/report';
+
+/** True if a message has all these facts. */
+export function hasFacts({ facts }: RuleMessage, names: readonly string[]): boolean {
+  for (const name of names) if (facts?.[name] === undefined) return false;
+  return true;
+}

@@ -1,0 +1,203 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { findAccountValueHeapMax } from '../../../core/limits.js';
+import { Pending } from '../../../core/pending.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
+import { sleep } from '../../../core/time/waiting.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
+import { NodeTurn } from '../pace/node-turn.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import type { MemoryAccount } from '../share/tenant-share.js';
+import type { KnownDevice } from './known-device.js';
+
+/** What a line needs. */
+export interface FactsLineDeps {
+  readonly clock: Clock;
+  readonly monitor: RuleMonitor;
+  /** The room for the waiting events of a tenant. */
+  readonly account: MemoryAccount | undefined;
+  /** Rejects while the directory is out of reach. */
+  load(device: string): Promise<KnownDevice>;
+  /** True if the rule handles as many events as it may. */
+  isFull(): boolean;
+}
+
+/** An event or an output that waits. */
+export interface LineItem {
+  readonly bytes: number;
+  /** Its sender hears how it ends. */
+  readonly isAwaited: boolean;
+  /** What was known of its device when it came, or at the end of the next reading. */
+  known: KnownDevice | undefined;
+  /** Only an awaited item makes it throw or reject. */
+  run(known: KnownDevice): void | Promise<void>;
+}
+
+interface Waiting {
+  readonly item: LineItem;
+  readonly untilMs: number;
+  readonly end: Pending | undefined;
+}
+
+interface DeviceQueue {
+  readonly device: string;
+  readonly items: BoundedQueue<Waiting>;
+}
+
+/** A device sends its report again after 20 s. Nobody sends the other events again, so they wait longer. */
+const [awaitedMsMax, otherMsMax] = [20_000, 600_000];
+const pauses: Backoff = { backoffMs: 100, backoffMaxMs: 2000 };
+const turnItemsMax = 200;
+const fullMs = 10;
+/** The queue of a device, and the promises of its reading. */
+const deviceBytes = 2000;
+
+/** Holds events until their device is read. Each device has its own queue, so one that cannot be read holds up no other. */
+export class FactsLine {
+  readonly #deps: FactsLineDeps;
+  readonly #turn: NodeTurn;
+  readonly #queues = new Map<string, DeviceQueue>();
+  /** The queues whose first item can run. */
+  readonly #ready = new Set<DeviceQueue>();
+  #isResting = false;
+
+  constructor(deps: FactsLineDeps) {
+    this.#deps = deps;
+    this.#turn = NodeTurn.of(deps.clock);
+  }
+
+  get isEmpty(): boolean {
+    return this.#queues.size === 0;
+  }
+
+  /** True if the next item of a device must go behind others. */
+  has(device: string): boolean {
+    return this.#queues.has(device);
+  }
+
+  /** For an awaited item it returns a promise, which rejects if the item is given up. Other items then count as lost. */
+  add(device: string, item: LineItem): Promise<void> | undefined {
+    const { clock, monitor } = this.#deps;
+    const end = item.isAwaited ? new Pending() : undefined;
+    const waiting = { item, end, untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : otherMsMax) };
+    const refusal = this.#findRefusal(item);
+    this.#count(item.bytes);
+    if (refusal !== undefined) {
+      monitor.report(refusal);
+      this.#giveUp(waiting, refusal);
+      return end?.promise;
+    }
+    const known = this.#queues.get(device);
+    const queue = known ?? { device, items: new BoundedQueue<Waiting>(2 ** 30) };
+    queue.items.push(waiting);
+    if (known !== undefined) return end?.promise;
+    this.#queues.set(device, queue);
+    this.#count(deviceBytes);
+    this.#advance(queue);
+    return end?.promise;
+  }
+
+  /** Gives up all items. */
+  drop(): void {
+    if (this.isEmpty) return;
+    const error = new ClusterError('stopped', 'the rule has stopped or changed before it took the event');
+    for (const { items } of this.#queues.values()) {
+      for (let next = items.shift(); next !== undefined; next = items.shift()) this.#giveUp(next, error);
+      this.#count(-deviceBytes);
+    }
+    this.#queues.clear();
+    this.#ready.clear();
+  }
+
+  /** An awaited event needs only one free byte. Otherwise one that is larger than the whole room could never pass. */
+  #findRefusal({ bytes, isAwaited }: LineItem): ClusterError | undefined {
+    const { account } = this.#deps;
+    if (account !== undefined) return account.hasRoom(isAwaited ? 1 : bytes) ? undefined : account.refuse();
+    if (this.#turn.waitingBytes <= findAccountValueHeapMax(readHeapLimit())) return undefined;
+    return new ClusterError('overloaded', 'too many events wait for the directory of devices');
+  }
+
+  #advance(queue: DeviceQueue, failures = 0): void {
+    if (this.#queues.get(queue.device) !== queue) return;
+    const first = queue.items.peek();
+    if (first === undefined) {
+      this.#queues.delete(queue.device);
+      this.#count(-deviceBytes);
+    } else if (first.item.known === undefined) void this.#load(queue, failures);
+    else {
+      this.#ready.add(queue);
+      this.#plan();
+    }
+  }
+
+  async #load(queue: DeviceQueue, failures: number): Promise<void> {
+    const { clock, monitor } = this.#deps;
+    try {
+      const known = await this.#deps.load(queue.device);
+      for (const waiting of queue.items.toArray()) if (waiting !== undefined) waiting.item.known ??= known;
+    } catch (cause) {
+      if (queue.items.size === 0) return;
+      const why = `events wait, because their device cannot be read: ${withoutCode(errorText(cause))}`;
+      const error = new ClusterError('unavailable', why, { cause });
+      monitor.report(error);
+      await sleep(clock, retryDelayMs(pauses, failures));
+      this.#expire(queue, error);
+    }
+    this.#advance(queue, failures + 1);
+  }
+
+  #expire({ items }: DeviceQueue, error: ClusterError): void {
+    const nowMs = this.#deps.clock.now();
+    for (let left = items.size; left > 0; left -= 1) {
+      const waiting = items.shift();
+      if (waiting === undefined) return;
+      if (waiting.untilMs > nowMs) items.push(waiting);
+      else this.#giveUp(waiting, error);
+    }
+  }
+
+  #plan(): void {
+    if (this.#ready.size === 0 || this.#isResting) return;
+    if (!this.#deps.isFull()) return this.#turn.plan(this.#runSome);
+    const { clock } = this.#deps;
+    this.#isResting = true;
+    return void clock.setTimer(after(clock.now(), fullMs), () => {
+      this.#isResting = false;
+      this.#plan();
+    });
+  }
+
+  /** A queue with more items goes to the end of the set, so this loop meets it again. */
+  readonly #runSome = (): void => {
+    let left = turnItemsMax;
+    for (const queue of this.#ready) {
+      if (this.#deps.isFull()) break;
+      this.#ready.delete(queue);
+      const waiting = queue.items.shift();
+      if (waiting?.item.known !== undefined) this.#run(waiting, waiting.item.known);
+      this.#advance(queue);
+      left -= 1;
+      if (left === 0 || this.#turn.stepsLeft === 0) break;
+    }
+    this.#plan();
+  };
+
+  #run({ item, end }: Waiting, known: KnownDevice): void {
+    this.#count(-item.bytes);
+    const run = async (): Promise<void> => item.run(known);
+    run().then(end?.resolve, end?.reject ?? ((error: unknown) => this.#deps.monitor.report(error)));
+  }
+
+  #giveUp({ item, end }: Waiting, error: ClusterError): void {
+    this.#count(-item.bytes);
+    if (end === undefined) this.#deps.monitor.counters.lost += 1;
+    else end.reject(error);
+  }
+
+  #count(bytes: number): void {
+    const { account } = this.#deps;
+    if (account === undefined) this.#turn.waitingBytes += bytes;
+    else account.bytes += bytes;
+  }
+}

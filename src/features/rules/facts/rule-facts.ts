@@ -1,0 +1,201 @@
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { every } from '../../../core/time/every.js';
+import { sleep, waitUntil } from '../../../core/time/waiting.js';
+import type { RuleMessage } from '../api.js';
+import type { RunActions } from '../flow/flow-runner.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import type { CompiledRule } from '../rule-reader.js';
+import type { RuleRunnerDeps } from '../runner-options.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
+import type { TenantShare } from '../share/tenant-share.js';
+import type { ForwardedEvent } from '../state/event-forwarder.js';
+import type { KeyedRule } from '../state/keyed-rule.js';
+import type { RuleEvent } from '../machine/rule-effects.js';
+import type { DeviceCache } from './device-cache.js';
+import { findTopicDevice, hasFacts, reportEnd } from './fact-names.js';
+import { FactsLine } from './facts-line.js';
+import { type KnownDevice, toFacts } from './known-device.js';
+
+/** The use of a cache by one rule. */
+export interface FactsLease {
+  readonly cache: DeviceCache;
+  /** Resolves when the cache hears of all later changes. It never rejects. */
+  ready(): Promise<void>;
+  close(): void;
+}
+
+/** Gives an event to a rule. Only an event with an id makes it throw or reject. */
+type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
+
+/** What the facts of a rule need. */
+export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
+  readonly monitor: RuleMonitor;
+  readonly share: TenantShare | undefined;
+  readonly lease: FactsLease;
+  /** See `FactsLineDeps`. */
+  isFull(): boolean;
+}
+
+const retryMs = 1000;
+
+type Next<Message> = (message: Message) => void | Promise<void>;
+
+/**
+ * Gives the events of one rule the facts of their device, at the node that takes them. The facts then travel with the event, so neither the owner of
+ * its key nor a later owner needs the directory. Only what an earlier version of the rule has taken is completed later.
+ */
+export class RuleFacts {
+  readonly #deps: RuleFactsDeps;
+  /** Each stage has its own order: new events, events of an earlier version, and outputs. */
+  readonly #lines: readonly [FactsLine, FactsLine, FactsLine];
+  #name = '';
+  #names: readonly string[] = [];
+  #needsValues = false;
+  #isClosed = false;
+  #reports: BusSubscription | undefined;
+  #followed = '';
+  #ready: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: RuleFactsDeps) {
+    this.#deps = deps;
+    const load = async (device: string): Promise<KnownDevice> => {
+      await this.#ready;
+      return deps.lease.cache.load(device, this.#needsValues);
+    };
+    const parts = { ...deps, account: deps.share?.events, load };
+    const isFull = (): boolean => false;
+    this.#lines = [new FactsLine(parts), new FactsLine(parts), new FactsLine({ ...parts, isFull })];
+  }
+
+  /** Works for this version of the rule from now on. It MUST NOT get the events that wait for other topics. */
+  use(rule: CompiledRule, hasSameTopics: boolean): void {
+    const { names, reports } = rule.facts;
+    [this.#name, this.#names] = [rule.name, names];
+    this.#needsValues = names.includes('latest');
+    if (!hasSameTopics) for (const line of this.#lines.slice(0, 2)) line.drop();
+    this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
+  }
+
+  /** Gives a new event to `take`, now or when its device is read. */
+  admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+    const { topic, value, headers, source, captures } = event;
+    const copy: BusEvent = { topic, value, headers, source, captures };
+    return this.#pass(this.#lines[0], copy, id !== undefined, (one) => take(one, id, isOwn));
+  }
+
+  /** The same for an event that has waited in the rule, perhaps since an earlier version. */
+  complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+    const line = this.#lines[1];
+    if (line.isEmpty && hasFacts(event, this.#names)) return take(event, id, isOwn);
+    const { topic, value, headers, source, captures } = event;
+    const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
+    return this.#pass(line, copy, id !== undefined, (one) => take(one, id, isOwn));
+  }
+
+  /**
+   * The event of another node with its facts, which a node with an earlier version has not added. `undefined` if they must be read first: then the
+   * sender repeats an event with an id, and `keyed` gets each other one later.
+   */
+  completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
+    const { event, id } = taken;
+    const line = this.#lines[1];
+    const device = line.isEmpty && hasFacts(event, this.#names) ? undefined : this.#findDevice(event);
+    if (device === undefined) return event;
+    const known = this.#deps.lease.cache.find(device, this.#needsValues);
+    if (!line.has(device) && hasFacts(event, this.#names)) return event;
+    if (!line.has(device) && known !== undefined) return this.#attach(event, known);
+    if (id === undefined) void this.#pass(line, event, false, (one) => keyed.take(taken.key, one));
+    else void this.#ready.then(() => this.#deps.lease.cache.prepare(device, this.#needsValues));
+    return undefined;
+  }
+
+  /** Runs the actions for an output. One without an event, or of an earlier version, gets the present facts. If those cannot be read, only the actions that need them fail. */
+  runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
+    const line = this.#lines[2];
+    if (line.isEmpty && hasFacts(output, this.#names)) return run(output);
+    const device = this.#findDevice(output) ?? findDevice();
+    const running = device === undefined ? run(output) : this.#passAs(device, line, { message: output, isAwaited: true }, run);
+    return running?.catch(() => (this.#isClosed ? undefined : run(output)));
+  }
+
+  /** The same for an acknowledged event that a rule without state has kept. It waits as long as the rule runs. */
+  runKept(event: RuleMessage, run: RunActions): Promise<void> | undefined {
+    const device = this.#findDevice(event);
+    if (device === undefined) return run(event);
+    return this.#passAs(device, this.#lines[2], { message: event, isAwaited: true }, run)?.catch(async () => {
+      if (!this.#isClosed) await sleep(this.#deps.clock, retryMs);
+      if (!this.#isClosed) await this.runKept(event, run);
+    });
+  }
+
+  /** Waits up to this time for the events, and drops the rest. */
+  async drain(waitMs: number): Promise<void> {
+    const { clock } = this.#deps;
+    const isEmpty = (): boolean => this.#lines.every((line) => line.isEmpty);
+    await waitUntil(clock, waitMs, isEmpty, (check) => every(clock, 10, check));
+    for (const line of this.#lines.slice(0, 2)) line.drop();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const line of this.#lines) line.drop();
+    void this.#follow([]);
+    this.#deps.lease.close();
+  }
+
+  #findDevice({ topic }: RuleMessage): string | undefined {
+    return findTopicDevice(this.#name, topic);
+  }
+
+  #pass<Message extends RuleMessage>(
+    line: FactsLine,
+    message: Message,
+    isAwaited: boolean,
+    next: Next<Message>,
+  ): void | Promise<void> {
+    const device = this.#findDevice(message);
+    if (device === undefined) return next(message);
+    // The subscription to the reports may get this one later.
+    if (this.#needsValues && line === this.#lines[0]) this.#onReport(device, message);
+    return this.#passAs(device, line, { message, isAwaited }, next);
+  }
+
+  #passAs<Message extends RuleMessage>(
+    device: string,
+    line: FactsLine,
+    { message, isAwaited }: { readonly message: Message; readonly isAwaited: boolean },
+    next: Next<Message>,
+  ): Promise<void> | undefined {
+    const isComplete = hasFacts(message, this.#names);
+    if (isComplete && !line.has(device)) return next(message) ?? undefined;
+    const known = this.#deps.lease.cache.find(device, this.#needsValues);
+    if (known !== undefined && !line.has(device)) return next(this.#attach(message, known)) ?? undefined;
+    const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
+    return line.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
+  }
+
+  #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
+    return { ...message, facts: { ...toFacts(known, this.#names, message), ...message.facts } };
+  }
+
+  #onReport(device: string | undefined, { topic, value }: RuleMessage): void {
+    if (device !== undefined && topic.endsWith(reportEnd)) this.#deps.lease.cache.onReport(device, value);
+  }
+
+  /** A device can report through any node, so each node of the rule hears all reports. */
+  async #follow(patterns: readonly string[]): Promise<void> {
+    const { bus, logger, lease } = this.#deps;
+    if (patterns.join('\n') !== this.#followed) {
+      this.#followed = patterns.join('\n');
+      this.#reports?.stop();
+      if (this.#reports !== undefined) lease.cache.forgetValues();
+      const doubt = (): void => lease.cache.doubt();
+      const options = { id: `rule ${this.#name} reports`, onGap: doubt, onDropped: doubt };
+      const take = (event: BusEvent): void => this.#onReport(this.#findDevice(event), event);
+      this.#reports = patterns.length === 0 ? undefined : bus.subscribe(patterns, take, options);
+    }
+    await this.#reports?.ready({ scope: 'cluster' }).catch((error: unknown) => {
+      logger.debug('not all nodes know yet that a rule follows reports', { rule: this.#name, error });
+    });
+  }
+}

@@ -1,0 +1,70 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { silentLogger } from '../../../core/logger.js';
+import { hasFields } from '../../../core/value-paths.js';
+import type { LastValue } from '../../devices/api/device-facts.js';
+import { toName } from '../../devices/api/device-names.js';
+import { DeviceCache } from '../facts/device-cache.js';
+import { factTypes, findTopicDevice, reportEnd } from '../facts/fact-names.js';
+import { findReportMs, mergeValues, reportToValues } from '../facts/known-device.js';
+import type { FactsLease } from '../facts/rule-facts.js';
+import type { TrialDevice } from '../rule-view.js';
+
+const devicesMax = 1000;
+const cacheBytesMax = 16 * 2 ** 20;
+
+/** Checks the devices of a request or of flags. Throws `invalid-options` or `invalid-value`. */
+export function readTrialDevices(given: unknown = {}): ReadonlyMap<string, TrialDevice> {
+  const example = '{"boiler/b1": {"settings": {"limit": 90}}}';
+  if (!hasFields(given) || Object.keys(given).length > devicesMax) {
+    throw new ClusterError('invalid-options', `devices: give at most ${devicesMax} by name, as in ${example}`);
+  }
+  return new Map(Object.entries(given).map(([name, device]) => [toName(name), readDevice(name, device)]));
+}
+
+/** The directory of a trial. */
+export interface TrialFacts extends FactsLease {
+  /** Keeps the values of a report, also before a rule asks for its device. */
+  onEvent(topic: string, value: unknown): void;
+}
+
+/** It has only the given devices. A trial never reads the real directory. */
+export function createTrialFacts(clock: Clock, devices: ReadonlyMap<string, TrialDevice> = new Map()): TrialFacts {
+  const reported = new Map<string, readonly LastValue[]>();
+  const valuesOf = (name: string): readonly LastValue[] =>
+    reported.get(name) ?? reportToValues({ properties: devices.get(name)?.latest }, 0);
+  const cache = new DeviceCache({
+    clock,
+    logger: silentLogger,
+    findBytesMax: () => cacheBytesMax,
+    readDevice: async (name) => {
+      const { labels = {}, settings = {}, wanted = {} } = devices.get(name) ?? {};
+      return { state: 'unknown', labels, settings, wanted: { values: wanted } };
+    },
+    readValues: async (name) => valuesOf(name),
+  });
+  const onEvent: TrialFacts['onEvent'] = (topic, value) => {
+    const name = topic.endsWith(reportEnd) ? findTopicDevice('', topic) : undefined;
+    if (name === undefined) return;
+    reported.set(name, mergeValues(valuesOf(name), reportToValues(value, findReportMs(value, clock.wallMs()))));
+  };
+  return { cache, onEvent, ready: async () => undefined, close: () => undefined };
+}
+
+function readDevice(name: string, given: unknown): TrialDevice {
+  const known = Object.keys(factTypes);
+  const refuse = (what: string): ClusterError => new ClusterError('invalid-options', `device ${name}: give ${what}`);
+  if (!hasFields(given) || Object.keys(given).some((part) => !known.includes(part))) {
+    throw refuse(`an object with some of ${known.join(', ')}, as in {"settings": {"limit": 90}}`);
+  }
+  const read = (part: string): Readonly<Record<string, unknown>> => {
+    const fields = given[part] ?? {};
+    if (hasFields(fields)) return fields;
+    throw refuse(`${part} as an object`);
+  };
+  const labels = Object.entries(read('labels')).map(([label, text]) => {
+    if (typeof text === 'string') return [label, text] as const;
+    throw refuse(`the label ${label} as a text`);
+  });
+  return { labels: Object.fromEntries(labels), settings: read('settings'), wanted: read('wanted'), latest: read('latest') };
+}
