@@ -13,13 +13,8 @@ export interface Mistake {
  */
 export function explainMistake(text: string, error: TypeCheckResult['error'], names: readonly string[]): Mistake {
   const [code, summary, offset] = [error?.code, error?.summary ?? 'something else', error?.range?.start ?? 0];
-  const ofDevice = /\bdevice\.(labels|settings|wanted|latest)\b/.exec(withoutTexts(text));
-  if (ofDevice !== null && /^(?:Cannot index|Unknown variable: device)/.test(summary)) {
-    return { offset: ofDevice.index, expected: `${ofDevice[1]} without "device." before it`, found: ofDevice[0] };
-  }
-  if (code === 'no_such_overload' && textWithNumber.test(summary) && /\blabels\b/.test(text)) {
-    return { offset, expected: 'double(…) around a label that is used as a number', found: summary };
-  }
+  const ofFacts = findFactsMistake(text, offset, summary);
+  if (ofFacts !== undefined) return ofFacts;
   if (code === 'unknown_variable') return nameMistake(text, offset, summary, names);
   if (code === 'no_such_overload' && /string \+|\+ string/.test(summary)) {
     return { offset, expected: 'string(…) around a number that is added to a text', found: summary };
@@ -55,6 +50,17 @@ export function findDate(text: string): Mistake | undefined {
   const [date] = match;
   const expected = `a date as timestamp("${date}T00:00:00Z"), or as a text with quotes of its own: '"${date}"'`;
   return { offset: match.index, expected, found: date };
+}
+
+function findFactsMistake(text: string, offset: number, summary: string): Mistake | undefined {
+  const ofDevice = /\bdevice\.(labels|settings|wanted|latest)\b/.exec(withoutTexts(text));
+  if (ofDevice !== null && /^(?:Cannot index|Unknown variable: device)/.test(summary)) {
+    return { offset: ofDevice.index, expected: `${ofDevice[1]} without "device." before it`, found: ofDevice[0] };
+  }
+  if (textWithNumber.test(summary) && /\blabels\b/.test(text)) {
+    return { offset, expected: 'double(…) around a label that is used as a number', found: summary };
+  }
+  return undefined;
 }
 
 function nameMistake(text: string, offset: number, summary: string, names: readonly string[]): Mistake {

@@ -10,7 +10,7 @@ import { KeptTerminal } from './cli-fixture.js';
 const rule = 'name: r\nfrom: /in/{id}\neach: id\nwith: { row: { table: t.csv, key: id } }\nalarm: { silent: 50ms }';
 
 describe('scalebus alarm', () => {
-  it('lists, acknowledges and clears the alarm of a device that was added to a table', async () => {
+  it('lists, acknowledges, mutes and clears the alarm of a device that was added to a table', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-alarm-'));
     const node = createNode({ name: 'n', port: 0, seeds: [], logger: false });
     await node.start();
@@ -30,6 +30,12 @@ describe('scalebus alarm', () => {
       assert.match(await run(0, 'ls'), /küche {2}warning .*unseen/);
       assert.match(await run(0, 'ack', 'r', 'küche', '--by', 'ann'), /seen by ann/);
       assert.match(await run(3, 'ack', 'r', 'hall'), /no alarm for the key hall/);
+      const [id = ''] = /[\da-f]{12}/.exec(await run(0, 'mute', '--rule', 'r', '--for', '2h', '--note', 'pipes')) ?? [];
+      assert.match(await run(0, 'mutes'), /rule r {2}from .* until .* pipes/);
+      assert.match(await run(0, 'ls'), /muted until/);
+      assert.match(await run(2, 'mute', '--rule', 'r', '--until', '5'), /--until needs a date/);
+      await run(0, 'unmute', id);
+      assert.equal(await run(0, 'mutes'), 'no alarm is muted');
       const cleared = await run(0, 'clear', 'r', 'küche', '--note', 'sold', '--json');
       assert.match(cleared, /"active":false.*"note":"sold"/);
       // The terminal has no variable USER.

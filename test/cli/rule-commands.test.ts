@@ -39,6 +39,17 @@ describe('scalebus rule', () => {
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-rule-'))));
   after(() => rmSync(folder, { recursive: true }));
 
+  it('gives a trial the settings of a device', async () => {
+    const file = save(findAllBlocks('docs/guide/rule-devices.md')[0]?.text ?? '');
+    const event = ['--event', '/device/boiler/b1/message/property/report {"properties":{"temperature":85}}'];
+    assert.match(await run(0, 'try', file, ...event), /"change":"raised"/);
+    assert.match(
+      await run(0, 'try', file, '--device', 'boiler/b1 {"settings":{"limit":"90"}}', ...event),
+      /in 1 = held 1/,
+    );
+    assert.match(await run(2, 'try', file, '--device', 'boiler/b1'), /--device needs a name and JSON/);
+  });
+
   for (const [what, content] of Object.entries(readable)) {
     it(`reads a file with ${what}, and so does a node`, async () => {
       assert.match(

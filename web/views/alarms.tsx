@@ -38,6 +38,11 @@ export function Alarms({ session }: ViewProps): VNode {
                 ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
                 ['Value', ({ value }) => <Value of={value} />, 'wide'],
                 [
+                  'Calls',
+                  ({ muted, escalation }) =>
+                    muted ? `muted until ${timeToText(muted.untilMs)}` : escalation ? `escalation ${escalation}` : '',
+                ],
+                [
                   'Acknowledged',
                   ({ seen, by = 'somebody', note = '' }) => (seen ? `by ${by}${note && `: ${note}`}` : 'not yet'),
                 ],

@@ -36,7 +36,7 @@ function Box({ box, tone }: { box: FlowBox; tone: string }): VNode {
           <Text of={box.name === undefined ? box.kind : `${box.kind}: ${box.name}`} />
         </b>
         {box.steps === undefined && <Code of={box.text} />}
-        {(['if', 'forEach', 'retry'] as const).map(
+        {(['after', 'if', 'forEach', 'retry'] as const).map(
           (name) =>
             box[name] !== undefined && (
               <small key={name}>

@@ -16,6 +16,7 @@ import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-stat
 import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from './cluster/rule-answers.js';
 import { alarmToLine } from './commands/alarm-lines.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
+import { muteOperations } from './mutes/mute-operations.js';
 import type { RuleActivity } from './rule-view.js';
 import { listInScope, toScopedRequest } from './scoped-alarms.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
@@ -183,7 +184,10 @@ export const operations = [
       events: required('a list of { topic, value, atMs }', unchecked<TrialRequest['events']>()),
       waitMs: optional('time that passes after the last event, such as 10m', duration({ least: 0 })),
       answers: optional('the results of named steps', unchecked<Readonly<Record<string, unknown>>>()),
-      devices: optional('labels, settings, wanted and latest, by product/id', unchecked<TrialRequest['devices']>()),
+      devices: optional(
+        'labels, settings, wanted and latest, by product/id',
+        unchecked<NonNullable<TrialRequest['devices']>>(),
+      ),
     }),
     wire: defineWire(rules, 'try', call<TrialRequest, TrialResult>(idempotent)),
     http: 'POST /api/rules/try',
@@ -208,7 +212,7 @@ export const operations = [
       return commit(request, apply, toSources(input, request.caller));
     },
   }),
-  defineGroup('alarm', 'list, acknowledge and clear the alarms of rules'),
+  defineGroup('alarm', 'list, acknowledge, clear and mute the alarms of rules'),
   defineOperation({
     summary: 'list the active alarms',
     input: fields({ rule: optional('only this rule'), ...page }),
@@ -235,7 +239,7 @@ export const operations = [
   }),
   defineOperation({
     ...changeAlarm,
-    summary: 'mark an alarm as seen, which ends its repetitions',
+    summary: 'mark an alarm as seen, which ends its repetitions and escalations',
     wire: acknowledge,
     tenants: alarmOfTenant,
     answer: (input, request) => changeInScope(acknowledge, input, request),
@@ -253,6 +257,7 @@ export const operations = [
     http: 'POST /api/alarms/clear',
     cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),
+  ...muteOperations,
 ];
 
 /** The service of every node that has rules or a registry. */

@@ -257,6 +257,18 @@ export const stepFields = fields(
 
 const stepList = list(stepFields, { single: true });
 
+/** An item of `escalate`. */
+export const escalationFields = fields(
+  {
+    /** The step runs when nobody has acknowledged the alarm for this time since its raise. */
+    after: required(
+      duration({ bare: 'refused', least: '1s', most: '30d', expected: 'the time since the raise, such as 15m' }),
+    ),
+    ...stepFields.shape,
+  },
+  { expected: 'a step with a time, such as { after: 15m, to: /page }' },
+);
+
 /** What `window` takes. */
 export const windowWhat = 'a window: 5m, { size: 1h, every: 5m }, { count: 20 } or { idle: 30s, max: 10m }';
 
@@ -375,6 +387,11 @@ export const ruleFields = fields(
     having: condition('a condition, such as samples >= 3'),
     /** Raises and clears an alarm. */
     alarm: alarmFields,
+    /** Up to 10 steps, each with the time `after` which it runs for an alarm that nobody acknowledges. */
+    escalate: having(
+      lazy(() => list(escalationFields, { single: true })),
+      { expected: 'a list of steps with times, such as [{ after: 15m, to: /page }]' },
+    ),
     ...actionFields,
     /** An expression that gives the key of what is published. @defaultValue `each` */
     key: expression('an expression that gives a text'),

@@ -143,8 +143,8 @@ export class RuleReader {
     if (!weight.add(baseBytes + bytesPerCharacter * textOf(rule).length + later.heapBytes)) return undefined;
     yield* later.finish();
     const hasProgramFilter = usesProgramFilter(unplanned, field);
-    const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter));
-    const read = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasEach && memory.role !== undefined };
+    const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter), flow.escalateMs);
+    const read = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasKeys(memory) };
     return {
       ...memory,
       name,
@@ -243,6 +243,10 @@ function takeRoom(rule: FileField, weight: RuleWeight, patterns: readonly string
   }
   rule.refuse(patternsAdvice, String(count));
   return false;
+}
+
+function hasKeys({ each, role }: RuleMemory): boolean {
+  return each !== undefined && role !== undefined;
 }
 
 function usualKeyOf(hasEach: boolean): RuleValue<string> | undefined {

@@ -141,8 +141,7 @@ export class RunningRule {
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#judge = createJudge(next, joins, this.#gate?.use(next));
     this.#useForWaiting(next, joins, run);
-    if (next.facts.names.length > 0) this.#facts ??= this.#createFacts();
-    this.#facts?.use(next, hasSameTopics(old, next));
+    this.#useFacts(old, next);
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
@@ -195,6 +194,11 @@ export class RunningRule {
     return must(this.#deps.host, 'a host for a rule with state');
   }
 
+  #useFacts(old: CompiledRule, next: CompiledRule): void {
+    if (next.facts.names.length > 0) this.#facts ??= this.#createFacts();
+    this.#facts?.use(next, hasSameTopics(old, next));
+  }
+
   #createFacts(): RuleFacts {
     const lease = must(this.#host().openFacts?.(this.#share), 'a host that knows devices');
     return new RuleFacts({ ...this.#deps, monitor: this.monitor, share: this.#share, lease, isFull: this.#isFull });
@@ -227,12 +231,13 @@ export class RunningRule {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
     const strict = role.strict ?? this.#createOutputs !== undefined;
-    const deps = { ...this.#toParts(cluster), joins, outputPacer: this.#gate?.outputPacer };
+    const findMute = cluster?.mutes?.finderFor(plan.name, (state) => this.#removed.findName(state));
+    const deps = { ...this.#toParts(cluster), joins, findMute, outputPacer: this.#gate?.outputPacer };
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
-      if (notes !== undefined && this.rule.plan.alarm !== undefined && isAlarm(message.output)) {
-        noteAlarm(notes, this.#removed, message.output, message);
-      }
+      const alarm = this.rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;
+      if (notes !== undefined && alarm !== undefined) noteAlarm(notes, this.#removed, alarm, message);
+      if (alarm?.muted !== undefined) return undefined;
       if (this.#facts === undefined) return this.#run(message);
       return this.#facts.runOutput(message, this.#run, () => this.#removed.findName({ key: stateKeyOf(message) }));
     };
@@ -368,7 +373,9 @@ export class RunningRule {
   };
 
   readonly #complete: Take = (event, id, isOwn) =>
-    this.#facts && !this.#isPaused ? this.#facts.complete(this.#onEvent, event, id, isOwn) : this.#onEvent(event, id, isOwn);
+    this.#facts && !this.#isPaused
+      ? this.#facts.complete(this.#onEvent, event, id, isOwn)
+      : this.#onEvent(event, id, isOwn);
 
   readonly #onEvent: Take = (given, id, isOwn) => {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkRoom('event');
@@ -434,8 +441,9 @@ export class RunningRule {
 
   #toEvent(given: BusEvent & Pick<RuleEvent, 'facts'>): RuleEvent {
     const { topic, value, headers, source, facts } = given;
-    const event = { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
-    return facts === undefined ? event : { ...event, facts };
+    const captures = this.rule.capturesOf(given);
+    if (facts === undefined) return { topic, value, headers, source, captures, variables: undefined };
+    return { topic, value, headers, source, captures, variables: undefined, facts };
   }
 
   /** The bus waits for it too, which limits their number. */

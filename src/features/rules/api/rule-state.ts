@@ -18,7 +18,7 @@ export interface RuleKeyInfo {
   readonly key: string;
   /** What happens if no event comes, and in how many milliseconds. */
   readonly timers: readonly {
-    readonly kind: 'window' | 'for' | 'within' | 'silent' | 'repeat' | 'at';
+    readonly kind: 'window' | 'for' | 'within' | 'silent' | 'repeat' | 'escalate' | 'mute' | 'at';
     readonly remainingMs: number;
   }[];
   /** The open windows, with their aggregates so far. */
@@ -42,7 +42,7 @@ export interface Alarm {
   readonly id: string;
   readonly rule: string;
   readonly key: string;
-  readonly change: 'raised' | 'repeated' | 'severity' | 'seen' | 'cleared';
+  readonly change: 'raised' | 'repeated' | 'escalated' | 'severity' | 'seen' | 'cleared';
   readonly active: boolean;
   /** True after somebody acknowledged it. */
   readonly seen: boolean;
@@ -54,6 +54,12 @@ export interface Alarm {
   readonly value: unknown;
   /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant gives it. */
   readonly tenant?: string;
+  /** How many steps of `escalate` have run. */
+  readonly escalation?: number;
+  /** The mute that holds back its changes, and its end. */
+  readonly muted?: { readonly id: string; readonly untilMs: number };
+  /** It was raised while it was muted, so no action has run for it yet. */
+  readonly unannounced?: true;
   /** Who acknowledged it, or cleared it by hand. */
   readonly by?: string;
   readonly note?: string;
@@ -93,11 +99,55 @@ export interface AlarmRequest {
   readonly note?: string | undefined;
 }
 
+/** Which alarms a mute is for. At least one field is given, and all given ones must match. */
+export interface MuteTarget {
+  readonly rule?: string | undefined;
+  /** `product/id`. */
+  readonly device?: string | undefined;
+  readonly product?: string | undefined;
+  /** `name=value`, spelled exactly as the devices have it. */
+  readonly label?: string | undefined;
+}
+
+/** A maintenance window that somebody asks for. It has either `untilMs` or `forMs`, and ends within a year. */
+export interface MuteRequest extends MuteTarget {
+  /** In milliseconds since 1970. @defaultValue now */
+  readonly fromMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+  /** Its length. */
+  readonly forMs?: number | undefined;
+  /** At most 256 characters. */
+  readonly by?: string | undefined;
+  /** At most 1024 characters. */
+  readonly note?: string | undefined;
+}
+
+/** A maintenance window. Its alarms are raised and listed, but run no action. */
+export interface Mute extends Omit<MuteRequest, 'forMs'> {
+  readonly id: string;
+  readonly fromMs: number;
+  readonly untilMs: number;
+  /** The tenant that has made it. It then holds only for the rules of that tenant. */
+  readonly tenant?: string | undefined;
+}
+
+/** A mute that was made or ended. */
+export interface MuteChange extends Mute {
+  /** Nodes that did not answer. They learn of the change when they can be reached. */
+  readonly missing: readonly string[];
+}
+
 /** The alarms of all rules in the cluster. */
 export interface Alarms {
   list(query?: AlarmQuery): Promise<AlarmPage>;
-  /** Marks an alarm as seen, which ends its repetitions. Rejects with `not-found`. */
+  /** Marks an alarm as seen, which ends its repetitions and escalations. Rejects with `not-found`. */
   acknowledge(request: AlarmRequest): Promise<Alarm>;
   /** Ends an alarm by hand. Rejects with `not-found`. */
   clear(request: AlarmRequest): Promise<Alarm>;
+  /** Mutes alarms for a time. Rejects with `invalid-value`, `not-found` for a label that no device has, and `incompatible` while a node of an earlier release keeps alarms. */
+  mute(request: MuteRequest): Promise<MuteChange>;
+  /** Ends a mute now. Rejects with `not-found`. */
+  unmute(id: string): Promise<MuteChange>;
+  /** The present and planned mutes, by their beginnings. */
+  mutes(): Promise<readonly Mute[]>;
 }

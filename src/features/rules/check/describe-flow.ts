@@ -21,7 +21,7 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
       kind,
       line: document?.placeAt(node.range[0]).line ?? 1,
     };
-    return kind === 'steps' || kind === 'parallel'
+    return kind === 'steps' || kind === 'parallel' || (kind === 'escalate' && !Object.hasOwn(steps, kind))
       ? { ...box, text: '', steps: yield* toList(node, path) }
       : { ...box, text: toLine(node) };
   }
@@ -29,7 +29,10 @@ export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> 
   function* toStep(item: ParsedNode, id: string): Sliced<FlowBox> {
     const kind = present(item, kinds)[0]?.[0] ?? 'select';
     const box = yield* toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`);
-    const lines = present(item, ['name', 'if', 'forEach', 'retry']).map(([name, node]) => [name, toLine(node)]);
+    const lines = present(item, ['name', 'after', 'if', 'forEach', 'retry']).map(([name, node]) => [
+      name,
+      toLine(node),
+    ]);
     const lists: [string, FlowBox[]][] = [];
     for (const [name, node] of present(item, ['else', 'onFailure'])) {
       lists.push([name, yield* toList(node, `${id}.${name}`)]);

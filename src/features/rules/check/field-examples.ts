@@ -16,6 +16,7 @@ export const fieldExamples: Readonly<Record<string, string>> = {
   aggregate: '{ mean: { avg: value.properties.temperature }, samples: count }',
   having: 'samples >= 3',
   alarm: '{ raise: value.properties.temperature > 80, for: 30s }',
+  escalate: '[{ after: 15m, to: /page/shift }, { after: 1h, to: /page/manager }]',
   every: '5s',
   key: 'device',
   select: `{ temperature: value.properties.temperature, unit: '"C"' }`,
@@ -51,6 +52,8 @@ export function findExample(node: ParsedNode | null, offset: number): string | u
     ? findSpelling(String(pair.key.value).replace(/_?ms$/i, ''), Object.keys(fieldExamples))
     : undefined;
   if (pair === undefined || name === undefined) return undefined;
-  const inner = ['steps', 'parallel', 'else', 'onFailure'].includes(name) ? findExample(pair.value, offset) : undefined;
+  const inner = ['steps', 'parallel', 'else', 'onFailure', 'escalate'].includes(name)
+    ? findExample(pair.value, offset)
+    : undefined;
   return inner ?? `${name}: ${fieldExamples[name] ?? ''}`;
 }

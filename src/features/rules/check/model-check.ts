@@ -78,7 +78,7 @@ export class ModelCheck {
 
   *#checkCommands(step: ParsedNode): Sliced<void> {
     if (this.#mustPause(commandSteps)) yield;
-    for (const list of ['steps', 'parallel', 'else', 'onFailure']) {
+    for (const list of ['steps', 'parallel', 'else', 'onFailure', 'escalate']) {
       for (const item of itemsOf(findChild(step, list))) yield* this.#checkCommands(item);
     }
     const [product, field, input] = ['product', 'name', 'input'].map((name) =>

@@ -20,7 +20,9 @@ export interface ReadRule {
 
 /** One line for each part of a rule that runs, but will hardly do what its author means. */
 export function findRuleDoubts(rule: ReadRule): string[] {
-  return [...findSharedKey(rule), ...findEndlessAlarm(rule), ...findQuotedSettings(rule)].map((text) => `rule ${rule.plan.name}: ${text}`);
+  return [...findSharedKey(rule), ...findEndlessAlarm(rule), ...findQuotedSettings(rule)].map(
+    (text) => `rule ${rule.plan.name}: ${text}`,
+  );
 }
 
 /** An id is unique only within its product. */
@@ -62,12 +64,15 @@ function findEndlessAlarm(rule: ReadRule): string[] {
 /** A setting that spells a number is a number, and so equals no text. */
 function findQuotedSettings({ node, expressions }: ReadRule): string[] {
   if (node === undefined || !expressions.usedFacts.includes('settings')) return [];
-  const comparisons = scalarsOf(node).flatMap((one) => [
-    ...textOf(one).matchAll(/(?<![\w.])(settings\.\w+) *[=!]= *["']([^"']{1,40})["']/g),
-  ]);
+  const comparisons = scalarsOf(node).flatMap((one) =>
+    Array.from(textOf(one).matchAll(/(?<![\w.])(settings\.\w+) *[=!]= *["']([^"']{1,40})["']/g)),
+  );
   return comparisons
     .filter(([, , text = '']) => typeof textToValue(text) !== 'string')
-    .map(([, name, text]) => `${name} never equals the text "${text}", because such a setting gets its type; leave out the quotes`);
+    .map(
+      ([, name, text]) =>
+        `${name} never equals the text "${text}", because such a setting gets its type; leave out the quotes`,
+    );
 }
 
 function parse({ expressions }: ReadRule, field: ParsedNode): ASTNode {

@@ -5,6 +5,8 @@ import { findText, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
+import { ask } from '../../../host/operations/ask-nodes.js';
+import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.js';
 import { type AlarmWish, peersContract } from './peers-contract.js';
 
 type AlarmsNode = Parameters<typeof clusterAlarms>[0];
@@ -26,6 +28,16 @@ const movingPauses: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 
 /** The alarms of the cluster, for any running node. It needs no rule of its own. Without `parts`, a list does not wait for keys that move. */
 export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
+  return {
+    ...activeAlarms(node),
+    mute: (request) => ask(node.rpc, muteWire, request, {}),
+    unmute: (id) => ask(node.rpc, unmuteWire, { id }, {}),
+    mutes: () => ask(node.rpc, mutesWire, {}, {}),
+  };
+}
+
+/** The part of them that is not about mutes. */
+export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowledge' | 'clear'> {
   return {
     list: async (query) => list(node, readQuery(query)),
     acknowledge: async (request) => change(node, readWish('acknowledge', request)),

@@ -6,8 +6,7 @@ import { hostOf, perNode } from '../../../host/host-of.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { findStateName, type LastValue, readWholeInfo } from '../../devices/api/device-facts.js';
 import { devicesOf } from '../../devices/api/directory.js';
-import { DeviceCache } from '../facts/device-cache.js';
-import type { FactsLease } from '../facts/rule-facts.js';
+import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
 import type { TenantShare } from '../share/tenant-share.js';
 
 /** Created with the first rule of a node that reads its device. */

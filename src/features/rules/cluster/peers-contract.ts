@@ -1,4 +1,5 @@
 import { call, defineService } from '../../../cluster/rpc/contract.js';
+import type { MuteRecord } from '../mutes/mute-table.js';
 import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmQuery, AlarmRequest } from '../api/rule-state.js';
 
@@ -14,5 +15,10 @@ export const peersContract = defineService('scalebus.rule-state', {
     /** `mayCut`: the caller knows `OwnAlarms.isCut`. An earlier release does not. */
     alarms: call<AlarmQuery & { readonly mayCut?: boolean }, readonly OwnAlarms[]>({ idempotent: true }),
     change: call<AlarmWish, Alarm>(),
+    /** A page of the mutes; `undefined` if they have this digest. An earlier release lacks it and the next method. */
+    readMutes: call<{ readonly after: string; readonly digest?: number }, readonly MuteRecord[] | undefined>({
+      idempotent: true,
+    }),
+    tellMutes: call<readonly MuteRecord[]>({ idempotent: true }),
   },
 });

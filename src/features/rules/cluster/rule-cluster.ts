@@ -6,8 +6,9 @@ import type { KeyedRule } from '../state/keyed-rule.js';
 import { type OwnAlarms, PageSize } from '../state/own-alarms.js';
 import type { RuleCluster } from '../state/rule-host.js';
 import type { HostNode } from '../../../host/host-node.js';
+import { SharedMutes } from '../mutes/shared-mutes.js';
 import { alarmsContract } from '../operations.js';
-import { clusterAlarms, readQuery, readWish } from './cluster-alarms.js';
+import { activeAlarms, readQuery, readWish } from './cluster-alarms.js';
 import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
 import { PeerQuestions } from './peer-questions.js';
 import { peersContract } from './peers-contract.js';
@@ -23,9 +24,15 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   const { parts, rpc } = node;
   const placement = await placementOf(node);
   const alarmRules = (): Map<string, KeyedRule> => new Map([...runners].flatMap((runner) => runner.alarmRules()));
+  const mutes = new SharedMutes(node, (names) => {
+    const rules = alarmRules();
+    for (const { state } of names.flatMap((name) => rules.get(name) ?? [])) state.reload(state.store.machine.plan);
+  });
   rpc.register(
     peersContract,
     {
+      readMutes: (wish) => mutes.read(wish),
+      tellMutes: (records) => mutes.take(records),
       clock: () => parts.clock.wallMs(),
       alarms: async (given) => {
         const query = readQuery(given);
@@ -45,7 +52,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     },
     { id: 'node', tags: { [holdsTag]: '1' } },
   );
-  rpc.register(alarmsContract, { ...clusterAlarms(node) }, { id: 'node' });
+  rpc.register(alarmsContract, { ...activeAlarms(node) }, { id: 'node' });
   const clocks = new PeerClocks(node);
   const questions = new PeerQuestions(node, placement);
   // Rules with state read these clocks, so they stop first.
@@ -54,7 +61,9 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     await Promise.all(withState.map((runner) => runner.stop()));
     clocks.stop();
     questions.stop();
+    mutes.stop();
   });
+  await mutes.start();
   return {
     placement,
     slots,
@@ -62,6 +71,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     aheadOf: (clockId) => clocks.aheadOf(clockId),
     hasOldNodes: () => clocks.oldNodes.size > 0,
     questions,
+    mutes: mutes.table,
   };
 }
 

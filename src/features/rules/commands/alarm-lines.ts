@@ -1,15 +1,28 @@
 import pc from 'picocolors';
 import { timeToText } from '../../../core/date-text.js';
 import { toJson } from '../../../core/plain-json.js';
-import type { Alarm } from '../api/rule-state.js';
+import type { Alarm, Mute } from '../api/rule-state.js';
 import { escapeControls } from '../../../core/log-text.js';
 
 /** An alarm for a person. */
-export function alarmToLine({ rule, key, severity, active, seen, by, raisedMs, value }: Alarm): string {
+export function alarmToLine(alarm: Alarm): string {
+  const { rule, key, severity, active, seen, by, raisedMs, value, escalation, muted } = alarm;
   const state = active ? (seen ? 'seen' : pc.red('unseen')) : 'cleared';
   const who = by === undefined ? '' : ` by ${escapeControls(by)}`;
   const since = `since ${timeToText(raisedMs)}`;
-  return [`${pc.cyan(rule)} ${escapeControls(key)}`, severity, state + who, since, toJson(value).slice(0, 200)].join(
-    '  ',
-  );
+  const notes = [
+    escalation && `escalation ${escalation}`,
+    active && muted && `muted until ${timeToText(muted.untilMs)}`,
+  ];
+  const head = [`${pc.cyan(rule)} ${escapeControls(key)}`, severity, state + who];
+  return [...head, ...notes.filter(Boolean), since, toJson(value).slice(0, 200)].join('  ');
+}
+
+/** A mute for a person. */
+export function muteToLine(mute: Mute): string {
+  const { id, fromMs, untilMs, by, note } = mute;
+  const names = (['tenant', 'rule', 'device', 'product', 'label'] as const).filter((name) => mute[name] !== undefined);
+  const target = names.map((name) => `${name} ${mute[name]}`).join(', ');
+  const parts = [target, `from ${timeToText(fromMs)} until ${timeToText(untilMs)}`, by && `by ${by}`, note];
+  return `${pc.cyan(id)}  ${escapeControls(parts.filter(Boolean).join('  '))}`;
 }

@@ -71,7 +71,7 @@ function describe(activity: RuleActivity): string {
 }
 
 function boxToLines(box: FlowBox): string[] {
-  const notes = (['name', 'forEach', 'if', 'retry'] as const).flatMap((name) =>
+  const notes = (['name', 'after', 'forEach', 'if', 'retry'] as const).flatMap((name) =>
     box[name] === undefined ? [] : [`[${name} ${box[name]}]`],
   );
   const inner = [

@@ -23,7 +23,11 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
         duration({ least: 0, bare: 'refused' }),
       ),
       answers: flag('--answer <STEP=VALUE>', 'result of a named step; can be repeated', pairs('answer')),
-      device: flag('--device <DEVICE>', 'product/id, a space, and JSON with its labels, settings, wanted or latest; can be repeated', repeated),
+      device: flag(
+        '--device <DEVICE>',
+        'product/id, a space, and JSON with its labels, settings, wanted or latest; can be repeated',
+        repeated,
+      ),
       load: flag('--load <FILE>', 'JavaScript module with steps and functions; can be repeated', repeated),
       product: flag('--product <FILE>', 'product whose names the rules must use; can be repeated', repeated),
       json,

@@ -93,7 +93,10 @@ function readEventFlag(text: string, toValue: (text: string | undefined) => unkn
 function readDeviceFlag(text: string, toValue: (text: string) => unknown): readonly [string, unknown] {
   const [, name, rest] = /^([^{]+?)\s+(\{.*)$/s.exec(text.trim()) ?? [];
   if (name !== undefined && rest !== undefined) return [name, toValue(rest)];
-  throw new ClusterError('invalid-options', `--device needs a name and JSON, as in 'boiler/b1 {"settings":{"limit":90}}'`);
+  throw new ClusterError(
+    'invalid-options',
+    `--device needs a name and JSON, as in 'boiler/b1 {"settings":{"limit":90}}'`,
+  );
 }
 
 async function readReplay(file: string): Promise<TrialEvent[]> {

@@ -4,9 +4,18 @@ import { readField } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { copyText } from '../../../core/text.js';
 import { sleep } from '../../../core/time/waiting.js';
+import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
-import { findReportMs, type KnownDevice, mergeValues, type ReadDevice, reportToValues, toKnown, weighKnown } from './known-device.js';
+import {
+  findReportMs,
+  type KnownDevice,
+  mergeValues,
+  type ReadDevice,
+  reportToValues,
+  toKnown,
+  weighKnown,
+} from './known-device.js';
 
 /** The directory of devices. Each promise MUST settle in a limited time. */
 export interface FactsSource {
@@ -23,12 +32,22 @@ export interface DeviceCacheDeps extends FactsSource {
   readonly account?: MemoryAccount | undefined;
 }
 
+/** The use of a cache by one rule. */
+export interface FactsLease {
+  readonly cache: DeviceCache;
+  /** Resolves when the cache hears of all later changes. It never rejects. */
+  ready(): Promise<void>;
+  close(): void;
+}
+
 interface Entry {
   known: KnownDevice;
   bytes: number;
   /** The state and the node after the last change that was announced. */
   place: string;
   version: number;
+  /** The wanted values can change in one write with the connection. */
+  readonly wantedVersion: unknown;
   /** Its entry in the directory has changed since it was read. */
   isOutdated: boolean;
   /** When its reading began. */
@@ -38,7 +57,7 @@ interface Entry {
 
 /** What is heard of a device while it is read. */
 interface Reading {
-  hasChanged: boolean;
+  changeCount: number;
   values: readonly LastValue[];
 }
 
@@ -50,6 +69,7 @@ const readsMax = 3;
 /** A change can be lost without any sign. */
 const trustMs = 3_600_000;
 const entryBytes = 300;
+const takenMax = 2048;
 
 /** The devices that the rules of one owner have read on this node. It follows their changes, so that an event needs no call. */
 export class DeviceCache {
@@ -59,6 +79,9 @@ export class DeviceCache {
   readonly #readings = new Map<string, Reading & { readonly end: Promise<KnownDevice> }>();
   /** The waiting events limit their number. */
   readonly #turns = new BoundedQueue<() => void>(2 ** 30);
+  /** The time and device of each report that was taken. Each rule hands it over, and a tenant chooses their number. */
+  #taken = new WeakMap<object, string>();
+  #takenCount = 0;
   #runningCount = 0;
   #bytes = 0;
   #doubtCount = 0;
@@ -77,10 +100,10 @@ export class DeviceCache {
     return entry.known;
   }
 
-  /** Reads a device, or joins its reading. Rejects while the directory is out of reach. */
-  async load(name: string, needsValues: boolean): Promise<KnownDevice> {
+  /** Reads a device, or joins its reading. It asks the directory only after `ready`, and rejects while that is out of reach. */
+  async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
     for (;;) {
-      const known = await (this.#readings.get(name)?.end ?? this.#begin(copyText(name), needsValues));
+      const known = await (this.#readings.get(name)?.end ?? this.#begin(copyText(name), needsValues, ready));
       if (!needsValues || known.values !== undefined) return known;
     }
   }
@@ -99,13 +122,14 @@ export class DeviceCache {
    */
   onState(name: string, event: unknown): void {
     const reading = this.#readings.get(name);
-    if (reading !== undefined) reading.hasChanged = true;
+    if (reading !== undefined) reading.changeCount += 1;
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
     const [place, version] = [toPlace(event), Number(readField(event, 'version'))];
-    // It may have been removed, together with its values.
-    if (readField(event, 'state') === 'unknown') return this.#delete(name);
-    entry.isOutdated ||= place === entry.place || !(version > entry.version);
+    // A device that was seen and is unknown now may have been removed, together with its values.
+    if (readField(event, 'state') === 'unknown' && place !== entry.place) return this.#delete(name);
+    const hasOtherWanted = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
+    entry.isOutdated ||= place === entry.place || hasOtherWanted || !(version > entry.version);
     [entry.place, entry.version] = [place, version];
   }
 
@@ -113,7 +137,13 @@ export class DeviceCache {
   onReport(name: string, report: unknown): void {
     const [entry, reading] = [this.#entries.get(name), this.#readings.get(name)];
     if ((entry?.known.values ?? reading) === undefined) return;
-    const values = reportToValues(report, findReportMs(report, this.#deps.clock.wallMs()));
+    const timeMs = findReportMs(report, this.#deps.clock.wallMs());
+    if (!hasFields(report) || this.#taken.get(report) === `${timeMs} ${name}`) return;
+    // A large weak map makes the garbage collector pause for long.
+    this.#takenCount += 1;
+    if (this.#takenCount % takenMax === 0) this.#taken = new WeakMap();
+    this.#taken.set(report, `${timeMs} ${name}`);
+    const values = reportToValues(report, timeMs);
     if (reading !== undefined) reading.values = mergeValues(reading.values, values);
     if (entry?.known.values === undefined) return;
     this.#change(name, entry, { ...entry.known, values: mergeValues(entry.known.values, values) });
@@ -139,9 +169,10 @@ export class DeviceCache {
     return doubtCount !== this.#doubtCount || this.#deps.clock.now() - readAt > trustMs;
   }
 
-  #begin(name: string, needsValues: boolean): Promise<KnownDevice> {
-    const reading: Reading = { hasChanged: false, values: [] };
-    const end = this.#inTurn(() => this.#read(name, reading, needsValues)).finally(() => this.#readings.delete(name));
+  #begin(name: string, needsValues: boolean, ready: Promise<unknown> | undefined): Promise<KnownDevice> {
+    const reading: Reading = { changeCount: 0, values: [] };
+    const read = (): Promise<KnownDevice> => Promise.resolve(ready).then(() => this.#read(name, reading, needsValues));
+    const end = this.#inTurn(read).finally(() => this.#readings.delete(name));
     this.#readings.set(name, Object.assign(reading, { end }));
     return end;
   }
@@ -169,14 +200,15 @@ export class DeviceCache {
     const mustRead = before === undefined || followed === undefined ? needsValues : this.#isInDoubt(before);
     const stored = mustRead ? await deps.readValues(name) : undefined;
     for (let reads = 1; ; reads += 1) {
-      reading.hasChanged = false;
+      const { changeCount } = reading;
       const device = await deps.readDevice(name);
-      const isOutdated: boolean = reading.hasChanged;
+      const isOutdated = reading.changeCount !== changeCount;
       if (isOutdated && reads < readsMax) continue;
       const base = stored === undefined ? followed : mergeValues(followed ?? [], stored);
       const known = toKnown(device, base && mergeValues(base, reading.values));
       if (this.#isClosed || valuesCount !== this.#valuesCount) return known;
-      const entry = { ...begin, known, bytes: 0, place: toPlace(device), version: 0, isOutdated };
+      const wantedVersion = device.wanted?.version;
+      const entry = { ...begin, known, bytes: 0, place: toPlace(device), version: 0, wantedVersion, isOutdated };
       this.#delete(name);
       this.#entries.set(name, entry);
       this.#change(name, entry, known);

@@ -1,4 +1,4 @@
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import type { TopicPattern } from '../../../core/topic.js';
 import { findCapturedName } from '../../devices/api/device-facts.js';
 import type { RuleMessage } from '../api.js';
@@ -14,8 +14,13 @@ export const factTypes: Readonly<Record<string, string>> = {
 /** The beginning of a device's topic: the tenant, the prefix of an edge, the product and the id. */
 const deviceStart = /^(?:\/\$tenant\/([^/]+))?((?:\/[^/]+)*?)\/device\/([^/]+)\/([^/]+)/;
 
+/** The usual case: nothing in the names is escaped, and the product is not that of a tenant. */
+const plainStart = /^\/device\/(?!tenant--)([\w.:-]+\/[\w.:-]+)(?:\/|$)/;
+
 /** The name in the cluster of the device that a topic belongs to. The rule of a tenant gets only devices of that tenant, whatever the topic says. */
 export function findTopicDevice(rule: string, topic: string): string | undefined {
+  const plain = plainStart.exec(topic)?.[1];
+  if (plain !== undefined) return toClusterName(findTenant(rule), plain);
   const [, named, prefix = '', product, id] = deviceStart.exec(topic) ?? [];
   const own = findTenant(rule);
   if (product === undefined || id === undefined || (own !== undefined && named !== undefined)) return undefined;

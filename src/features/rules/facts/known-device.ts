@@ -16,7 +16,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** What the directory says of a device. */
 export type ReadDevice = Pick<DeviceInfo, 'state' | 'node' | 'labels' | 'settings'> & {
-  readonly wanted?: Pick<DeviceWanted, 'values'>;
+  readonly wanted?: Pick<DeviceWanted, 'values' | 'version'>;
 };
 
 /** What rules know of a device at one moment. It is built field by field, so nothing else of an entry can reach an expression. */
@@ -28,7 +28,7 @@ export interface KnownDevice {
   readonly values: readonly LastValue[] | undefined;
 }
 
-const none: Fields = Object.freeze({});
+const none: Readonly<Record<string, never>> = Object.freeze({});
 
 /** The command line and the import store each setting as a text, so a text gets its type like the cell of a table. */
 export function toKnown({ labels = none, settings, wanted }: ReadDevice, values: KnownDevice['values']): KnownDevice {
@@ -51,7 +51,7 @@ export function findReportMs(report: unknown, nowMs: number): number {
 
 /** The values of a report that become latest values, all with this time. */
 export function reportToValues(report: unknown, timeMs: number): readonly LastValue[] {
-  const good = findGoodValues(report) ?? none;
+  const good: Fields = findGoodValues(report) ?? none;
   const isPartial = readField(report, 'partial') === true;
   return Object.keys(good)
     .slice(0, propertiesMax)

@@ -1,4 +1,5 @@
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { every } from '../../../core/time/every.js';
 import { sleep, waitUntil } from '../../../core/time/waiting.js';
 import type { RuleMessage } from '../api.js';
@@ -11,18 +12,10 @@ import type { TenantShare } from '../share/tenant-share.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
-import type { DeviceCache } from './device-cache.js';
+import type { FactsLease } from './device-cache.js';
 import { findTopicDevice, hasFacts, reportEnd } from './fact-names.js';
 import { FactsLine } from './facts-line.js';
 import { type KnownDevice, toFacts } from './known-device.js';
-
-/** The use of a cache by one rule. */
-export interface FactsLease {
-  readonly cache: DeviceCache;
-  /** Resolves when the cache hears of all later changes. It never rejects. */
-  ready(): Promise<void>;
-  close(): void;
-}
 
 /** Gives an event to a rule. Only an event with an id makes it throw or reject. */
 type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promise<void>;
@@ -37,6 +30,7 @@ export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'l
 }
 
 const retryMs = 1000;
+const [bytesPerStep, stepsMax] = [8, 50_000];
 
 type Next<Message> = (message: Message) => void | Promise<void>;
 
@@ -58,13 +52,11 @@ export class RuleFacts {
 
   constructor(deps: RuleFactsDeps) {
     this.#deps = deps;
-    const load = async (device: string): Promise<KnownDevice> => {
-      await this.#ready;
-      return deps.lease.cache.load(device, this.#needsValues);
-    };
-    const parts = { ...deps, account: deps.share?.events, load };
-    const isFull = (): boolean => false;
-    this.#lines = [new FactsLine(parts), new FactsLine(parts), new FactsLine({ ...parts, isFull })];
+    const load = (device: string): Promise<KnownDevice> =>
+      deps.lease.cache.load(device, this.#needsValues, this.#ready);
+    const create = (isFull: () => boolean): FactsLine =>
+      new FactsLine({ ...deps, account: deps.share?.events, load, isFull });
+    this.#lines = [create(() => deps.isFull() || this.#lacksSteps()), create(() => deps.isFull()), create(() => false)];
   }
 
   /** Works for this version of the rule from now on. It MUST NOT get the events that wait for other topics. */
@@ -79,7 +71,7 @@ export class RuleFacts {
   /** Gives a new event to `take`, now or when its device is read. */
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
-    const copy: BusEvent = { topic, value, headers, source, captures };
+    const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
     return this.#pass(this.#lines[0], copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
@@ -114,7 +106,8 @@ export class RuleFacts {
     const line = this.#lines[2];
     if (line.isEmpty && hasFacts(output, this.#names)) return run(output);
     const device = this.#findDevice(output) ?? findDevice();
-    const running = device === undefined ? run(output) : this.#passAs(device, line, { message: output, isAwaited: true }, run);
+    const running =
+      device === undefined ? run(output) : this.#passAs(device, line, { message: output, isAwaited: true }, run);
     return running?.catch(() => (this.#isClosed ? undefined : run(output)));
   }
 
@@ -155,9 +148,10 @@ export class RuleFacts {
   ): void | Promise<void> {
     const device = this.#findDevice(message);
     if (device === undefined) return next(message);
-    // The subscription to the reports may get this one later.
+    const passed = this.#passAs(device, line, { message, isAwaited }, next);
+    // The subscription to the reports may get this one later, or has got it before its reading began.
     if (this.#needsValues && line === this.#lines[0]) this.#onReport(device, message);
-    return this.#passAs(device, line, { message, isAwaited }, next);
+    return passed;
   }
 
   #passAs<Message extends RuleMessage>(
@@ -169,13 +163,22 @@ export class RuleFacts {
     const isComplete = hasFacts(message, this.#names);
     if (isComplete && !line.has(device)) return next(message) ?? undefined;
     const known = this.#deps.lease.cache.find(device, this.#needsValues);
-    if (known !== undefined && !line.has(device)) return next(this.#attach(message, known)) ?? undefined;
+    const mustWait = line.has(device) || (line === this.#lines[0] && this.#lacksSteps());
+    if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
     const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
     return line.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
   }
 
+  /** A tenant pays for joining the latest values of each event. */
+  #lacksSteps(): boolean {
+    return this.#needsValues && this.#deps.share?.budget.isLowFor('event') === true;
+  }
+
   #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
-    return { ...message, facts: { ...toFacts(known, this.#names, message), ...message.facts } };
+    if (this.#needsValues && !this.#lacksSteps()) {
+      this.#deps.share?.budget.take(Math.min(stepsMax, toHeapBytes(known.values) / bytesPerStep));
+    }
+    return { ...message, facts: Object.assign(toFacts(known, this.#names, message), message.facts) };
   }
 
   #onReport(device: string | undefined, { topic, value }: RuleMessage): void {

@@ -103,7 +103,7 @@ export class PlanReader {
    * To be called after all expressions were compiled, because a key remembers only what some expression names. `readsValue`: a step may read
    * the value of its message without an expression.
    */
-  finish(name: string, readsValue: boolean): RuleMemory {
+  finish(name: string, readsValue: boolean, escalateMs: readonly number[]): RuleMemory {
     const { alarm, window, time, nextAt } = this.#plan;
     const keeps = this.#findKeeps();
     const joins = this.#joins.map((join) => ({ ...join, isWatched: join.isWatched && alarm?.silentMs !== undefined }));
@@ -114,7 +114,15 @@ export class PlanReader {
       joins.some(({ kind }) => kind === 'latest');
     const showsCauseValue = readsValue || this.#expressions.used.has('value');
     const shape = hashText(JSON.stringify(this.#meaning)) >>> 0;
-    const plan = { ...this.#plan, name, keeps, showsCauseValue, everyMs, shape };
+    const plan = {
+      ...this.#plan,
+      alarm: alarm && { ...alarm, escalateMs },
+      name,
+      keeps,
+      showsCauseValue,
+      everyMs,
+      shape,
+    };
     return { plan, each: this.#each, joins, isWhereFirst: this.#isWhereFirst, role: this.#readRole(name, hasState) };
   }
 

@@ -20,6 +20,8 @@ export function readAlarm(field: FileField): AlarmPlan {
     times: times === undefined || within === undefined ? undefined : { count: times, withinMs: within },
     silentMs: silent,
     repeatMs: repeat,
+    // They are read with the actions.
+    escalateMs: [],
     severity:
       typeof severity === 'string'
         ? () => severity

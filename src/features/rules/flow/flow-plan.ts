@@ -10,6 +10,8 @@ export interface FlowPlan {
   readonly onFailure: readonly StepPlan[] | undefined;
   /** The names of all named steps. */
   readonly names: readonly string[];
+  /** The times of the items of `escalate`, ascending. */
+  readonly escalateMs: readonly number[];
   /** True if the program has defined one of the steps. */
   readonly hasProgramStep: boolean;
 }
@@ -28,6 +30,8 @@ export interface StepPlan {
   readonly retry?: Retry | undefined;
   readonly onFailure?: readonly StepPlan[] | undefined;
   readonly isOptional?: boolean;
+  /** It runs only for this escalation of an alarm. The first one is 1. */
+  readonly escalation?: number;
 }
 
 /** What a step does. */

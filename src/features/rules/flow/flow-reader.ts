@@ -3,7 +3,8 @@ import type { Retry } from '../../../core/time/backoff.js';
 import type { Sliced } from '../../../core/time/slices.js';
 import type { RuleStep, RuleSteps } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
-import { retriesField, retryFields, stepFields, timesFields } from '../options.js';
+import { describe } from '../fields/yaml-nodes.js';
+import { escalationFields, retriesField, retryFields, stepFields, timesFields } from '../options.js';
 import { builtInSteps } from '../steps/built-in-steps.js';
 import { delay } from '../steps/delay.js';
 import { selectedValue } from '../steps/step-parts.js';
@@ -16,7 +17,7 @@ type FindField = (name: string) => FileField | undefined;
 /** The fields of a rule that `readFlow` reads. */
 export function flowFields(steps: RuleSteps): string[] {
   const actions = Object.keys(steps).filter((name) => steps[name]?.role !== 'filter');
-  return [...new Set([...actions, ...listFields, 'retry', 'onFailure'])];
+  return [...new Set([...actions, ...listFields, 'escalate', 'retry', 'onFailure'])];
 }
 
 /** Reads the actions of a rule. It yields after each step. */
@@ -27,6 +28,7 @@ export function readFlow(steps: RuleSteps, find: FindField): Sliced<FlowPlan> {
 const listFields = ['steps', 'parallel'] as const;
 const stepNames = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional'];
 const depthMax = 8;
+const escalationsMax = 10;
 
 class FlowReader {
   readonly #steps: RuleSteps;
@@ -63,9 +65,37 @@ class FlowReader {
       if (field === undefined) continue;
       actions.push({ path: kind, work: { kind, steps: yield* this.#readList(field, kind) } });
     }
+    const escalateMs = yield* this.#readEscalations(
+      findOwn('escalate'),
+      find('alarm') !== undefined && !Object.hasOwn(this.#steps, 'alarm'),
+      actions,
+    );
     this.#visible = [...this.#names];
     const onFailure = yield* this.#readFailurePath(findOwn('onFailure'), 'onFailure');
-    return { actions, onFailure, names: this.#names, hasProgramStep: this.#hasProgramStep };
+    return { actions, onFailure, names: this.#names, escalateMs, hasProgramStep: this.#hasProgramStep };
+  }
+
+  /** Adds the items of `escalate` to the actions, and returns their times. */
+  *#readEscalations(field: FileField | undefined, hasAlarm: boolean, actions: StepPlan[]): Sliced<number[]> {
+    const items = field?.items('a list of steps with times') ?? [];
+    if (!hasAlarm) field?.refuse('escalate together with alarm', 'it alone');
+    if (items.length > escalationsMax) field?.refuse(`at most ${escalationsMax} steps`, String(items.length));
+    const timesMs: number[] = [];
+    for (const item of items.slice(0, escalationsMax)) {
+      const fields = item.open(escalationFields, ['after', ...stepNames, ...this.#kinds]);
+      const [afterMs, after] = [fields.get('after'), fields.optional('after')];
+      if (afterMs <= (timesMs.at(-1) ?? 0)) {
+        after?.refuse('a later time than in the step before; each counts from the raise', describe(after.node));
+      }
+      const escalation = timesMs.push(afterMs);
+      this.#visible = [];
+      actions.push({ ...(yield* this.#readItem(item, `escalate.${escalation}`, ['after'])), escalation });
+    }
+    return timesMs;
+  }
+
+  get #kinds(): readonly string[] {
+    return [...new Set([...Object.keys(this.#steps), ...listFields])].filter((name) => !stepNames.includes(name));
   }
 
   #describe(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
@@ -93,11 +123,12 @@ class FlowReader {
     return steps;
   }
 
-  *#readItem(item: FileField, path: string): Sliced<StepPlan> {
-    const kinds = [...new Set([...Object.keys(this.#steps), ...listFields])].filter(
-      (name) => !stepNames.includes(name),
-    );
-    const fields = item.open(stepFields, [...stepNames, ...kinds]).map((field) => field.withVariables(this.#visible));
+  /** The caller reads the fields `others`. */
+  *#readItem(item: FileField, path: string, others: readonly string[] = []): Sliced<StepPlan> {
+    const kinds = this.#kinds.filter((name) => !others.includes(name));
+    const fields = item
+      .open(stepFields, [...others, ...stepNames, ...kinds])
+      .map((field) => field.withVariables(this.#visible));
     const find = fields.optional;
     const [before, outerRetry] = [this.#visible, this.#retry];
     const items = fields.get('forEach');

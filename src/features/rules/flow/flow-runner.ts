@@ -1,4 +1,4 @@
-import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../../core/errors.js';
 import { isThenable } from '../../../core/thenable.js';
 import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { StepReport } from '../api/rule-services.js';
@@ -73,7 +73,9 @@ class FlowBuilder {
       const guarded = withFailurePath(run, onFailure);
       return plan.isOptional === true ? (message) => andThen(guarded(message), forgive) : guarded;
     };
-    return this.#withItems(plan, guard(this.#withCondition(plan, this.#work(plan))), guard);
+    const run = this.#withItems(plan, guard(this.#withCondition(plan, this.#work(plan))), guard);
+    const { escalation } = plan;
+    return escalation === undefined ? run : (message) => (isEscalation(message, escalation) ? run(message) : 'next');
   }
 
   #work(plan: StepPlan): Run {
@@ -192,6 +194,10 @@ class FlowBuilder {
   #report({ path }: StepPlan, what: Omit<StepReport, 'rule' | 'step'>): void {
     this.#context.services?.onStep?.({ rule: this.#context.rule, step: path, ...what });
   }
+}
+
+function isEscalation({ output }: RuleMessage, escalation: number): boolean {
+  return readField(output, 'change') === 'escalated' && readField(output, 'escalation') === escalation;
 }
 
 const conditionIsFalse = { outcome: 'skipped', why: 'if is false' } as const;

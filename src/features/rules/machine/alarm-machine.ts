@@ -9,9 +9,9 @@ import type { AlarmPlan, RulePlan } from './rule-plan.js';
 type Timer = RuleKeyInfo['timers'][number]['kind'];
 
 /** The timers of an alarm. Of two with the same deadline the earlier one in this list goes first. */
-export const alarmTimers: readonly Timer[] = ['for', 'silent', 'within', 'repeat'];
+export const alarmTimers: readonly Timer[] = ['for', 'silent', 'within', 'mute', 'escalate', 'repeat'];
 
-/** Raises, repeats and clears the alarm of a key. Each method returns the change to publish, if there is one. */
+/** Raises, repeats, escalates and clears the alarm of a key. Each method returns the change, if there is one. No action may run for a change with `muted`. */
 export class AlarmMachine {
   readonly #rule: RulePlan;
   readonly #plan: AlarmPlan;
@@ -74,23 +74,58 @@ export class AlarmMachine {
 
   /** When a timer ends, by the clock; `Infinity` if it does not run. */
   dueMs(state: KeyState, timer: Timer): number {
-    const { forMs, silentMs, repeatMs, times, clear } = this.#plan;
+    const { forMs, silentMs, times, clear } = this.#plan;
     const lagMs = this.#rule.lateMs - (state.skewMs ?? 0);
     if (state.alarm?.active !== true) {
       if (timer === 'for') return endOf(state.holdsMs, forMs) + lagMs;
       return timer === 'silent' ? endOf(state.heardMs, silentMs) : Infinity;
     }
     if (timer === 'within' && clear === undefined) return endOf(state.hits?.at(-1), times?.withinMs) + lagMs;
-    return timer === 'repeat' && !state.alarm.seen ? endOf(state.toldMs, repeatMs) : Infinity;
+    return this.#callDueMs(state, state.alarm, timer);
+  }
+
+  /** When the first timer ends. Most keys have no active alarm, and each event asks. */
+  firstDueMs(state: KeyState): number {
+    if (state.alarm?.active !== true) return Math.min(this.dueMs(state, 'for'), this.dueMs(state, 'silent'));
+    let dueMs = Infinity;
+    for (const timer of alarmTimers) dueMs = Math.min(dueMs, this.dueMs(state, timer));
+    return dueMs;
+  }
+
+  /** The timers of an active alarm that tell people of it. */
+  #callDueMs(state: KeyState, { muted, seen, escalation = 0, raisedMs }: Alarm, timer: Timer): number {
+    if (muted !== undefined) return timer === 'mute' ? this.#findMuteEnd(state, muted) : Infinity;
+    if (seen) return Infinity;
+    if (timer === 'escalate') return endOf(state.unseenMs ?? raisedMs, this.#plan.escalateMs[escalation]);
+    return timer === 'repeat' ? endOf(state.toldMs, this.#plan.repeatMs) : Infinity;
+  }
+
+  /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. */
+  show(state: KeyState, nowMs: number): Alarm | undefined {
+    const { alarm } = state;
+    const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
+    return alarm && muted ? { ...alarm, muted } : alarm;
   }
 
   /** Ends the timer that was due at `dueMs`. */
-  fire(state: KeyState, dueMs: number, nowMs: number): KeyOutput {
+  fire(state: KeyState, dueMs: number, nowMs: number): KeyOutput | undefined {
     const { alarm } = state;
     const { repeatMs = 1 } = this.#plan;
     const message = this.#causeOf(state);
-    if (alarm?.active !== true) return this.#raise(state, message, dueMs);
+    if (alarm?.active !== true) return this.#raise(state, message, dueMs, nowMs);
     if (this.dueMs(state, 'within') === dueMs) return this.#clear(state, alarm, message, dueMs);
+    const muted = this.#effects.findMute?.(state, nowMs);
+    if (muted !== undefined) {
+      state.alarm = { ...alarm, muted };
+      return undefined;
+    }
+    if (alarm.muted !== undefined) return this.#endMute(state, alarm, message, nowMs);
+    if (this.dueMs(state, 'escalate') === dueMs) {
+      const escalation = (alarm.escalation ?? 0) + 1;
+      // The escalation stands for a reminder of the same moment.
+      if (this.dueMs(state, 'repeat') === dueMs) state.toldMs = dueMs;
+      return change(state, { ...alarm, change: 'escalated', escalation }, message, dueMs);
+    }
     // After a long outage one repetition stands for all that were missed.
     const untilMs = Math.min(nowMs, this.dueMs(state, 'within'));
     state.toldMs = untilMs - ((untilMs - dueMs) % repeatMs);
@@ -107,7 +142,7 @@ export class AlarmMachine {
     if (wish === 'clear' ? !alarm.active : alarm.seen) return undefined;
     const signed = { ...alarm, ...(by === undefined ? {} : { by }), ...(note === undefined ? {} : { note }) };
     const message = this.#causeOf(state);
-    if (wish === 'acknowledge') return change(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
+    if (wish === 'acknowledge') return answer(state, { ...signed, change: 'seen', seen: true }, message, nowMs);
     // A device that was taken away is not watched until it speaks again.
     state.heardMs = undefined;
     return this.#clear(state, signed, message, nowMs);
@@ -118,8 +153,10 @@ export class AlarmMachine {
     const { alarm, ended = [] } = state;
     const message = this.#causeOf(state);
     state.ended = undefined;
-    const outputs = ended.map((one) => toOutput({ ...one, change: 'cleared', active: false, atMs: nowMs }, message));
-    if (alarm?.active === true) outputs.push(change(state, { ...alarm, change: 'repeated' }, message, nowMs));
+    const outputs = ended.map((one) =>
+      toOutput(toAnswer({ ...one, change: 'cleared', active: false, atMs: nowMs }), message),
+    );
+    if (alarm?.active === true) outputs.push(answer(state, { ...alarm, change: 'repeated' }, message, nowMs));
     return outputs;
   }
 
@@ -134,10 +171,28 @@ export class AlarmMachine {
   #judgeSeverity(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput | undefined {
     const severity = this.#plan.severity(message);
     if (severity === alarm.severity) return undefined;
-    return change(state, this.#withValue({ ...alarm, change: 'severity', severity }, message), message, nowMs);
+    const muted = alarm.muted ?? this.#effects.findMute?.(state, nowMs);
+    const changed = { ...alarm, change: 'severity', severity, ...(muted && { muted }) } as const;
+    return change(state, this.#withValue(changed, message), message, nowMs);
   }
 
-  #raise(state: KeyState, message: RuleMessage, nowMs: number): KeyOutput {
+  /** A mute that was ended early, or no longer holds for the device, is over at once. */
+  #findMuteEnd(state: KeyState, { id, untilMs }: NonNullable<Alarm['muted']>): number {
+    return this.#effects.findMute?.(state, untilMs - 1, id) === undefined ? 0 : untilMs;
+  }
+
+  /** Announces what the mute has held back. The next escalation gets its whole time again, because nobody was called. */
+  #endMute(state: KeyState, held: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+    const { muted: _ended, unannounced, ...alarm } = held;
+    const { escalateMs } = this.#plan;
+    state.toldMs = nowMs;
+    if (escalateMs.length > 0) state.unseenMs = nowMs - (escalateMs[(alarm.escalation ?? 0) - 1] ?? 0);
+    const again = alarm.seen ? 'severity' : 'repeated';
+    return change(state, { ...alarm, change: unannounced === true ? 'raised' : again }, message, nowMs);
+  }
+
+  /** A timer that ends late raises the alarm at its own time, but the mute of `presentMs` counts. */
+  #raise(state: KeyState, message: RuleMessage, nowMs: number, presentMs: number = nowMs): KeyOutput {
     const { key } = state;
     const rule = this.#rule.name;
     const atMs = nextMs(state, nowMs);
@@ -146,16 +201,20 @@ export class AlarmMachine {
     state.holdsMs = undefined;
     state.isQuiet = false;
     state.toldMs = nowMs;
+    state.unseenMs = this.#plan.escalateMs.length > 0 ? nowMs : undefined;
     state.alarm = this.#withValue(
       { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs },
       message,
     );
+    const muted = this.#effects.findMute?.(state, presentMs);
+    if (muted !== undefined) state.alarm = { ...state.alarm, muted, unannounced: true };
     return toOutput(state.alarm, message);
   }
 
   #clear(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
     state.hits = undefined;
-    return change(state, { ...alarm, change: 'cleared', active: false }, message, nowMs);
+    state.unseenMs = undefined;
+    return change(state, toAnswer({ ...alarm, change: 'cleared', active: false }), message, nowMs);
   }
 
   #causeOf(state: KeyState): RuleMessage {
@@ -215,6 +274,19 @@ function nextMs({ alarm }: KeyState, nowMs: number): number {
 function change(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
   state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
   return toOutput(state.alarm, message);
+}
+
+/** Those who were told of an alarm also hear in a mute that it is acknowledged or over. */
+function toAnswer(alarm: Alarm): Alarm {
+  if (alarm.muted === undefined || alarm.unannounced === true) return alarm;
+  const { muted: _passed, ...told } = alarm;
+  return told;
+}
+
+/** A change that passes a mute, and does not end it. */
+function answer(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+  state.alarm = { ...alarm, atMs: nextMs(state, nowMs) };
+  return toOutput(toAnswer(state.alarm), message);
 }
 
 function toOutput(alarm: Alarm, message: RuleMessage): KeyOutput {

@@ -85,19 +85,23 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   const order = lists[state.windows.length];
   if (order === undefined) return state;
   if (!isEventOrder(order)) throw damaged(key);
-  [state.held, state.lateRun, state.isQuiet] = order;
+  [state.held, state.lateRun, state.isQuiet, state.unseenMs] = order;
   for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
 }
 
-type EventOrder = [KeyState['held'], KeyState['lateRun'], KeyState['isQuiet']];
+type EventOrder = [KeyState['held'], KeyState['lateRun'], KeyState['isQuiet'], KeyState['unseenMs']?];
 
 function stateToValues(state: KeyState) {
   const { windows, readings, hits, previous, published, event, cause, alarm, ended } = state;
   const lists = windows.map(({ values }) => values);
   // An earlier release reads one list for each window, and refuses a record that grows anywhere else.
-  if (state.hasEventOrder) lists.push([state.held, state.lateRun, state.isQuiet] satisfies EventOrder);
+  if (state.hasEventOrder) lists.push(stateToOrder(state));
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
+}
+
+function stateToOrder({ held, lateRun, isQuiet, unseenMs }: KeyState): EventOrder {
+  return unseenMs === undefined ? [held, lateRun, isQuiet] : [held, lateRun, isQuiet, unseenMs];
 }
 
 function isValues(value: unknown): value is ReturnType<typeof stateToValues> {

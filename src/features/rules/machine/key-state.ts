@@ -61,6 +61,8 @@ export class KeyState {
   heardMs: number | undefined = undefined;
   /** When the alarm was last announced, or when `everyMs` last let an output pass. */
   toldMs: number | undefined = undefined;
+  /** The time from which the escalations of the alarm count. Without it they count from `alarm.raisedMs`, which does not follow the clock of a new owner. */
+  unseenMs: number | undefined = undefined;
   /** Counts the outputs whose time does not make their id unique. */
   serial: number | undefined = undefined;
   /** In the order of their ends. */
@@ -98,7 +100,7 @@ export class KeyState {
 
   /** True if it holds something that version 1 of the record does not know. */
   get hasEventOrder(): boolean {
-    return this.isQuiet || (this.held ?? this.lateRun) !== undefined;
+    return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs) !== undefined;
   }
 
   /** True if it says no more than a key that was never seen. */

@@ -61,6 +61,7 @@ export function mergeAlarms(stays: KeyState, other: KeyState): void {
     alarm: theirs,
     cause: other.cause,
     toldMs: other.toldMs,
+    unseenMs: other.unseenMs,
     hits: other.hits,
     holdsMs: undefined,
   });
@@ -81,5 +82,8 @@ function announceEnd(state: KeyState, alarm: Alarm): void {
 function mergeSame(ours: Alarm, theirs: Alarm): Alarm {
   const active = ours.active && theirs.active;
   const atMs = Math.max(ours.atMs, theirs.atMs);
-  return { ...theirs, ...ours, seen: ours.seen || theirs.seen, active, change: active ? ours.change : 'cleared', atMs };
+  const escalation = Math.max(ours.escalation ?? 0, theirs.escalation ?? 0);
+  const { unannounced: _either, ...both } = { ...theirs, ...ours, ...(escalation > 0 && { escalation }) };
+  const merged = { ...both, seen: ours.seen || theirs.seen, active, change: active ? ours.change : 'cleared', atMs };
+  return ours.unannounced === true && theirs.unannounced === true ? { ...merged, unannounced: true } : merged;
 }

@@ -6,6 +6,7 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   state.usedMs += shiftMs;
   if (state.heardMs !== undefined) state.heardMs += shiftMs;
   if (state.toldMs !== undefined) state.toldMs += shiftMs;
+  if (state.unseenMs !== undefined) state.unseenMs += shiftMs;
   state.lateRun &&= [state.lateRun[0] + shiftMs, state.lateRun[1], state.lateRun[2]];
   if (state.skewMs !== undefined) {
     state.skewMs -= shiftMs;
@@ -46,6 +47,7 @@ function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
     state.alarm = undefined;
     state.ended = undefined;
     state.cause = undefined;
+    state.unseenMs = undefined;
   }
   state.isQuiet = false;
   if (alarm?.forMs === undefined) state.holdsMs = undefined;

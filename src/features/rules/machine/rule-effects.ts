@@ -1,4 +1,6 @@
 import type { RuleMessage } from '../api.js';
+import type { Alarm } from '../api/rule-state.js';
+import type { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
 /** A message for the actions of a rule with state. */
@@ -24,7 +26,12 @@ export interface RuleEffects {
   behind(key: string, timeMs: number): void;
   /** False while a node of an earlier release may take a key over. It would not see the held events. */
   mayHold(): boolean;
+  /** Without it no alarm is muted. */
+  readonly findMute?: FindMute | undefined;
 }
+
+/** The mute that holds for the alarm of a key at a time, and ends last. With `id` it asks only whether that mute still holds. */
+export type FindMute = (state: KeyState, atMs: number, id?: string) => Alarm['muted'];
 
 /** The message of a key for which no event is remembered. */
 export function keyToMessage({ keyCapture }: RulePlan, key: string): RuleEvent {

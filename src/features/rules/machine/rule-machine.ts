@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
-import type { AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
+import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
 import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
@@ -60,10 +60,9 @@ export class RuleMachine {
   dueMs(state: KeyState): number {
     const { nextAt } = this.plan;
     if (nextAt !== undefined) return state.closedMs === undefined ? Infinity : nextAt(state.closedMs);
-    let dueMs = this.#windowDueMs(state);
+    const dueMs = this.#windowDueMs(state);
     if (this.#alarm === undefined) return dueMs;
-    for (const timer of alarmTimers) dueMs = Math.min(dueMs, this.#alarm.dueMs(state, timer));
-    return state.ended === undefined ? dueMs : 0;
+    return state.ended === undefined ? Math.min(dueMs, this.#alarm.firstDueMs(state)) : 0;
   }
 
   /** Starts the timer of a key that needs no event: the key of `at`, or a row of a table that may stay silent. */
@@ -76,6 +75,11 @@ export class RuleMachine {
   request(state: KeyState, wish: 'acknowledge' | 'clear', request: AlarmRequest, nowMs: number): void {
     if (this.#alarm === undefined) throw new ClusterError('not-found', `rule ${this.plan.name} has no alarm`);
     this.#fire(state, this.#alarm.request(state, wish, request, nowMs));
+  }
+
+  /** See `AlarmMachine.show`. */
+  showAlarm(state: KeyState, nowMs: number): Alarm | undefined {
+    return this.#alarm?.show(state, nowMs);
   }
 
   /** Gives all held events to their windows now. */
@@ -92,7 +96,7 @@ export class RuleMachine {
   /** The state of a key for a person. */
   describe(state: KeyState, nowMs: number): Omit<RuleKeyInfo, 'pending'> {
     const { name, window, nextAt } = this.plan;
-    const { key, alarm, previous, published } = state;
+    const { key, previous, published } = state;
     const timers: RuleKeyInfo['timers'] = [
       { kind: 'window', remainingMs: this.#windowDueMs(state) - nowMs },
       { kind: 'at', remainingMs: nextAt === undefined ? Infinity : this.dueMs(state) - nowMs },
@@ -101,7 +105,7 @@ export class RuleMachine {
     const open = window === undefined ? [] : previewWindows(window, state);
     const windows = open.map((one) => withBounds(windowToResults(window?.aggregates ?? [], one), one));
     const running = timers.filter(({ remainingMs }) => remainingMs < Infinity);
-    return { rule: name, key, timers: running, windows, alarm, previous, published };
+    return { rule: name, key, timers: running, windows, alarm: this.showAlarm(state, nowMs), previous, published };
   }
 
   /** Moves the key time, and returns the time of the event; `undefined` if it is late. */

@@ -45,6 +45,8 @@ export interface AlarmPlan {
   readonly times: { readonly count: number; readonly withinMs: number } | undefined;
   readonly silentMs: number | undefined;
   readonly repeatMs: number | undefined;
+  /** The time from the raise to each escalation, ascending. */
+  readonly escalateMs: readonly number[];
   readonly severity: RuleValue<AlarmSeverity>;
 }
 

@@ -62,6 +62,7 @@ export class DryRun {
       behind: note,
       count: () => undefined,
       mayHold: () => real.mayHold(),
+      findMute: real.findMute,
     };
     this.#machine = new RuleMachine(plan, effects);
   }

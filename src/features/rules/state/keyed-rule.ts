@@ -209,7 +209,8 @@ export class KeyedRule {
   *eachAlarm(afterKey: string, limit: number): Generator<Alarm> {
     for (const key of this.findAlarmKeys(afterKey, limit)) {
       const slot = this.#slots.get(this.#role.placed.slotOf(key));
-      const alarm = slot && this.state.store.find(slot, key)?.alarm;
+      const state = slot && this.state.store.find(slot, key);
+      const alarm = state && this.state.store.machine.showAlarm(state, this.state.time.now());
       if (alarm !== undefined) yield alarm;
     }
   }
@@ -381,9 +382,11 @@ export class KeyedRule {
     let refusal: string | undefined;
     for (const taken of events) {
       const { key, id, takenMs } = taken;
-      const event = this.#deps.complete === undefined ? taken.event : this.#deps.complete(taken);
-      if (event === undefined && id !== undefined) refusal ??= 'the rule reads the device of the event';
-      if (event === undefined) continue;
+      const event = this.#complete(taken);
+      if (event === undefined) {
+        refusal ??= id && 'the rule reads the device of the event';
+        continue;
+      }
       if (id !== undefined) {
         if (ids.has(id) || isStored(id)) continue;
         refusal ??= this.#prepareReport(slot, key, ids.size === 0, fillMax);
@@ -395,6 +398,11 @@ export class KeyedRule {
     }
     this.#remember(slot, [...ids], events);
     return refusal;
+  }
+
+  #complete(taken: ForwardedEvent): RuleEvent | undefined {
+    const { complete } = this.#deps;
+    return complete === undefined ? taken.event : complete(taken);
   }
 
   /** Takes the events that came before an event with an id. Returns why that must be refused. */

@@ -13,7 +13,9 @@ export function noteAlarm(
   alarm: Alarm,
   cause: RuleMessage | undefined,
 ): void {
-  const { rule, key, change, severity, raisedMs, atMs, by, note } = alarm;
+  const { rule, key, severity, raisedMs, atMs, by, note, escalation } = alarm;
+  // The raise of an alarm in a mute is recorded already when the end of the mute announces it.
+  const change = alarm.change === 'raised' && atMs > raisedMs ? 'unmuted' : alarm.change;
   // A reminder changes nothing.
   if (!notes.isOn || change === 'repeated') return;
   // The key of a tenant's event may also be that of a device without a tenant.
@@ -21,7 +23,8 @@ export function noteAlarm(
     alarm.tenant === undefined ? (devices.findDevice({ key, cause }) ?? devices.findDeviceOfKey(key)) : undefined;
   const product = toClusterName(findTenant(rule), device?.product ?? '');
   if (!notes.isRecorded(product)) return;
-  const value = withoutUndefined({ key, change, severity, raisedMs, by, note, value: alarm.value });
+  const muted = alarm.muted?.id;
+  const value = withoutUndefined({ key, change, severity, raisedMs, by, note, escalation, muted, value: alarm.value });
   const id = `${alarm.id}/${change}/${atMs}`;
   const kept = notes.add({
     kind: 'alarm',

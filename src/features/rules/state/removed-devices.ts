@@ -109,7 +109,8 @@ export class RemovedDevices {
     if (cause !== undefined && ofTopic !== undefined && !cause.topic.startsWith('/device/')) {
       return key.split('/').includes(ofTopic.slice(ofTopic.lastIndexOf('/') + 1)) ? ofTopic : undefined;
     }
-    const own = this.findDevice({ key, cause }) ?? this.findDeviceOfKey(key) ?? (ofTopic === undefined ? key : undefined);
+    const own =
+      this.findDevice({ key, cause }) ?? this.findDeviceOfKey(key) ?? (ofTopic === undefined ? key : undefined);
     const name = findName(own);
     return name && toClusterName(tenant, name);
   }

@@ -4,7 +4,8 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
-import type { FactsLease } from '../facts/rule-facts.js';
+import type { FactsLease } from '../facts/device-cache.js';
+import type { MuteTable } from '../mutes/mute-table.js';
 import type { TenantShare } from '../share/tenant-share.js';
 import type { ChangeAnswer } from './change-questions.js';
 
@@ -46,6 +47,8 @@ export interface RuleCluster {
   hasOldNodes?(): boolean;
   /** Without it each event is forwarded to the owner of its key. */
   readonly questions?: RuleQuestions;
+  /** Without it no alarm is muted. */
+  readonly mutes?: Pick<MuteTable, 'finderFor'>;
 }
 
 /** How the nodes of a rule ask each other whether events change anything. */

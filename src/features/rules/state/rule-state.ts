@@ -24,7 +24,10 @@ import { remedies } from './state-room.js';
 
 /** What the state of a rule needs. */
 export interface RuleStateDeps
-  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer' | 'isHeld'> {
+  extends
+    KeyStoreDeps,
+    Pick<RuleEffects, 'findMute'>,
+    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer' | 'isHeld'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
   readonly pacer?: RulePacer | undefined;
@@ -65,6 +68,7 @@ export class RuleState {
       count: (event) => void (monitor.counters[event] += 1),
       behind: (key, timeMs) => monitor.behind(key, timeMs),
       mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
+      findMute: deps.findMute,
     };
     this.time = new RuleTime(deps.clock, () => NodeTurn.of(deps.clock).due.begin(this.#wakeSome));
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));

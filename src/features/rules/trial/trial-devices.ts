@@ -4,10 +4,9 @@ import { silentLogger } from '../../../core/logger.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import { toName } from '../../devices/api/device-names.js';
-import { DeviceCache } from '../facts/device-cache.js';
+import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
 import { factTypes, findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs, mergeValues, reportToValues } from '../facts/known-device.js';
-import type { FactsLease } from '../facts/rule-facts.js';
 import type { TrialDevice } from '../rule-view.js';
 
 const devicesMax = 1000;
@@ -39,7 +38,7 @@ export function createTrialFacts(clock: Clock, devices: ReadonlyMap<string, Tria
     findBytesMax: () => cacheBytesMax,
     readDevice: async (name) => {
       const { labels = {}, settings = {}, wanted = {} } = devices.get(name) ?? {};
-      return { state: 'unknown', labels, settings, wanted: { values: wanted } };
+      return { state: 'unknown', labels, settings, wanted: { values: wanted, version: 0 } };
     },
     readValues: async (name) => valuesOf(name),
   });
@@ -66,5 +65,10 @@ function readDevice(name: string, given: unknown): TrialDevice {
     if (typeof text === 'string') return [label, text] as const;
     throw refuse(`the label ${label} as a text`);
   });
-  return { labels: Object.fromEntries(labels), settings: read('settings'), wanted: read('wanted'), latest: read('latest') };
+  return {
+    labels: Object.fromEntries(labels),
+    settings: read('settings'),
+    wanted: read('wanted'),
+    latest: read('latest'),
+  };
 }

@@ -60,7 +60,7 @@ describe('mistakes in rules', () => {
     for (const text of [
       ruleExample,
       linesOf(others.filter((name) => name !== 'every')),
-      linesOf(others.filter((name) => name !== 'alarm')),
+      linesOf(others.filter((name) => name !== 'alarm' && name !== 'escalate')),
       linesOf(['name', 'from', 'each', 'stream', ...windowed]),
       linesOf(['name', 'at', 'timeZone', 'stream']),
       `${head}steps:\n  - ${linesOf(ofStep).replaceAll('\n', '\n    ')}`,

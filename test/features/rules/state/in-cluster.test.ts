@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { defineService } from '../../../../src/cluster/rpc/contract.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
@@ -125,7 +126,8 @@ describe('rules with state in a cluster', () => {
     const counts = [count];
     const old = await cluster.settle(cluster.start('d'));
     const handlers = { clock: () => old.parts.clock.wallMs(), alarms: () => [], change: () => assert.fail() };
-    old.rpc.register(peersContract, handlers, { id: 'node' });
+    const { readMutes: _read, tellMutes: _tell, ...methods } = peersContract.methods;
+    old.rpc.register(defineService(peersContract.name, { version: '1.0.0', methods }), handlers, { id: 'node' });
     for (const step of [
       () => cluster.settle(cluster.stop('b')),
       () => send(cluster, 'a', ['x'], 1),

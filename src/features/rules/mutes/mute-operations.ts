@@ -1,0 +1,148 @@
+import type { DeviceSet } from '../../../cluster/access/scope.js';
+import { duration, fields } from '../../../config/kinds.js';
+import { textToTime } from '../../../core/date-text.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import type { Work } from '../../../host/commands/command.js';
+import { flag, optional, required, whole } from '../../../host/operations/inputs.js';
+import { defineOperation } from '../../../host/operations/operation.js';
+import type { OperationRequest } from '../../../host/operations/operation-request.js';
+import { readName } from '../../../host/operations/tenant-call.js';
+import type { Mute, MuteChange, MuteRequest, MuteTarget } from '../api/rule-state.js';
+import { muteToLine } from '../commands/alarm-lines.js';
+import { mutesWire, muteWire, unmuteWire } from './mutes-contract.js';
+import { targetNames } from './read-mute.js';
+
+const manage = { right: ['manage', 'alarms'] } as const;
+const target = {
+  rule: flag('--rule <NAME>', 'only the alarms of this rule'),
+  device: flag('--device <NAME>', 'only those of this device, as product/id'),
+  product: flag('--product <NAME>', 'only those of the devices of this product'),
+  label: flag('--label <NAME=VALUE>', 'only those of the devices with this label'),
+};
+const forMs = flag('--for <TIME>', 'how long, such as 2h', duration({ bare: 'refused' }));
+const note = flag('--note <TEXT>', 'why, for the list of mutes');
+
+/** What people and tools can ask about maintenance windows. */
+export const muteOperations = [
+  defineOperation({
+    ...manage,
+    summary: 'mute alarms for a maintenance window',
+    input: fields({
+      ...target,
+      fromMs: optional('when it begins, in milliseconds since 1970; now unless given', whole),
+      untilMs: optional('when it ends, in place of for', whole),
+      forMs,
+      note,
+    }),
+    wire: muteWire,
+    tenants: {
+      input: (given, tenant) => ({ ...given, ...mapTarget(given, (name) => readName(tenant, name)), tenant }),
+      output: findOwnMute,
+    },
+    answer: muteInScope,
+    relay: muteInScope,
+    http: 'POST /api/alarms/mute',
+    audit: ['rule', 'device', 'product', 'label'],
+    cli: {
+      usage: 'alarm mute',
+      flags: fields({
+        ...target,
+        from: flag('--from <DATE>', 'when it begins, such as 2030-01-31T22:00:00Z; now unless given'),
+        until: flag('--until <DATE>', 'when it ends'),
+        forMs,
+        by: flag('--by <NAME>', 'who does it (default: the user of this shell)'),
+        note,
+      }),
+      send: ({ from, until, ...rest }, { findUser }) =>
+        withoutUndefined({
+          by: findUser(),
+          ...rest,
+          fromMs: readDate('from', from),
+          untilMs: readDate('until', until),
+        }),
+      show: printChange,
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'end a mute before its time',
+    input: fields({ id: required('the id of the mute') }),
+    wire: unmuteWire,
+    tenants: { input: (given, tenant) => ({ ...given, tenant }), output: findOwnMute },
+    answer: unmuteInScope,
+    relay: unmuteInScope,
+    http: 'POST /api/alarms/unmute',
+    audit: ['id'],
+    cli: { usage: 'alarm unmute <id>', show: printChange },
+  }),
+  defineOperation({
+    summary: 'list the present and planned mutes',
+    wire: mutesWire,
+    tenants: {
+      input: (_given, tenant) => ({ tenant }),
+      output: (mutes, tenant) => mutes.flatMap((mute) => findOwnMute(mute, tenant) ?? []),
+    },
+    answer: (_input, request) => listInScope(request),
+    relay: (_input, request) => listInScope(request),
+    http: 'GET /api/alarms/mutes',
+    right: ['view', 'alarms'],
+    cli: { usage: 'alarm mutes', lines: muteToLine, empty: 'no alarm is muted' },
+  }),
+];
+
+/** An account acts in its own name. Only the translation for a tenant may set `tenant`. */
+function muteInScope(given: MuteRequest, { ask, caller }: OperationRequest): Promise<MuteChange> {
+  const request = withoutUndefined({ ...given, tenant: undefined, by: caller.name });
+  if (isInScope(caller.principal.scope.devices, request)) return ask(muteWire, request);
+  const why = `${caller.name} may mute only its own devices: name a device, a product or a label of its right devices`;
+  throw new ClusterError('unauthorized', why, { ran: false });
+}
+
+async function unmuteInScope(given: { readonly id: string }, request: OperationRequest): Promise<MuteChange> {
+  const id = readField(given, 'id');
+  const mute = (await listInScope(request)).find((one) => one.id === id);
+  if (mute !== undefined) return request.ask(unmuteWire, { id: mute.id });
+  throw new ClusterError('not-found', 'there is no such mute; see scalebus alarm mutes', { ran: false });
+}
+
+async function listInScope({ ask, caller }: OperationRequest): Promise<readonly Mute[]> {
+  return (await ask(mutesWire, {})).filter((mute) => isInScope(caller.principal.scope.devices, mute));
+}
+
+/** All fields of a mute must match, so one that names only devices of the scope is enough. */
+function isInScope(devices: DeviceSet | undefined, { device, product, label }: MuteTarget): boolean {
+  if (devices === undefined || devices.selectors.includes('*')) return true;
+  if (typeof device === 'string' && devices.has(device)) return true;
+  if (typeof product === 'string' && devices.selectors.includes(`${product}/*`)) return true;
+  return typeof label === 'string' && devices.selectors.includes(label);
+}
+
+function findOwnMute<Found extends Mute>(mute: Found, tenant: string): Found | undefined {
+  return mute.tenant === tenant
+    ? withoutUndefined({ ...mute, ...mapTarget(mute, toOwnName), tenant: undefined })
+    : undefined;
+}
+
+function mapTarget(given: MuteTarget, convert: (name: string) => string): MuteTarget {
+  return Object.fromEntries(
+    targetNames.flatMap((field) => {
+      const name = given[field];
+      return name === undefined ? [] : [[field, convert(name)]];
+    }),
+  );
+}
+
+function readDate(name: string, text: string | undefined): number | undefined {
+  const timeMs = text !== undefined && /^\d{4}-\d\d-\d\d/.test(text) ? textToTime(text) : undefined;
+  if (text === undefined || timeMs !== undefined) return timeMs;
+  throw new ClusterError('invalid-options', `--${name} needs a date, such as 2030-01-31T22:00:00Z`);
+}
+
+function printChange({ print, terminal }: Work, change: MuteChange): void {
+  print(change, muteToLine(change));
+  if (change.missing.length > 0) {
+    terminal.note(`${change.missing.join(', ')} did not answer, and will learn of it later`);
+  }
+}

@@ -1,0 +1,156 @@
+import { ClusterError } from '../../../core/errors.js';
+import { hashText } from '../../../core/hash.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import type { Mute } from '../api/rule-state.js';
+import type { KeyState } from '../machine/key-state.js';
+import type { FindMute } from '../machine/rule-effects.js';
+
+/** A mute as nodes keep it. An ended one stays until `untilMs`, so that a node that was away does not bring it back. */
+export interface MuteRecord extends Mute {
+  readonly isEnded?: true;
+}
+
+/** Says whether a device has a label of a mute. */
+export type HasLabel = (device: string, label: string) => boolean;
+
+/** For the operator, and for each tenant. Ended mutes count ten times less. */
+const limits = { operator: 1000, tenant: 100, endedFactor: 10, labels: 16 };
+
+/** All mutes of the cluster, on one node. A mute never changes except by ending, so nodes agree whatever the order of their messages is. */
+export class MuteTable {
+  /** By tenant, and then by id. */
+  readonly #owners = new Map<string | undefined, Map<string, MuteRecord>>();
+  /** The same without the ended ones. */
+  readonly #open = new Map<string | undefined, Map<string, MuteRecord>>();
+  /** The rules whose alarms have waited for each mute on this node. */
+  readonly #users = new Map<string, Set<string>>();
+  readonly #hasLabel: HasLabel;
+
+  constructor(hasLabel: HasLabel) {
+    this.#hasLabel = hasLabel;
+  }
+
+  get isEmpty(): boolean {
+    return this.#owners.size === 0;
+  }
+
+  /** Also the ended ones. */
+  get records(): MuteRecord[] {
+    return [...this.#owners.values()].flatMap((own) => Array.from(own.values()));
+  }
+
+  /** Equal for equal tables. */
+  get digest(): number {
+    return this.records.reduce((sum, { id, isEnded }) => (sum + hashText(isEnded === true ? `-${id}` : id)) >>> 0, 0);
+  }
+
+  /** The labels that present and planned mutes name. */
+  get labels(): readonly string[] {
+    return toLabels([...this.#open.values()].flatMap((own) => Array.from(own.values())));
+  }
+
+  /** The present and planned mutes of a tenant; without one, all. */
+  list(tenant: string | undefined, nowMs: number): Mute[] {
+    const owners =
+      tenant === undefined ? [...this.#open.values()] : [this.#open.get(tenant) ?? new Map<string, MuteRecord>()];
+    return owners
+      .flatMap((own) => Array.from(own.values()))
+      .filter(({ untilMs }) => untilMs > nowMs)
+      .toSorted((left, right) => left.fromMs - right.fromMs || (left.id < right.id ? -1 : 1));
+  }
+
+  /** Throws `overloaded` if the owner of a new mute has too many. */
+  checkRoom(mute: Mute): void {
+    const { tenant } = mute;
+    const open = [...(this.#open.get(tenant)?.values() ?? []), mute];
+    const most = tenant === undefined ? limits.operator : limits.tenant;
+    if (open.length > most) throw refusal(`there are ${most} mutes already: end one`);
+    if (toLabels(open).length > limits.labels) throw refusal(`mutes name ${limits.labels} labels already: end one`);
+    if ((this.#owners.get(tenant)?.size ?? 0) >= most * limits.endedFactor) {
+      throw refusal('too many mutes were ended before their time: wait until their windows are over');
+    }
+  }
+
+  /** Returns false if the record says nothing new. */
+  merge(record: MuteRecord, nowMs: number): boolean {
+    const { id, tenant, isEnded, untilMs } = record;
+    const known = this.#owners.get(tenant)?.get(id);
+    if (untilMs <= nowMs || known?.isEnded === true || (known !== undefined && isEnded !== true)) return false;
+    put(this.#owners, record);
+    if (isEnded === true) remove(this.#open, record);
+    else put(this.#open, record);
+    return true;
+  }
+
+  /** Forgets the records whose time is over, and returns them. */
+  sweep(nowMs: number): readonly MuteRecord[] {
+    const over = this.records.filter(({ untilMs }) => untilMs <= nowMs);
+    for (const record of over) {
+      remove(this.#owners, record);
+      remove(this.#open, record);
+      this.#users.delete(record.id);
+    }
+    return over;
+  }
+
+  /** The rules that must look at their alarms again when these mutes hold for fewer alarms. */
+  takeUsers(mutes: readonly Mute[]): readonly string[] {
+    const rules = mutes.flatMap(({ id }) => Array.from(this.#users.get(id) ?? []));
+    for (const { id } of mutes) this.#users.delete(id);
+    return rules;
+  }
+
+  /** The mutes as one rule sees them. `findDevice` gives the device that a key belongs to alone. */
+  finderFor(rule: string, findDevice: (state: KeyState) => string | undefined): FindMute {
+    const tenant = findTenant(rule);
+    return (state, atMs, id) => {
+      if (this.#open.size === 0) return undefined;
+      const owners = tenant === undefined ? [undefined] : [undefined, tenant];
+      const tables = owners.flatMap((owner) => this.#open.get(owner) ?? []);
+      const all = tables.flatMap((own) => (id === undefined ? Array.from(own.values()) : (own.get(id) ?? [])));
+      const present = all.filter((one) => one.fromMs <= atMs && atMs < one.untilMs && (one.rule ?? rule) === rule);
+      // Of a mute that has held for the key, only the label can stop to match.
+      const isSure = id !== undefined && present[0]?.label === undefined;
+      const device = !isSure && present.some(namesDevices) ? findDevice(state) : undefined;
+      const held = isSure ? present : present.filter((one) => this.#selects(one, device));
+      const [last] = held.toSorted((left, right) => right.untilMs - left.untilMs);
+      return last && this.#use(last, rule);
+    };
+  }
+
+  #use({ id, untilMs }: Mute, rule: string): { readonly id: string; readonly untilMs: number } {
+    this.#users.set(id, (this.#users.get(id) ?? new Set<string>()).add(rule));
+    return { id, untilMs };
+  }
+
+  #selects(mute: Mute, device: string | undefined): boolean {
+    if (device === undefined) return !namesDevices(mute);
+    if ((mute.device ?? device) !== device) return false;
+    if (mute.product !== undefined && mute.product !== nameToRef(device).product) return false;
+    return mute.label === undefined || this.#hasLabel(device, mute.label);
+  }
+}
+
+type Owners = Map<string | undefined, Map<string, MuteRecord>>;
+
+function put(owners: Owners, record: MuteRecord): void {
+  owners.set(record.tenant, (owners.get(record.tenant) ?? new Map<string, MuteRecord>()).set(record.id, record));
+}
+
+function remove(owners: Owners, { tenant, id }: MuteRecord): void {
+  const own = owners.get(tenant);
+  if (own?.delete(id) === true && own.size === 0) owners.delete(tenant);
+}
+
+function namesDevices({ device, product, label }: Mute): boolean {
+  return (device ?? product ?? label) !== undefined;
+}
+
+function toLabels(mutes: readonly Mute[]): readonly string[] {
+  return [...new Set(mutes.flatMap(({ label }) => label ?? []))].toSorted();
+}
+
+function refusal(why: string): ClusterError {
+  return new ClusterError('overloaded', why, { ran: false });
+}

@@ -1,0 +1,109 @@
+import { type Labels, selects } from '../../../cluster/access/scope.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { readField } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { eachSelected, findStateName } from '../../devices/api/device-facts.js';
+
+/** The directory compares each record with each selector of a list. */
+const selectorsPerList = 16;
+
+/** Knows the devices that have the labels of mutes, because a raise cannot wait for the directory. It does nothing while no mute names a label. */
+export class MutedLabels {
+  readonly #node: HostNode;
+  readonly #onLoss: () => void;
+  /** The labels of mutes that each device has. */
+  #devices = new Map<string, readonly string[]>();
+  #labels: readonly string[] = [];
+  /** The same by tenant. */
+  #byTenant = new Map<string | undefined, readonly string[]>();
+  #states: BusSubscription | undefined;
+  /** While a reading runs: the devices with an event since it began. */
+  #newer: Set<string> | undefined;
+  #reading: Promise<void> = Promise.resolve();
+  #isInDoubt = false;
+
+  /** `onLoss` is called when a device has lost such a label. */
+  constructor(node: HostNode, onLoss: () => void) {
+    this.#node = node;
+    this.#onLoss = onLoss;
+  }
+
+  has(device: string, label: string): boolean {
+    return this.#devices.get(device)?.includes(label) === true;
+  }
+
+  /** Follows these labels. Resolves when they are read, or when that has failed; `repair` then tries again. */
+  follow(labels: readonly string[]): Promise<void> {
+    const hasNew = labels.some((label) => !this.#labels.includes(label));
+    this.#labels = labels;
+    this.#byTenant = new Map();
+    for (const label of labels) {
+      this.#byTenant.set(findTenant(label), [...(this.#byTenant.get(findTenant(label)) ?? []), label]);
+    }
+    if (labels.length === 0) {
+      this.#states?.stop();
+      [this.#states, this.#newer, this.#devices] = [undefined, undefined, new Map()];
+    } else if (hasNew) this.#reading = this.#read();
+    return this.#reading;
+  }
+
+  /** Events may have been lost. */
+  doubt(): void {
+    this.#isInDoubt = true;
+  }
+
+  /** Reads the labels again if they may be wrong. */
+  repair(): void {
+    if (this.#isInDoubt && this.#labels.length > 0 && this.#newer === undefined) this.#reading = this.#read();
+  }
+
+  async #read(): Promise<void> {
+    const { bus, parts } = this.#node;
+    const newer = new Set<string>();
+    const doubt = (): void => this.doubt();
+    const options = { id: 'labels of mutes', onGap: doubt, onDropped: doubt };
+    [this.#newer, this.#isInDoubt] = [newer, false];
+    try {
+      this.#states ??= bus.subscribe('/device-state/*/*', (event) => this.#onEvent(event), options);
+      await this.#states.ready({ scope: 'cluster' }).catch(doubt);
+      await outsideCalls(() => this.#readExcept(newer));
+    } catch (error) {
+      this.doubt();
+      parts.logger.info('the labels of mutes were not read; a later round tries again', { error });
+    }
+    if (this.#newer === newer) this.#newer = undefined;
+  }
+
+  async #readExcept(newer: ReadonlySet<string>): Promise<void> {
+    const labels = this.#labels;
+    const gone = new Set(this.#devices.keys());
+    for (let at = 0; at < labels.length; at += selectorsPerList) {
+      for await (const page of eachSelected(this.#node, labels.slice(at, at + selectorsPerList), 1000)) {
+        if (this.#newer !== newer) return;
+        for (const { device, labels: own = {} } of page) {
+          gone.delete(device);
+          if (!newer.has(device)) this.#set(device, own);
+        }
+      }
+    }
+    for (const device of gone) if (!newer.has(device)) this.#set(device, {});
+  }
+
+  #onEvent(event: BusEvent): void {
+    const device = findStateName(event);
+    if (device === undefined) return;
+    const given = Object.entries(readField(event.value, 'labels') ?? {});
+    this.#set(device, Object.fromEntries(given.map(([name, text]) => [name, String(text)])));
+    this.#newer?.add(device);
+  }
+
+  #set(device: string, labels: Labels): void {
+    const own = this.#byTenant.get(findTenant(device))?.filter((label) => selects(label, device, labels)) ?? [];
+    const hasLost = this.#devices.get(device)?.some((label) => !own.includes(label)) === true;
+    if (own.length > 0) this.#devices.set(device, own);
+    else this.#devices.delete(device);
+    if (hasLost) this.#onLoss();
+  }
+}

@@ -1,0 +1,58 @@
+import { isLabelSelector } from '../../../cluster/access/scope.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import { toName } from '../../devices/api/device-names.js';
+import type { Mute, MuteTarget } from '../api/rule-state.js';
+import { findText } from '../state/alarm-requests.js';
+
+/** The fields that say which alarms a mute is for. */
+export const targetNames = ['rule', 'device', 'product', 'label'] as const;
+
+const known: ReadonlySet<string> = new Set([...targetNames, 'fromMs', 'untilMs', 'forMs', 'by', 'note', 'tenant']);
+const aheadMsMax = 366 * 86_400_000;
+
+/** Checks a request for a mute. Throws `invalid-value`. */
+export function readMute(given: unknown, id: string, nowMs: number): Mute {
+  // A misspelled field would widen the mute.
+  const unknown = Object.keys(given ?? {}).find((name) => !known.has(name));
+  if (unknown !== undefined) throw refusal(`a mute has no field ${unknown.slice(0, 64)}`);
+  const [by, note, tenant] = [findText(given, 'by', 256), findText(given, 'note', 1024), findText(given, 'tenant', 24)];
+  return withoutUndefined({ id, ...readTarget(given), ...readWindow(given, nowMs), by, note, tenant });
+}
+
+function readTarget(given: unknown): MuteTarget {
+  const texts = targetNames.map((name) => findText(given, name, name === 'rule' ? 64 : 600));
+  const [rule, device, product, label] = texts;
+  if (texts.every((text) => text === undefined)) throw refusal('give a rule, a device, a product or a label to mute');
+  if (texts.some((text) => text !== undefined && toOwnName(text) === '')) throw refusal('a name of a mute is empty');
+  if (label !== undefined && !isLabelSelector(toOwnName(label))) {
+    throw refusal('give the label as name=value, such as site=north');
+  }
+  if (device !== undefined && toOwnName(device).endsWith('/*')) {
+    throw refusal('mute all devices of a product with product');
+  }
+  return { rule, device: device && toName(device), product, label };
+}
+
+function readWindow(given: unknown, nowMs: number): Pick<Mute, 'fromMs' | 'untilMs'> {
+  const [fromMs = nowMs, endMs, forMs] = ['fromMs', 'untilMs', 'forMs'].map((name) => findMs(given, name));
+  if ((endMs === undefined) === (forMs === undefined)) {
+    throw refusal('give the end of the mute, with either until or for');
+  }
+  const untilMs = endMs ?? fromMs + (forMs ?? 0);
+  if (untilMs <= Math.max(fromMs, nowMs)) throw refusal('a mute must end in the future, and after its beginning');
+  if (untilMs > nowMs + aheadMsMax) throw refusal('a mute must end within a year');
+  return { fromMs, untilMs };
+}
+
+function findMs(given: unknown, name: string): number | undefined {
+  const value = readField(given, name) ?? undefined;
+  if (value === undefined) return undefined;
+  if (typeof value === 'number' && value >= 0 && value <= Number.MAX_SAFE_INTEGER) return Math.floor(value);
+  throw refusal(`${name} must be a number of milliseconds`);
+}
+
+function refusal(why: string): ClusterError {
+  return new ClusterError('invalid-value', why, { ran: false });
+}

@@ -1,0 +1,261 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { ClusterError } from '../../../../src/core/errors.js';
+import { silentLogger } from '../../../../src/core/logger.js';
+import { sleep } from '../../../../src/core/time/waiting.js';
+import { loadDevices } from '../../../../src/features/devices/api/directory.js';
+import { devices as devicesFeature } from '../../../../src/features/devices/feature.js';
+import { DeviceCache } from '../../../../src/features/rules/facts/device-cache.js';
+import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { hostOf } from '../../../../src/host/host-of.js';
+import type { NodeOptions } from '../../../../src/node/options/node-options.js';
+import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
+import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { LocalRule } from '../state/local-rule.js';
+
+const head = 'name: r\nfrom: /device/boiler/{device}/message/property/report\n';
+const topicOf = (id: string): string => `/device/boiler/${id}/message/property/report`;
+const echo = `${head}select: '[device, value.n, settings.?limit]'\nto: /out/x`;
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+/** A rule whose directory answers after 5 ms. */
+async function startLocal(text: string, bytesMax = Infinity) {
+  const directory = { limit: 1, reads: 0, away: new Set<string>() };
+  let cache: DeviceCache | undefined;
+  const rule: LocalRule = await LocalRule.start('name: r\nfrom: /none\nto: /out/x', {
+    host: {
+      openFacts: () => {
+        cache = new DeviceCache({
+          clock: rule.simulator,
+          logger: silentLogger,
+          findBytesMax: () => bytesMax,
+          readValues: async () => [],
+          readDevice: async (name) => {
+            const { limit } = directory;
+            directory.reads += 1;
+            await sleep(rule.simulator, 5);
+            if (directory.away.has(name)) throw new ClusterError('unavailable', 'its owner is away');
+            return { state: 'offline', node: 'a', settings: { limit } };
+          },
+        });
+        return { cache, ready: async () => undefined, close: () => undefined };
+      },
+    },
+  });
+  await rule.replace(text);
+  const send = (id: string, ...all: number[]): void => {
+    for (const n of all) rule.bus.publish(topicOf(id), { n });
+  };
+  let version = 0;
+  const announce = (state: string): void => cache?.onState('boiler/a', { state, node: 'a', version: (version += 1) });
+  return { rule, directory, send, announce, doubt: () => cache?.doubt() };
+}
+
+describe('a rule that reads its device', () => {
+  it('reads it once, also if it connects for each report, and again after a change', async () => {
+    const { rule, directory, send, announce } = await startLocal(echo);
+    send('a', 1, 2);
+    await rule.pass(100);
+    for (const n of range(50)) {
+      announce('online');
+      send('a', n);
+      announce('offline');
+    }
+    assert.deepEqual([(await rule.pass(100)).length, directory.reads], [50, 1]);
+    directory.limit = 2;
+    announce('offline');
+    send('a', 3);
+    assert.deepEqual([await rule.pass(100), directory.reads], [[['a', 3, 2]], 2]);
+  });
+
+  it('does not keep an answer that a change has overtaken', async () => {
+    const { rule, directory, send, announce } = await startLocal(echo);
+    send('a', 1);
+    await rule.pass(2);
+    directory.limit = 2;
+    announce('offline');
+    send('a', 2);
+    assert.deepEqual(await rule.pass(100), [
+      ['a', 1, 2],
+      ['a', 2, 2],
+    ]);
+  });
+
+  it('goes on with what it knows while it repairs a change that may be lost', async () => {
+    const { rule, directory, send, doubt } = await startLocal(echo);
+    const limits: unknown[] = [];
+    for (const before of [() => undefined, doubt, () => undefined]) {
+      before();
+      send('a', 0);
+      limits.push(...(await rule.pass(100)).flat().slice(2));
+      directory.limit = 2;
+    }
+    assert.deepEqual(limits, [1, 1, 2]);
+  });
+
+  it('holds the events of a device that cannot be read in their order, and no others', async () => {
+    const { rule, directory, send } = await startLocal(echo);
+    directory.away.add('boiler/a');
+    send('a', ...range(500));
+    send('b', 1);
+    assert.deepEqual(await rule.pass(60_000), [['b', 1, 1]]);
+    assert.match(rule.stats.lastError?.message ?? '', /events wait, because their device cannot be read: its owner/);
+    assert.ok(directory.reads < 60, `${directory.reads} reads`);
+    directory.away.clear();
+    send('a', 500);
+    assert.deepEqual(
+      await rule.pass(5000),
+      range(501).map((n) => ['a', n, 1]),
+    );
+  });
+
+  it('counts an event as lost after ten minutes, and when the rule stops', async () => {
+    const { rule, directory, send } = await startLocal(echo);
+    directory.away.add('boiler/a');
+    send('a', 1);
+    await rule.pass(590_000);
+    send('a', 2, 3);
+    assert.deepEqual([await rule.pass(20_000), rule.stats.counters.lost], [[], 1]);
+    await Promise.all([rule.runner.stop(), rule.simulator.runAsync(5000)]);
+    assert.equal(rule.stats.counters.lost, 3);
+  });
+
+  it('forgets the oldest devices when its room is full', async () => {
+    const { rule, directory, send } = await startLocal(echo, 20_000);
+    for (const n of range(200)) send(`d${n}`, n);
+    assert.equal((await rule.pass(1000)).length, 200);
+    send('d199', 0);
+    send('d0', 0);
+    assert.deepEqual([(await rule.pass(100)).length, directory.reads], [2, 201]);
+  });
+
+  it('gives the timers of an alarm from an earlier version their facts, in the order of the changes', async () => {
+    const alarm = `${head}each: device\nalarm: { raise: value.n > 0, repeat: 1m }\n`;
+    const { rule, send } = await startLocal(alarm);
+    send('a', 1);
+    assert.deepEqual(await rule.changes(1000), ['a raised']);
+    await rule.replace(`${alarm}steps: [{ to: /out/x, select: '[alarm.change, settings.limit]' }]`);
+    assert.deepEqual((await rule.pass(60_000)).at(-1), ['repeated', 1]);
+  });
+});
+
+describe('a rule that reads its device in a cluster', () => {
+  const names = ['a', 'b', 'c'];
+  const ids = range(12).map((n) => `d${n}`);
+
+  async function start(text: string | ((name: string) => string), node: NodeOptions = {}, all = names) {
+    const starting: string[] = [...all];
+    const rules = new SimRules(1, all, {
+      node,
+      rules: (clock) => textToRules(typeof text === 'string' ? text : text(starting.shift() ?? ''), clock),
+    });
+    await rules.start(...all);
+    const { cluster } = rules;
+    const got: unknown[] = [];
+    cluster.node('a').bus.subscribe('/out/x', ({ value }) => void got.push(value));
+    const put = (id: string, entry: object) => cluster.settle(cluster.node('a').devices.put(`boiler/${id}`, entry));
+    const fill = async (): Promise<void> => {
+      for (const name of all) await cluster.settle(loadDevices(cluster.node(name)));
+      for (const id of ids) await put(id, { settings: { limit: '90' }, secrets: { password: 'never shown' } });
+      await cluster.pass(5000);
+    };
+    return { rules, cluster, got, put, fill };
+  }
+
+  it('follows a setting and the reports at other nodes without a call, and shows no secret', async () => {
+    const text = `name: r\nfrom: /device/boiler/*/message/event/*\nselect: '[settings, labels, wanted, latest]'\nto: /out/x`;
+    const { cluster, got, put, fill } = await start(text);
+    await fill();
+    const directories = await Promise.all(names.map((name) => loadDevices(cluster.node(name))));
+    const reads = directories.flatMap((one) => [mock.method(one, 'get'), mock.method(one, 'read')]);
+    const send = async (n: number): Promise<unknown> => {
+      const { bus } = cluster.node(names[n % 3] ?? '');
+      bus.publish(topicOf('d1'), { properties: { n } });
+      bus.publish('/device/boiler/d1/message/event/e', {});
+      await cluster.pass(100);
+      return got.at(-1);
+    };
+    await send(0);
+    for (const n of [1, 2, 3, 4]) assert.deepEqual(await send(n), [{ limit: 90 }, {}, {}, { n }]);
+    assert.equal(
+      reads.reduce((sum, read) => sum + read.mock.callCount(), 0),
+      2,
+    );
+    await put('d1', { settings: { limit: '70' }, labels: { site: 'north' } });
+    await cluster.pass(100);
+    assert.deepEqual(await send(5), [{ limit: 70 }, { site: 'north' }, {}, { n: 5 }]);
+    for (const [target, values] of [
+      ['site=north', { target: 20 }],
+      ['boiler/d1', { target: 21 }],
+    ] as const) {
+      await cluster.settle(cluster.node('b').devices.want(target, values));
+      await cluster.pass(5000);
+      assert.deepEqual(await send(6), [{ limit: 70 }, { site: 'north' }, values, { n: 6 }]);
+    }
+  });
+
+  it('starts no directory and no subscription if it reads nothing', async () => {
+    const { cluster, got } = await start(`${head}to: /out/x`, {}, ['a']);
+    const node = cluster.node('a');
+    node.bus.publish(topicOf('d1'), 1);
+    await cluster.pass(100);
+    assert.deepEqual(
+      [got, hostOf(node).find(devicesFeature), node.bus.publish('/device-state/a/b', 1).local],
+      [[1], undefined, 0],
+    );
+  });
+
+  for (const [what, fields] of [
+    ['with state', `each: device\nwhere: previous == null || previous.n < value.n\n`],
+    ['without state', ''],
+  ]) {
+    it(`${what} takes each acknowledged report once and in order while an owner of records dies @slow`, async () => {
+      const { cluster, got, fill } = await start(`${echo}\n${fields}`, withCopies(names));
+      await fill();
+      cluster.kill('c', 'silent');
+      const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+      const sent = range(5).flatMap((n) => ids.map((id) => keeper.keep(topicOf(id), { n }, { key: id })));
+      const outcomes = await cluster.settle(Promise.all(sent));
+      await cluster.pass(2000);
+      assert.deepEqual([...new Set(outcomes.map(({ kind }) => kind))], ['kept']);
+      for (const id of ids) {
+        const own = (got as unknown[][]).filter(([device]) => device === id);
+        assert.deepEqual(
+          own,
+          range(5).map((n) => [id, n, 90]),
+        );
+      }
+    });
+  }
+
+  it('waits while the only copies of an entry are behind a partition @slow', async () => {
+    const { cluster, got, fill } = await start(echo);
+    await fill();
+    cluster.network.faults.partition(['a'], ['b', 'c']);
+    await cluster.pass(30_000);
+    for (const id of ids) cluster.node('a').bus.publish(topicOf(id), { n: 1 });
+    await cluster.pass(5000);
+    assert.ok(got.length > 0 && got.length < ids.length, `${got.length} were judged`);
+    cluster.network.faults.heal();
+    await cluster.until(() => got.length === ids.length, 120_000);
+    assert.deepEqual([...new Set((got as unknown[][]).map(([, , limit]) => limit))], [90]);
+  });
+
+  it('completes what a node with an earlier version passes on @slow', async () => {
+    const state = 'each: device\nwhere: previous == null || previous.n < value.n\n';
+    const before = `${head}${state}select: '[device, value.n, 90]'\nto: /out/x`;
+    const { cluster, got, fill } = await start(
+      (name) => (name === 'a' ? before : `${echo}\n${state}`),
+      withCopies(names),
+    );
+    await fill();
+    const node = cluster.node('a');
+    const keeper = keeperOf(node) ?? assert.fail();
+    for (const id of ids.slice(0, 6)) for (const n of range(3)) node.bus.publish(topicOf(id), { n });
+    await cluster.settle(
+      Promise.all(ids.slice(6).flatMap((id) => range(3).map((n) => keeper.keep(topicOf(id), { n }, { key: id })))),
+    );
+    await cluster.pass(2000);
+    assert.deepEqual(got.map(String).toSorted(), ids.flatMap((id) => range(3).map((n) => `${id},${n},90`)).toSorted());
+  });
+});
