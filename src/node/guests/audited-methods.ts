@@ -26,6 +26,8 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.mqtt/endSession", {"action":"clients/end-session","subject":["clientId"],"isBare":true}],
   ["scalebus.mqtt/kick", {"action":"clients/kick","subject":["clientId"],"isBare":true}],
   ["scalebus.mqtt/removeRetained", {"action":"retained/remove","subject":["filter"],"isBare":true}],
+  ["scalebus.mutes/mute", {"action":"alarms/mute","subject":["rule","device","product","label"]}],
+  ["scalebus.mutes/unmute", {"action":"alarms/unmute","subject":["id"]}],
   ["scalebus.node/publish", {"action":"publish","subject":["topic"]}],
   ["scalebus.node/request", {"action":"request","subject":["topic"]}],
   ["scalebus.node/requestMany", {"action":"request-all","subject":["topic"]}],
