@@ -86,6 +86,10 @@ export type {
   AlarmRequest,
   Alarms,
   AlarmSeverity,
+  Mute,
+  MuteChange,
+  MuteRequest,
+  MuteTarget,
 } from './features/rules/api/rule-state.js';
 export type { NodeBusOptions } from './cluster/bus/options.js';
 export type { ClusterNode } from './node/cluster-node.js';

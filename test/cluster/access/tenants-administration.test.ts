@@ -32,7 +32,8 @@ const openOperations = `
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
   devices/put devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
-  rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear`;
+  rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear
+  alarms/mute alarms/unmute alarms/mutes`;
 
 describe('the administrators of tenants', () => {
   let site: TenantSite;

@@ -107,8 +107,13 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/rules/diff',
     'POST /api/rules/apply',
   ],
-  'view alarms': ['GET /api/alarms'],
-  'manage alarms': ['POST /api/alarms/acknowledge', 'POST /api/alarms/clear'],
+  'view alarms': ['GET /api/alarms', 'GET /api/alarms/mutes'],
+  'manage alarms': [
+    'POST /api/alarms/acknowledge',
+    'POST /api/alarms/clear',
+    'POST /api/alarms/mute',
+    'POST /api/alarms/unmute',
+  ],
   'manage cluster': ['POST /api/drain', 'POST /api/lose', 'POST /api/bench'],
 };
 
