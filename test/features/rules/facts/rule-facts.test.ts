@@ -11,6 +11,7 @@ import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
+import { settleLoading } from '../../../settle-loading.js';
 import { LocalRule } from '../state/local-rule.js';
 
 const head = 'name: r\nfrom: /device/boiler/{device}/message/property/report\n';
@@ -188,7 +189,7 @@ describe('a rule that reads its device in a cluster', () => {
       ['site=north', { target: 20 }],
       ['boiler/d1', { target: 21 }],
     ] as const) {
-      await cluster.settle(cluster.node('b').devices.want(target, values));
+      await settleLoading(cluster.simulator, cluster.node('b').devices.want(target, values));
       await cluster.pass(5000);
       assert.deepEqual(await send(6), [{ limit: 70 }, { site: 'north' }, values, { n: 6 }]);
     }
