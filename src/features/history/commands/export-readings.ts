@@ -6,7 +6,7 @@ import type { Work } from '../../../host/commands/command.js';
 import type { HistoryPage, HistoryPoint } from '../api.js';
 import { csvHeader, pointsToCsv } from '../files/write-csv.js';
 import { noteCompleteness } from './print-history.js';
-import { createProgress } from './progress.js';
+import { createProgress } from '../../../host/commands/progress.js';
 
 type Batches = AsyncIterable<readonly HistoryPoint[]>;
 

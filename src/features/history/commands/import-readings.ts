@@ -8,7 +8,7 @@ import type { FileOptions } from '../files/row-reader.js';
 import { checkPoint, weighPoint } from '../query/check-point.js';
 import type { WriteRequest, WriteResult } from '../wires.js';
 import { type OpenedFile, openReadingsFile } from './open-readings-file.js';
-import { createProgress } from './progress.js';
+import { createProgress } from '../../../host/commands/progress.js';
 
 /** Flags of `scalebus readings import`. */
 export interface ImportFlags extends FileOptions {

@@ -1,4 +1,4 @@
-import type { Terminal } from '../../../host/commands/terminal.js';
+import type { Terminal } from './terminal.js';
 
 const everyMs = 2000;
 
