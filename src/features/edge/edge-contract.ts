@@ -1,5 +1,6 @@
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { Life } from '../../state/streams/api/engine.js';
+import type { HubFile, WantedParts } from './api/hub-files.js';
 import type { EdgeOffer, OfferedStream, SentPart, WantedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
@@ -48,7 +49,7 @@ export type EdgeMethods = typeof edgeContract.methods;
 
 /** The service of a hub for its edges. It is the only one that an account may call. */
 export const edgeContract = defineService('scalebus.edge', {
-  version: '1.3.0',
+  version: '1.4.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
     /** Whether this node of the hub has lost its registry: now, and after each change. Fails with `stopped` when the node begins to stop. */
@@ -62,6 +63,8 @@ export const edgeContract = defineService('scalebus.edge', {
     follow: stream<FollowRequest, Uint8Array>(),
     followed: call<FollowedPosition>({ idempotent: true }),
     feeding: call<NamedStream, readonly FeedingStream[]>({ idempotent: true }),
+    file: call<{ readonly ticket: string }, HubFile>({ idempotent: true }),
+    fileParts: stream<WantedParts, Uint8Array>(),
   },
 });
 

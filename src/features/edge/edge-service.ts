@@ -15,6 +15,7 @@ import { chunksOf, type NodeStreams, type Transfer } from '../../state/streams/a
 import { takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
+import { fileHandlers } from './files/file-handlers.js';
 import { EdgePositions } from './limits/edge-positions.js';
 import { EdgeRoom } from './limits/edge-room.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
@@ -118,6 +119,7 @@ export function edgeHandlers(
       return watchCutOff(host.api(registry), host.stopAsked, context.signal);
     },
     ...followHandlers(access, streams, paths, positions),
+    ...fileHandlers(host, admit),
   };
 }
 

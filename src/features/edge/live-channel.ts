@@ -10,7 +10,7 @@ import { PushQueue } from '../../core/collections/push-queue.js';
 const waitingMax = 10_000;
 
 /** What each side of a live link takes from its node. */
-type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas'>;
+type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas' | 'adaptRequest'>;
 
 /** The edge's side of a live link, from its start to its end. */
 export async function runLive(

@@ -59,6 +59,8 @@ export interface LiveLinkParts {
   readonly principal?: Principal;
   /** At a hub. */
   readonly quotas?: EdgeQuotas;
+  /** At an edge: the value that a request of the hub has here. */
+  readonly adaptRequest?: (topic: string, value: unknown) => unknown;
   readonly groupsOf: (topic: string) => TopicGroups;
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
@@ -184,13 +186,15 @@ export class LiveLink {
       this.#parts.quotas?.takeMessage(event.value);
       release = this.#parts.quotas?.hold(event);
       const passed = this.#withVia(event.headers);
+      const asked = this.#parts.adaptRequest?.(event.topic, event.value) ?? event.value;
+      const packed = takePackedPart(request);
       const options = {
         timeoutMs: Math.min(timeoutMs, requestMs),
         headers: principal === undefined ? passed : signRequest(event.topic, passed, principal.name, principal.scope),
         exceptGroups: event.groups,
-        [packedOption]: takePackedPart(request),
+        [packedOption]: asked === event.value ? packed : undefined,
       };
-      const answer = await bus.request(event.topic, event.value, options);
+      const answer = await bus.request(event.topic, asked, options);
       const { value, headers } = answer;
       send(withPackedPart({ kind: 'answer', id, value, headers }, value, SharedEvent.findPacked(answer)));
     } catch (error) {

@@ -3,6 +3,8 @@ import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
+import { hubAccessOf } from './api/hub-files.js';
+import { askHubForFiles } from './files/ask-hub-for-files.js';
 import { HubChoice } from './hub-choice.js';
 import { openHubLink } from './hub-link.js';
 import type { HubConnection } from './hub-connection.js';
@@ -60,6 +62,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     metrics,
     compressor,
   });
+  hubAccessOf(host).files = askHubForFiles(deps.port);
   agent.start();
   return agent;
 }
@@ -77,8 +80,10 @@ async function dialHub(
   const ended = new AbortController();
   port.open(client);
   const groupsOf = createGroupFinder(bus, clock);
+  const adaptRequest = (topic: string, value: unknown): unknown =>
+    hubAccessOf(host).adaptRequest?.(topic, value) ?? value;
   const channels = [
-    (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name }, signal),
+    (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
     (signal: AbortSignal) => tellHub((states) => client.devices(states, { signal }), host, services, signal),
   ];

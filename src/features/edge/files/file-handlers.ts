@@ -1,0 +1,40 @@
+import type { Principal } from '../../../cluster/access/principal.js';
+import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
+import { must } from '../../../core/assert.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { type FilesForEdges, filesForEdges } from '../api/hub-files.js';
+import type { EdgeMethods } from '../edge-contract.js';
+
+/** Files that one edge may fetch from one node at the same time. Each holds up to 1 MiB here while the edge is slow. */
+const transfersMax = 8;
+
+/** The methods by which an edge fetches files. It needs a ticket, and no right. */
+export function fileHandlers(
+  host: FeatureHost,
+  admit: (context: CallContext) => Principal,
+): Pick<ServiceHandlers<EdgeMethods>, 'file' | 'fileParts'> {
+  const transfers = new Map<string, number>();
+  const load = async (): Promise<FilesForEdges> =>
+    must((await host.loadExtensions(filesForEdges))[0], 'a store of files');
+  return {
+    file: async ({ ticket }, context) => {
+      const { name } = admit(context);
+      return (await load()).describe(ticket, name);
+    },
+    async *fileParts(wanted, context) {
+      const { name } = admit(context);
+      const running = transfers.get(name) ?? 0;
+      if (running >= transfersMax)
+        throw new ClusterError('overloaded', `edge ${name} fetches ${transfersMax} files already`);
+      transfers.set(name, running + 1);
+      try {
+        yield* (await load()).read(wanted, name);
+      } finally {
+        const left = (transfers.get(name) ?? 1) - 1;
+        if (left === 0) transfers.delete(name);
+        else transfers.set(name, left);
+      }
+    },
+  };
+}
