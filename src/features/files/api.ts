@@ -1,5 +1,7 @@
 import type { Duration } from '../../config/units.js';
 
+export type { FilesOptions } from './options.js';
+
 /** The files of the whole cluster. */
 export interface Files {
   /** Stores a file, and replaces one of the same name when all bytes are there. A Node.js `Readable` is such a source. */
@@ -8,6 +10,8 @@ export interface Files {
   get(name: string, options?: GetFileOptions): AsyncIterable<Uint8Array>;
   /** Rejects with `not-found`. */
   info(name: string): Promise<FileInfo>;
+  /** All files whose names begin with the prefix, sorted by name. */
+  list(prefix?: string): Promise<readonly FileInfo[]>;
   /** Returns false if there was no such file. */
   remove(name: string): Promise<boolean>;
   /** Lets whoever has the result read the present content of the file, for a limited time. */
@@ -18,6 +22,15 @@ export interface Files {
 export interface PutFileOptions {
   /** In hexadecimal. Other content is refused. */
   readonly sha256?: string;
+  /** The size, if it is known. A file that has no room is then refused before its first byte is sent. */
+  readonly size?: number;
+  /**
+   * Keeps an interrupted upload for an hour, and goes on with an earlier one of this name and `sha256`, which must be given. The source still
+   * begins with the first byte; what the cluster has is not sent again.
+   */
+  readonly resume?: boolean;
+  /** Gets the number of bytes that the cluster has. */
+  readonly onProgress?: (bytes: number) => void;
   readonly signal?: AbortSignal;
 }
 
@@ -25,6 +38,8 @@ export interface PutFileOptions {
 export interface GetFileOptions {
   readonly offset?: number;
   readonly length?: number;
+  /** Fails with `conflict` if the file has another content. Give it with `offset` to go on with a download. */
+  readonly sha256?: string;
   readonly signal?: AbortSignal;
 }
 

@@ -1,0 +1,210 @@
+import { ClusterError, readField } from '../../core/errors.js';
+import type { Secrets } from '../../core/secrets.js';
+import { createFairSerializer } from '../../core/time/serializer.js';
+import { findTenant } from '../../core/tenant-names.js';
+import { bytesToHex } from '../../io/storage/machine/log-id.js';
+import type { Registry } from '../../state/registry/api.js';
+import type { RegistryCommit, RegistryEntry } from '../../state/registry/api/registry-backend.js';
+import { nameToPath } from '../../state/registry/api/registry-checks.js';
+import type { FileInfo } from './api.js';
+import { findRoomFault, type Occupant, type Quotas, type SeenUpload } from './machine/catalog-rules.js';
+
+/** A complete file in the catalog. */
+export interface StoredFile extends FileInfo, Occupant {
+  /** The upload that has stored it last. */
+  readonly upload: string;
+  readonly revision: number;
+}
+
+/** A content that belongs to no file: an upload, or with `keepMs` 0 one that is to be deleted. `size` is the room that it has reserved. */
+export interface Pending extends Occupant, SeenUpload {
+  readonly sha256?: string | undefined;
+  /** `size` is that of the whole file. */
+  readonly hasSize?: boolean;
+  readonly touchedMs?: number;
+}
+
+/** The whole catalog at one moment. */
+export interface Listing {
+  /** The ids of all contents begin with it. A new registry gets another one. */
+  readonly mark: string | undefined;
+  readonly roomRevision: number;
+  readonly files: readonly StoredFile[];
+  readonly pending: readonly Pending[];
+}
+
+const root = '/scalebus-files';
+const [filesPath, pendingPath] = [`${root}/stored`, `${root}/pending`];
+/** Each change that takes room writes this key, so two of them cannot take the same room. */
+const roomPath = `${root}/room`;
+const triesMax = 20;
+
+/** The names of files and their uploads, in the registry. A content is listed here from before its stream exists until after it is deleted. */
+export class Catalog {
+  readonly #registry: Registry;
+  readonly #secrets: Secrets;
+  readonly #quotasOf: (name: string) => Quotas;
+  readonly #inTurn = createFairSerializer();
+
+  constructor(registry: Registry, secrets: Secrets, quotasOf: (name: string) => Quotas) {
+    this.#registry = registry;
+    this.#secrets = secrets;
+    this.#quotasOf = quotasOf;
+  }
+
+  async list(): Promise<Listing> {
+    const { entries } = await this.#registry.list(root);
+    const below = (start: string): RegistryEntry[] => entries.filter(({ path }) => path.startsWith(`${start}/`));
+    const room = entries.find(({ path }) => path === roomPath);
+    return {
+      mark: room?.value,
+      roomRevision: room?.revision ?? 0,
+      files: below(filesPath).map((entry) => readEntry<StoredFile>(entry)),
+      pending: below(pendingPath).map((entry) => readEntry<Pending>(entry)),
+    };
+  }
+
+  async findFile(name: string): Promise<StoredFile | undefined> {
+    const entry = await this.#registry.get(nameToPath(filesPath, name));
+    return entry && readEntry<StoredFile>(entry);
+  }
+
+  async findPending(content: string): Promise<Pending | undefined> {
+    const entry = await this.#registry.get(`${pendingPath}/${content}`);
+    return entry && readEntry<Pending>(entry);
+  }
+
+  /** Lists a new upload, unless `isSame` finds one. Rejects with `too-large` if it has no room. */
+  open(wish: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
+    return this.#takeRoom(wish.name, async (listing, mark) => {
+      const content = mark + this.#randomHex(6);
+      return listing.pending.find(isSame) ?? this.#reserve(listing, mark, { ...wish, content, revision: 0 });
+    });
+  }
+
+  /** Gives an upload room for `size` bytes, and some more if there is enough. */
+  grow({ name, content }: Pending, size: number): Promise<Pending> {
+    return this.#takeRoom(name, async (listing, mark) => {
+      const upload = listing.pending.find((one) => one.content === content && one.keepMs > 0);
+      if (upload === undefined) throw noUpload(name);
+      if (upload.size >= size) return upload;
+      const ample = { ...upload, size: Math.ceil(size * 1.25) };
+      return this.#reserve(listing, mark, this.#findFault(listing, ample) === undefined ? ample : { ...upload, size });
+    });
+  }
+
+  /** Shows that the uploader lives. Another change that came first shows that too. */
+  async touch(upload: Pending, touchedMs: number): Promise<void> {
+    await this.#commit({ conditions: [unchanged(upload)], writes: [putPending({ ...upload, touchedMs })] });
+  }
+
+  /** Makes an upload a file. Resolves with the content that is left over, or with `undefined` if upload or file have changed meanwhile. */
+  async complete(
+    upload: Pending,
+    file: Omit<StoredFile, 'revision'>,
+    old: StoredFile | undefined,
+  ): Promise<readonly Pending[] | undefined> {
+    const path = nameToPath(filesPath, file.name);
+    const isOldKept = file.content !== upload.content;
+    const left = isOldKept ? upload : old;
+    const revision = await this.#commit({
+      conditions: [unchanged(upload), { path, revision: old?.revision ?? 0 }],
+      writes: [
+        { type: 'put', path, value: JSON.stringify(file) },
+        ...(isOldKept ? [] : [{ type: 'delete', path: unchanged(upload).path } as const]),
+        ...(left === undefined ? [] : [putPending(toWaste(left, 0))]),
+      ],
+    });
+    if (revision === undefined) return undefined;
+    return left === undefined ? [] : [toWaste(left, revision)];
+  }
+
+  /** Marks the content of a file or an upload for deletion. Resolves with `undefined` if its entry has changed meanwhile. */
+  async discard(entry: StoredFile | Pending): Promise<Pending | undefined> {
+    const writes = [putPending(toWaste(entry, 0))];
+    const path = nameToPath(filesPath, entry.name);
+    const revision = await this.#commit(
+      'keepMs' in entry
+        ? { conditions: [unchanged(entry)], writes }
+        : { conditions: [{ path, revision: entry.revision }], writes: [...writes, { type: 'delete', path }] },
+    );
+    return revision === undefined ? undefined : toWaste(entry, revision);
+  }
+
+  /** The stream of a discarded content is gone. */
+  forget(waste: Pending): Promise<void> {
+    return this.#registry.delete(unchanged(waste).path);
+  }
+
+  #takeRoom(name: string, change: (listing: Listing, mark: string) => Promise<Pending | undefined>): Promise<Pending> {
+    return this.#inTurn(findTenant(name), () =>
+      untilCommitted(name, async () => {
+        const listing = await this.list();
+        return change(listing, listing.mark ?? this.#randomHex(3));
+      }),
+    );
+  }
+
+  async #reserve(listing: Listing, mark: string, upload: Pending): Promise<Pending | undefined> {
+    const fault = this.#findFault(listing, upload);
+    if (fault !== undefined) throw fault;
+    const revision = await this.#commit({
+      conditions: [{ path: roomPath, revision: listing.roomRevision }, unchanged(upload)],
+      writes: [{ type: 'put', path: roomPath, value: mark }, putPending(upload)],
+    });
+    return revision === undefined ? undefined : { ...upload, revision };
+  }
+
+  #findFault({ files, pending }: Listing, upload: Pending): ClusterError | undefined {
+    return findRoomFault([...files, ...pending], upload, this.#quotasOf(upload.name));
+  }
+
+  async #commit(commit: RegistryCommit): Promise<number | undefined> {
+    const result = await this.#registry.commit(commit);
+    return result.committed ? result.revision : undefined;
+  }
+
+  #randomHex(bytes: number): string {
+    return bytesToHex(this.#secrets.randomBytes(bytes), 0, bytes);
+  }
+}
+
+/** Repeats a change that gives `undefined` because another one came first. Rejects with `overloaded` in the end. */
+export async function untilCommitted<Result>(name: string, change: () => Promise<Result | undefined>): Promise<Result> {
+  for (let tries = 0; tries < triesMax; tries += 1) {
+    const result = await change();
+    if (result !== undefined) return result;
+  }
+  throw new ClusterError('overloaded', `too many others change files at the same time as ${name}: try again`);
+}
+
+/** The error for an upload that takes no bytes. */
+export function noUpload(name: string): ClusterError {
+  return new ClusterError('not-found', `this upload of ${name} has ended, or was silent for too long: begin a new one`);
+}
+
+function toWaste({ name, content, size }: Occupant, revision: number): Pending {
+  return { name, content, size, keepMs: 0, revision };
+}
+
+function unchanged({ content, revision }: Pending): { readonly path: string; readonly revision: number } {
+  return { path: `${pendingPath}/${content}`, revision };
+}
+
+function putPending(pending: Pending): RegistryCommit['writes'][number] {
+  return { type: 'put', path: unchanged(pending).path, value: JSON.stringify({ ...pending, revision: undefined }) };
+}
+
+function readEntry<Entry extends Occupant>(entry: RegistryEntry): Entry;
+function readEntry({ path, value, revision }: RegistryEntry): object {
+  const text = `the key ${path} of the registry is no entry of a file: delete it`;
+  let entry: unknown;
+  try {
+    entry = JSON.parse(value);
+  } catch (cause) {
+    throw new ClusterError('damaged', text, { cause });
+  }
+  const types = ['name', 'content', 'size'].map((field) => typeof readField(entry, field));
+  if (types.join() !== 'string,string,number') throw new ClusterError('damaged', text);
+  return Object.assign({}, entry, { revision });
+}

@@ -1,0 +1,51 @@
+import { createHash, type Hash } from 'node:crypto';
+import { unlessAborted } from '../../../core/abort-listener.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+import { createProgress } from '../../../host/commands/progress.js';
+import type { FilesCaller } from '../files-caller.js';
+import { filesService, partBytes } from '../wires.js';
+
+/** The calls of a command. A console takes bodies of 1 MiB, and they are in Base64. Rejects if no node keeps files. */
+export async function createCaller(work: GuestWork): Promise<FilesCaller & { readonly writeBytes?: number }> {
+  await work.require(filesService);
+  const { clock, signal } = work.terminal;
+  return {
+    call: (wire, input, { timeoutMs, signal: ending }) => {
+      const answer = work.ask(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
+      return ending === undefined ? answer : unlessAborted(answer, ending);
+    },
+    clock,
+    signal,
+    ...(work.usesLogin() && { writeBytes: 2 * partBytes }),
+  };
+}
+
+/** Returns a function that says now and then how many bytes are done. */
+export function showBytes(work: GuestWork, verb: string, size: number | undefined): (bytes: number) => void {
+  const progress = createProgress(work.terminal);
+  const toText = (bytes: number): string => (bytes / 1024 ** 2).toFixed(1);
+  const share = (bytes: number): string =>
+    size ? ` of ${toText(size)} MiB (${Math.floor((100 * bytes) / size)} %)` : ' MiB';
+  return (bytes) => progress(() => `${verb} ${toText(bytes)}${share(bytes)}`);
+}
+
+/** Hashes a local file. */
+export async function hashChunks(work: GuestWork, chunks: AsyncIterable<Uint8Array>, size: number): Promise<Hash> {
+  const [hash, show] = [createHash('sha256'), showBytes(work, 'checked', size)];
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    if (work.terminal.signal.aborted) throw new ClusterError('cancelled', 'the transfer was aborted');
+    hash.update(chunk);
+    bytes += chunk.length;
+    show(bytes);
+  }
+  return hash;
+}
+
+/** Gives an error of the local disk the name of its file. */
+export function toLocalError(cause: unknown, failed: string): ClusterError {
+  return cause instanceof ClusterError
+    ? cause
+    : new ClusterError('invalid-options', `${failed}: ${errorText(cause)}`, { cause });
+}

@@ -1,0 +1,62 @@
+import { createReadStream, createWriteStream } from 'node:fs';
+import { appendFile, rename, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { optionError } from '../../../core/option-checks.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+import { download } from '../download.js';
+import { toBaseName } from '../file-names.js';
+import { persist } from '../files-caller.js';
+import { wires } from '../wires.js';
+import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';
+
+interface GetInput {
+  readonly name: string;
+  readonly path?: string | undefined;
+  readonly resume: boolean;
+}
+
+/** Runs `scalebus file get`. The file gets its name only when it is whole and has the right checksum. */
+export async function getFile(work: GuestWork, { name, path: given = '.', resume }: GetInput): Promise<void> {
+  const caller = await createCaller(work);
+  const file = await persist(caller, wires.info, { name });
+  const { size, sha256 } = file;
+  const path = await findTarget(given, name).catch((error: unknown) => {
+    throw toLocalError(error, `cannot write ${given}`);
+  });
+  // The rest of another content has another name.
+  const partial = `${path}.${sha256.slice(0, 8)}.partial`;
+  try {
+    await appendFile(partial, '', { flag: resume ? 'a' : 'w' });
+    let offset = (await stat(partial)).size;
+    const hash = await hashChunks(work, createReadStream(partial), offset);
+    const show = showBytes(work, 'got', size);
+    async function* read(): AsyncGenerator<Uint8Array> {
+      for await (const bytes of download(caller, name, { offset: Math.min(offset, size), sha256 })) {
+        hash.update(bytes);
+        offset += bytes.length;
+        show(offset);
+        yield bytes;
+      }
+    }
+    await pipeline(read, createWriteStream(partial, { flags: 'a', flush: true }));
+    if (hash.digest('hex') !== sha256)
+      throw new ClusterError('damaged', `${partial} had other bytes: get the file again`);
+    await rename(partial, path);
+  } catch (error) {
+    if (!resume || readField(error, 'code') === 'damaged') await rm(partial, { force: true });
+    throw toLocalError(error, `cannot write ${path}`);
+  }
+  work.print({ ...file, path }, `wrote ${size} bytes into ${path}`);
+}
+
+async function findTarget(path: string, name: string): Promise<string> {
+  const found = await stat(path).catch((error: unknown) => {
+    if (readField(error, 'code') !== 'ENOENT') throw error;
+  });
+  if (found === undefined || found.isFile()) return path;
+  if (found.isDirectory()) return join(path, toBaseName(name));
+  // The rename would replace a device or a pipe.
+  throw optionError('the path', 'give a file or a folder', path);
+}

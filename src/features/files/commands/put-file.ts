@@ -1,0 +1,36 @@
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { optionError, withoutUndefined } from '../../../core/option-checks.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+import { upload } from '../upload.js';
+import { createCaller, hashChunks, showBytes, toLocalError } from './command-transfer.js';
+import { fileToLine } from './file-lines.js';
+
+interface PutInput {
+  readonly path: string;
+  readonly name?: string | undefined;
+  readonly sha256?: string | undefined;
+  readonly resume: boolean;
+}
+
+/** Runs `scalebus file put`. */
+export async function putFile(
+  work: GuestWork,
+  { path, name = basename(path), sha256, resume }: PutInput,
+): Promise<void> {
+  const caller = await createCaller(work);
+  try {
+    const found = await stat(path);
+    // A pipe has no size, and can be read only once.
+    const size = found.isFile() ? found.size : undefined;
+    if (resume && size === undefined && sha256 === undefined)
+      throw optionError('--sha256', 'give it to resume a pipe', sha256);
+    const hash = resume && sha256 === undefined ? await hashChunks(work, createReadStream(path), size ?? 0) : undefined;
+    const options = { size, sha256: sha256 ?? hash?.digest('hex'), resume, onProgress: showBytes(work, 'sent', size) };
+    const file = await upload(caller, name, createReadStream(path), withoutUndefined(options));
+    work.print(file, fileToLine(file));
+  } catch (error) {
+    throw toLocalError(error, `cannot read ${path}`);
+  }
+}

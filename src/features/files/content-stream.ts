@@ -1,0 +1,140 @@
+import { createHash } from 'node:crypto';
+import { ClusterError, readField } from '../../core/errors.js';
+import type { StreamEvent, StreamGap, StreamSettings } from '../../state/streams/api.js';
+import { EventReader, type NodeStreams } from '../../state/streams/api/engine.js';
+import { streamMark } from './file-names.js';
+import { partBytes, type Seal } from './wires.js';
+
+/** How far a content is. */
+export interface ContentEnd {
+  readonly parts: number;
+  readonly size: number;
+  readonly seal: Seal | undefined;
+}
+
+/** What stands before the id of a content in the name of its stream. */
+export const contentStreamStart: string = `${streamMark}.`;
+
+/** The bytes of one content: a stream with a record for each part, and then a seal. A record has its index as its id, so it can be sent again. */
+export class ContentStream {
+  readonly name: string;
+  readonly #streams: NodeStreams;
+
+  constructor(streams: NodeStreams, name: string) {
+    this.#streams = streams;
+    this.name = name;
+  }
+
+  /** It asks no other node, so a stranger may cause this question. */
+  get isKnown(): boolean {
+    return this.#streams.definitionOf(this.name) !== undefined;
+  }
+
+  /** Creates the stream unless it exists. */
+  async create(keeping: Pick<StreamSettings, 'copies'>): Promise<void> {
+    await this.#streams.join(this.name, { ...keeping, whenFull: 'refuse' });
+  }
+
+  async remove(): Promise<void> {
+    try {
+      await this.#streams.remove(this.name);
+    } catch (error) {
+      if (readField(error, 'code') !== 'not-found') throw error;
+    }
+  }
+
+  async countRecords(): Promise<number> {
+    const { next = 1 } = await (await this.#streams.open(this.name)).info();
+    return next - 1;
+  }
+
+  /** Stores parts, or a seal, from an index on. Rejects with `damaged` if one of them has got another place. */
+  async append(first: number, values: readonly (Uint8Array | Seal)[]): Promise<void> {
+    const stream = await this.#streams.open(this.name);
+    const results = await Promise.allSettled(
+      values.map((value, at) => stream.append(value, { topic: '/part', id: String(first + at) })),
+    );
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    const isMoved = results.some((one, at) => one.status === 'fulfilled' && one.value.sequence !== first + at + 1);
+    if (isMoved) throw this.#damaged('its parts are not in order');
+  }
+
+  async readEnd(): Promise<ContentEnd> {
+    const count = await this.countRecords();
+    if (count === 0) return { parts: 0, size: 0, seal: undefined };
+    for await (const last of this.#read(count - 1, count)) {
+      if (!(last instanceof Uint8Array)) return { parts: count - 1, size: last.size, seal: last };
+      return { parts: count, size: (count - 1) * partBytes + last.length, seal: undefined };
+    }
+    throw new ClusterError('unavailable', `the last record of stream ${this.name} is not confirmed yet`);
+  }
+
+  /** The parts from `first` to before `end`. */
+  async readParts(first: number, end: number): Promise<readonly Uint8Array[]> {
+    const parts: Uint8Array[] = [];
+    for await (const value of this.#read(first, end)) if (value instanceof Uint8Array) parts.push(value);
+    if (parts.length !== end - first) throw this.#damaged('its end is missing');
+    return parts;
+  }
+
+  async readPart(index: number): Promise<Uint8Array> {
+    const [part = new Uint8Array()] = await this.readParts(index, index + 1);
+    return part;
+  }
+
+  /** Reads all that is stored, and hashes it. */
+  async measure(): Promise<ContentEnd & { readonly sha256: string }> {
+    const hash = createHash('sha256');
+    let [parts, size] = [0, 0];
+    let seal: Seal | undefined;
+    for await (const value of this.#read(0, Number.MAX_SAFE_INTEGER)) {
+      if (seal !== undefined) throw this.#damaged('it has records behind its end');
+      if (!(value instanceof Uint8Array)) seal = value;
+      else if (size % partBytes !== 0) throw this.#damaged('a part before the last one is short');
+      else {
+        hash.update(value);
+        [parts, size] = [parts + 1, size + value.length];
+      }
+    }
+    return { parts, size, seal, sha256: hash.digest('hex') };
+  }
+
+  /** Unlike `EventStream.read`, this asks for nothing behind `end`. */
+  async *#read(first: number, end: number): AsyncGenerator<Uint8Array | Seal> {
+    const { name: stream } = this;
+    await this.#streams.open(stream);
+    const from = { kind: 'sequence', sequence: first + 1 } as const;
+    const request = { stream, from, patterns: undefined, untilNow: true, before: Math.min(end + 1, 2 ** 48) };
+    const source = await this.#streams.hostOf(stream).read(request);
+    const reader = new EventReader(this.#streams.parts.decoder);
+    const onGap = ({ from: start, to }: StreamGap): void => {
+      if (to > start && start <= end) throw this.#damaged(`the disks have lost part ${start}`);
+    };
+    try {
+      for (let index = first; index < end;) {
+        const chunk = await source.next();
+        if (chunk === undefined) return;
+        const events: StreamEvent[] = [];
+        for (const batch of chunk.batches) reader.read(batch, (event) => events.push(event), onGap);
+        for (const { id, value } of events.filter(({ sequence }) => sequence > first && sequence <= end)) {
+          if (id !== String(index) || !isRecord(value)) throw this.#damaged('its parts are not in order');
+          index += 1;
+          yield value;
+        }
+      }
+    } finally {
+      source.close();
+    }
+  }
+
+  #damaged(why: string): ClusterError {
+    return new ClusterError(
+      'damaged',
+      `the content in stream ${this.name} is unusable, because ${why}: put the file again`,
+    );
+  }
+}
+
+function isRecord(value: unknown): value is Uint8Array | Seal {
+  return value instanceof Uint8Array || readField(value, 'key') instanceof Uint8Array;
+}

@@ -1,0 +1,25 @@
+import { ByteWriter } from '../../core/bytes.js';
+import { checkInteger } from '../../core/option-checks.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { DeviceServices } from '../devices/api/device-services.js';
+import { filesRef } from './files-ref.js';
+import { slicePart } from './signed-contents.js';
+import { partBytes } from './wires.js';
+
+/** Answers the devices that fetch a file in parts. */
+export function extend(host: FeatureHost): Partial<DeviceServices> {
+  return {
+    file: async ({ product, id }, { ticket, offset, length }) => {
+      checkInteger('length', length, 0, partBytes);
+      const content = await (await host.use(filesRef)).contents.open(ticket, `${product}/${id}`);
+      checkInteger('offset', offset, 0, Number.MAX_SAFE_INTEGER);
+      const end = Math.min(content.size, offset + length);
+      const bytes = new ByteWriter(Math.max(0, end - offset));
+      for (let at = offset; at < end; at = offset + bytes.length) {
+        const part = await content.readPart(Math.floor(at / partBytes));
+        bytes.bytes(slicePart(part, at, end - at));
+      }
+      return { bytes: bytes.view(), offset, fileBytes: content.size };
+    },
+  };
+}

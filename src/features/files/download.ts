@@ -1,0 +1,45 @@
+import { createHash } from 'node:crypto';
+import { read } from '../../config/read.js';
+import { ClusterError } from '../../core/errors.js';
+import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
+import type { GetFileOptions } from './api.js';
+import { type FilesCaller, persist } from './files-caller.js';
+import { sha256Field } from './inputs.js';
+import { callBytesMax, wires } from './wires.js';
+
+const optionNames = new Set(['offset', 'length', 'sha256', 'signal']);
+
+/** Reads a file, one call ahead of its reader. The last bytes of a whole file come only if its checksum is right. See `Files.get`. */
+export async function* download(
+  caller: FilesCaller,
+  name: string,
+  options: GetFileOptions,
+): AsyncGenerator<Uint8Array> {
+  checkOptionNames(options, optionNames, 'get');
+  const { offset: start = 0, length = Number.MAX_SAFE_INTEGER } = options;
+  checkInteger('length', length, 0, Number.MAX_SAFE_INTEGER);
+  const wanted = options.sha256 === undefined ? undefined : read(sha256Field, options.sha256, { path: ['sha256'] });
+  const { size, sha256 } = await persist(caller, wires.info, { name });
+  if (sha256 !== (wanted ?? sha256)) throw new ClusterError('conflict', `file ${name} has another SHA-256, ${sha256}`);
+  checkInteger('offset', start, 0, size);
+  const end = Math.min(size, start + length);
+  const hash = start === 0 && end === size ? createHash('sha256') : undefined;
+  const ask = (offset: number): Promise<Uint8Array> | undefined => {
+    if (offset >= end) return undefined;
+    const range = { offset, length: Math.min(end - offset, callBytesMax - (offset % callBytesMax)) };
+    const coming = persist(caller, wires.read, { name, sha256, ...range });
+    // A reader that stops early never takes it.
+    void Promise.allSettled([coming]);
+    return coming;
+  };
+  for (let offset = start, coming = ask(start); coming !== undefined;) {
+    const bytes = await coming;
+    offset += bytes.length;
+    hash?.update(bytes);
+    if (bytes.length === 0 || (offset === end && hash !== undefined && hash.digest('hex') !== sha256)) {
+      throw new ClusterError('damaged', `the bytes of file ${name} do not have its SHA-256: put it again`);
+    }
+    coming = ask(offset);
+    yield bytes;
+  }
+}

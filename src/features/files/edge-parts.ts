@@ -1,0 +1,24 @@
+import { checkInteger } from '../../core/option-checks.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { FilesForEdges } from '../edge/api/hub-files.js';
+import { filesRef } from './files-ref.js';
+import type { OpenContent } from './signed-contents.js';
+import { partBytes } from './wires.js';
+
+/** Gives an edge the contents for which it has a ticket. */
+export function extend(host: FeatureHost): FilesForEdges {
+  const open = async (ticket: string, edge: string): Promise<OpenContent> =>
+    (await host.use(filesRef)).contents.open(ticket, edge);
+  return {
+    describe: async (ticket, edge) => {
+      const { name, size, sha256, key } = await open(ticket, edge);
+      return { name, size, sha256, key };
+    },
+    async *read({ ticket, from }, edge) {
+      const content = await open(ticket, edge);
+      const count = Math.ceil(content.size / partBytes);
+      checkInteger('from', from, 0, count);
+      for (let index = from; index < count; index += 1) yield await content.readPart(index);
+    },
+  };
+}

@@ -1,0 +1,70 @@
+import { must } from '../../core/assert.js';
+import { callLater } from '../../host/call-later.js';
+import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { deviceServices } from '../devices/api/device-services.js';
+import { devices } from '../devices/feature.js';
+import { filesForEdges, hubAccessOf } from '../edge/api/hub-files.js';
+import { edge } from '../edge/feature.js';
+import { streamMark } from './file-names.js';
+import { toEdgeOrder } from './file-url.js';
+import { createFilesClient } from './files-client.js';
+import { filesRef } from './files-ref.js';
+import type { FilesHostOptions } from './options.js';
+import { filesContract, hubCopiesContract } from './wires.js';
+
+type FilesHost = FeatureHost<FilesHostOptions>;
+
+/** The store of files. It starts at its first use, with a port for files, or when the cluster has a file. */
+export const files = defineFeature({
+  ...filesRef,
+  needs: [streams],
+  uses: [registry, devices, edge],
+  load: () => import('./start.js'),
+  operations: () => import('./operations.js'),
+  extensions: [
+    extend(deviceServices, () => import('./device-parts.js')),
+    extend(filesForEdges, () => import('./edge-parts.js')),
+  ],
+  api: createFilesClient,
+  onJoined: async (host: FilesHost) => {
+    if (host.options.edge !== undefined) serveHubCopies(host);
+    if (host.storage !== undefined) host.api(registry).whenPresent(() => serveStore(host));
+    const { listen, url } = host.options.files ?? {};
+    if (listen !== undefined || url !== undefined) await host.use(filesRef);
+  },
+  onRunning: (host: FilesHost) => {
+    if (host.storage !== undefined) startWithFirstFile(host);
+  },
+});
+
+function serveStore(host: FilesHost): void {
+  if (host.stopAsked.cancelled) return;
+  const handlers = callLater(
+    async () => (await host.use(filesRef)).store,
+    ['list', 'info', 'read', 'begin', 'write', 'finish', 'abort', 'remove', 'sign'],
+  );
+  host.clusterParts.rpc.register(filesContract, handlers, { id: 'node' });
+}
+
+function serveHubCopies(host: FilesHost): void {
+  const { rpc } = host.clusterParts;
+  const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');
+  rpc.register(hubCopiesContract, callLater(load, ['open', 'part']), { id: 'node' });
+  hubAccessOf(host).adaptRequest = (topic, value) => toEdgeOrder(rpc, topic, value);
+}
+
+/** What a dead uploader has left is deleted also by nodes that nobody has asked for a file. */
+function startWithFirstFile(host: FilesHost): void {
+  const start = (): void => {
+    unlisten();
+    host.use(filesRef).catch((error: unknown) => {
+      if (host.state === 'running') host.parts.logger.error('the store of files did not start', { error });
+    });
+  };
+  const unlisten = host.clusterParts.streamTable.listen((change) => {
+    if (change.kind === 'set' && change.key.startsWith(streamMark)) start();
+  });
+  if ([...(host.find(streams)?.directory.names() ?? [])].some((name) => name.startsWith(streamMark))) start();
+}

@@ -1,0 +1,278 @@
+import type { RpcApi } from '../../cluster/rpc/api.js';
+import { read } from '../../config/read.js';
+import { ByteWriter } from '../../core/bytes.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { optionError } from '../../core/option-checks.js';
+import type { Secrets } from '../../core/secrets.js';
+import { every } from '../../core/time/every.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import type { FileInfo, SignedFile } from './api.js';
+import { type Catalog, noUpload, type Pending, type StoredFile, untilCommitted } from './catalog.js';
+import { ContentStream, contentStreamStart } from './content-stream.js';
+import { toBaseName } from './file-names.js';
+import { findFileUrl } from './file-url.js';
+import { canPass } from './files-caller.js';
+import { inputs } from './inputs.js';
+import type { Sweeper } from './sweeper.js';
+import { createTicket } from './tickets.js';
+import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type UploadEnd } from './wires.js';
+
+/** What the store is built on. */
+export interface FileStoreParts {
+  readonly catalog: Catalog;
+  readonly sweeper: Sweeper;
+  readonly streams: NodeStreams;
+  readonly rpc: RpcApi;
+  readonly clock: Clock;
+  readonly secrets: Secrets;
+  readonly logger: Logger;
+}
+
+/** How long an upload stays without a sign of its uploader: a usual one, and one that can be resumed. */
+const [silenceMs, resumableMs] = [60_000, 3_600_000];
+const touchMs = 10_000;
+/** Each such call holds up to 1 MiB. */
+const readsMax = 32;
+
+/** Answers the methods of the service. It keeps nothing between two calls. */
+export class FileStore {
+  readonly #parts: FileStoreParts;
+  #reads = 0;
+
+  constructor(parts: FileStoreParts) {
+    this.#parts = parts;
+  }
+
+  async list(given: unknown): Promise<readonly FileInfo[]> {
+    const { prefix = '' } = read(inputs.list, given ?? {});
+    const { files } = await this.#parts.catalog.list();
+    const chosen = files.filter(({ name }) => name.startsWith(prefix));
+    return chosen.map(toInfo).toSorted((left, right) => (left.name < right.name ? -1 : 1));
+  }
+
+  async info(given: unknown): Promise<FileInfo> {
+    return toInfo(await this.#requireFile(read(inputs.name, given).name));
+  }
+
+  async read(given: unknown): Promise<Uint8Array> {
+    const { name, sha256, offset = 0, length = callBytesMax } = read(inputs.read, given);
+    if (this.#reads >= readsMax) throw new ClusterError('overloaded', `this node reads ${readsMax} files already`);
+    this.#reads += 1;
+    try {
+      return await this.#withFile(name, sha256, async ({ size, content }) => {
+        if (offset > size) throw optionError('offset', `give at most the size of the file, ${size}`, offset);
+        const end = Math.min(size, offset + length);
+        const first = Math.floor(offset / partBytes);
+        const parts = end === offset ? [] : await this.#streamOf(content).readParts(first, Math.ceil(end / partBytes));
+        const bytes = new ByteWriter(end - offset);
+        for (const [at, part] of parts.entries()) {
+          const start = (first + at) * partBytes;
+          bytes.bytes(part.subarray(Math.max(0, offset - start), end - start));
+        }
+        return bytes.view();
+      });
+    } finally {
+      this.#reads -= 1;
+    }
+  }
+
+  async sign(given: unknown): Promise<SignedFile> {
+    const { name, expiresInMs } = read(inputs.sign, given);
+    const { rpc, clock, secrets } = this.#parts;
+    return this.#withFile(name, undefined, async (file) => {
+      const { seal } = await this.#streamOf(file.content).readEnd();
+      if (seal === undefined) throw new ClusterError('damaged', `the end of file ${name} is lost: put it again`);
+      const expiresMs = 1000 * Math.ceil((clock.wallMs() + expiresInMs) / 1000);
+      const ticket = createTicket(secrets, file.content, seal.key, expiresMs);
+      const url = findFileUrl(rpc, ticket, name);
+      return { ...toInfo(file), ticket, ...(url !== undefined && { url }), expiresMs };
+    });
+  }
+
+  async remove(given: unknown): Promise<boolean> {
+    const { name } = read(inputs.name, given);
+    return untilCommitted(name, async () => {
+      const file = await this.#parts.catalog.findFile(name);
+      return file !== undefined && ((await this.#parts.sweeper.discard(file)) || undefined);
+    });
+  }
+
+  async begin(given: unknown): Promise<OpenUpload> {
+    const { name, size, sha256, resume = false } = read(inputs.begin, given);
+    if (resume && sha256 === undefined) throw optionError('sha256', 'give it with resume', sha256);
+    const { catalog, sweeper, streams, clock } = this.#parts;
+    const keepMs = resume ? resumableMs : silenceMs;
+    const wish = { name, sha256, keepMs, size: size ?? 0, hasSize: size !== undefined, touchedMs: clock.wallMs() };
+    sweeper.wake();
+    const upload = await catalog.open(
+      wish,
+      (other) => resume && other.keepMs === keepMs && other.name === name && other.sha256 === sha256,
+    );
+    const stream = this.#streamOf(upload.content);
+    const create = async (): Promise<OpenUpload> => {
+      await stream.create(streams.parts.usualCopies?.() === undefined ? { copies: 2 } : {});
+      return { upload: upload.content, offset: (await stream.readEnd()).size };
+    };
+    // Nobody can go on with a usual upload whose id was not told.
+    return this.#orDiscard(upload, create, (error) => resume && canPass(error));
+  }
+
+  async write(given: unknown): Promise<{ readonly offset: number }> {
+    const { offset, bytes, ...named } = read(inputs.write, given);
+    if (bytes.length > callBytesMax) throw optionError('bytes', `give at most ${callBytesMax}`, bytes.length);
+    const upload = await this.#touch(named);
+    if (bytes.length === 0) return { offset };
+    if (offset % partBytes !== 0) throw optionError('offset', `give a multiple of ${partBytes}`, offset);
+    const [stream, first, end] = [this.#streamOf(upload.content), offset / partBytes, offset + bytes.length];
+    const stored = await this.#orDiscard(upload, () => stream.countRecords());
+    if (first > stored) {
+      throw new ClusterError('conflict', `the upload of ${named.name} goes on at offset ${stored * partBytes}`);
+    }
+    await this.#orDiscard(upload, async () => {
+      if (end > upload.size && upload.hasSize === true) throw wrongContent(`it has more than ${upload.size} bytes`);
+      if (end > upload.size) await this.#parts.catalog.grow(upload, end);
+      await stream.append(first, bytesToParts(bytes));
+    });
+    return { offset: end };
+  }
+
+  async finish(given: unknown): Promise<FileInfo> {
+    const sent = read(inputs.finish, given);
+    const { catalog, sweeper, clock, logger } = this.#parts;
+    const touch = (): Promise<unknown> =>
+      this.#touch(sent).catch((error: unknown) => logger.debug('an upload could not be kept alive', { error }));
+    const stopTouching = every(clock, touchMs, () => void touch());
+    let sha256: string | undefined;
+    try {
+      return await untilCommitted(sent.name, async () => {
+        // In this order, so that a repeated call finds the upload or its file.
+        const upload = await this.#findUpload(sent);
+        const old = await catalog.findFile(sent.name);
+        if (old?.upload === sent.upload) return toInfo(old);
+        if (upload === undefined) throw noUpload(sent.name);
+        sha256 ??= await this.#orDiscard(upload, () => this.#seal(upload, sent));
+        // The tickets of a file stay valid if the same bytes are put again.
+        const { content } = old?.sha256 === sha256 && (await this.#isSound(old)) ? old : upload;
+        const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
+        const touched = await this.#findUpload(sent);
+        const left = touched && (await catalog.complete(touched, { ...file, content, upload: sent.upload }, old));
+        for (const waste of left ?? []) await sweeper.discard(waste);
+        return left && file;
+      });
+    } finally {
+      stopTouching();
+    }
+  }
+
+  async abort(given: unknown): Promise<void> {
+    await this.#discard(read(inputs.abort, given));
+  }
+
+  /** Checks what the disks have, and resolves with its checksum. */
+  async #seal(upload: Pending, sent: UploadEnd): Promise<string> {
+    const stream = this.#streamOf(upload.content);
+    const { parts, size, sha256, seal } = await stream.measure();
+    for (const wanted of [sent.size, ...(upload.hasSize === true ? [upload.size] : [])]) {
+      if (size !== wanted) throw wrongContent(`it has ${size} bytes, not ${wanted}`);
+    }
+    for (const wanted of [sent.sha256, upload.sha256]) {
+      if (sha256 !== (wanted ?? sha256)) throw wrongContent(`its SHA-256 is ${sha256}, not ${wanted}`);
+    }
+    const key = this.#parts.secrets.randomBytes(32);
+    await stream.append(parts, [seal ?? { name: toBaseName(upload.name), size, sha256, key }]);
+    // A write of the same uploader may have taken the place of the seal.
+    if ((await stream.readEnd()).seal?.sha256 !== sha256) throw wrongContent('it got bytes while it was finished');
+    return sha256;
+  }
+
+  async #isSound({ name, content, sha256 }: StoredFile): Promise<boolean> {
+    try {
+      const found = await this.#streamOf(content).measure();
+      return found.sha256 === sha256 && found.seal !== undefined;
+    } catch (error) {
+      this.#parts.logger.info('a file that cannot be read is replaced by the same bytes', { file: name, error });
+      return false;
+    }
+  }
+
+  async #findUpload({ name, upload }: NamedUpload): Promise<Pending | undefined> {
+    const found = await this.#parts.catalog.findPending(upload);
+    return found?.name === name && found.keepMs > 0 ? found : undefined;
+  }
+
+  async #touch(named: NamedUpload): Promise<Pending> {
+    const upload = await this.#findUpload(named);
+    if (upload === undefined) throw noUpload(named.name);
+    const wallMs = this.#parts.clock.wallMs();
+    if (Math.abs(wallMs - (upload.touchedMs ?? 0)) >= touchMs) await this.#parts.catalog.touch(upload, wallMs);
+    return upload;
+  }
+
+  #discard(named: NamedUpload): Promise<boolean> {
+    return untilCommitted(named.name, async () => {
+      const upload = await this.#findUpload(named);
+      return upload !== undefined && ((await this.#parts.sweeper.discard(upload)) || undefined);
+    });
+  }
+
+  /** Ends the upload at an error after which it cannot go on. */
+  async #orDiscard<Result>({ name, content }: Pending, work: () => Promise<Result>, goesOn = canPass): Promise<Result> {
+    try {
+      return await work();
+    } catch (cause) {
+      if (goesOn(cause) || readField(cause, 'code') === 'stopped') throw cause;
+      await this.#discard({ name, upload: content }).catch((error: unknown) =>
+        this.#parts.logger.debug('a failed upload stays until it is idle', { file: name, error }),
+      );
+      const { code, details } = ClusterError.from(cause, 'internal');
+      throw new ClusterError(code, `file ${name} was not stored: ${withoutCode(errorText(cause))}`, { cause, details });
+    }
+  }
+
+  async #requireFile(name: string): Promise<StoredFile> {
+    const file = await this.#parts.catalog.findFile(name);
+    if (file === undefined) throw new ClusterError('not-found', `there is no file ${name}`);
+    return file;
+  }
+
+  /** The stream of a file is gone if the file was replaced a moment ago, or if all its holders are away. */
+  #withFile<Result>(
+    name: string,
+    sha256: string | undefined,
+    use: (file: StoredFile) => Promise<Result>,
+  ): Promise<Result> {
+    return untilCommitted(name, async () => {
+      const file = await this.#requireFile(name);
+      if (file.sha256 !== (sha256 ?? file.sha256)) {
+        throw new ClusterError('conflict', `file ${name} has another content now: read it from its beginning`);
+      }
+      try {
+        return await use(file);
+      } catch (cause) {
+        if (readField(cause, 'code') !== 'not-found') throw cause;
+        if ((await this.#requireFile(name)).content !== file.content) return undefined;
+        const text = `no node has the bytes of file ${name}: start the nodes that had them, or put it again`;
+        throw new ClusterError('unavailable', text, { cause });
+      }
+    });
+  }
+
+  #streamOf(content: string): ContentStream {
+    return new ContentStream(this.#parts.streams, contentStreamStart + content);
+  }
+}
+
+function toInfo({ name, size, sha256, storedMs }: FileInfo): FileInfo {
+  return { name, size, sha256, storedMs };
+}
+
+function bytesToParts(bytes: Uint8Array): readonly Uint8Array[] {
+  const length = Math.ceil(bytes.length / partBytes);
+  return Array.from({ length }, (_, at) => bytes.subarray(at * partBytes, (at + 1) * partBytes));
+}
+
+function wrongContent(why: string): ClusterError {
+  return new ClusterError('invalid-value', why);
+}

@@ -1,0 +1,39 @@
+import { ClusterError } from '../../core/errors.js';
+import { checkObject, withoutUndefined } from '../../core/option-checks.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { checkRunning } from '../../host/running-node.js';
+import type { Files } from './api.js';
+import { type FilesCaller, persist } from './files-caller.js';
+import { filesRef, type RunningFiles } from './files-ref.js';
+import { filesService, wires } from './wires.js';
+
+/** `node.files`. It asks this node if that keeps files, and else another one. */
+export function createFilesClient(node: FeatureHost): Files {
+  const call: FilesCaller['call'] = async (wire, input, options) => {
+    checkRunning(node);
+    const nodes = nodesOf(node.rpc, filesService);
+    // The details tell a cluster that cannot keep files from one that is busy.
+    if (nodes.length === 0) throw new ClusterError('unavailable', filesService.absent.text, { details: 'absent' });
+    return ask(node.rpc, wire, input, { ...options, ...(nodes.includes(node.name) && { node: node.name }) });
+  };
+  const caller = (signal?: AbortSignal): FilesCaller => ({ call, clock: node.parts.clock, signal });
+  const load = async (): Promise<RunningFiles> => {
+    checkRunning(node);
+    return node.use(filesRef);
+  };
+  return {
+    put: async (name, source, options = {}) => {
+      checkObject('options', 'give an object such as { sha256 }', options);
+      return (await load()).upload(caller(options.signal), name, source, options);
+    },
+    async *get(name, options = {}) {
+      checkObject('options', 'give an object such as { offset }', options);
+      yield* (await load()).download(caller(options.signal), name, options);
+    },
+    list: async (prefix) => persist(caller(), wires.list, withoutUndefined({ prefix })),
+    info: async (name) => persist(caller(), wires.info, { name }),
+    remove: (name) => call(wires.remove, { name }, { timeoutMs: 60_000 }),
+    sign: async (name, options) => persist(caller(), wires.sign, { ...options, name }),
+  };
+}

@@ -1,0 +1,21 @@
+import type { FeatureRef } from '../../host/feature.js';
+import type { Files } from './api.js';
+import type { download } from './download.js';
+import type { FileStore } from './file-store.js';
+import type { HubCopies } from './hub-copies.js';
+import type { SignedContents } from './signed-contents.js';
+import type { upload } from './upload.js';
+
+/** The files of a running node. */
+export interface RunningFiles {
+  readonly store: FileStore;
+  readonly contents: SignedContents;
+  /** Only a node of an edge has them. */
+  readonly copies: HubCopies | undefined;
+  readonly upload: typeof upload;
+  readonly download: typeof download;
+  stop(): Promise<void>;
+}
+
+/** See `FeatureRef`. */
+export const filesRef: FeatureRef<RunningFiles, Files> = { name: 'files' };

@@ -1,0 +1,151 @@
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import { FaultLog } from '../../../core/fault-log.js';
+import { TurnBudget } from '../../../core/time/turn-budget.js';
+import { waitFor } from '../../../core/time/waiting.js';
+import type { HostParts } from '../../../host/host-parts.js';
+import { canPass, repeatWhileAway } from '../files-caller.js';
+import { chooseRange } from '../machine/byte-range.js';
+import { type OpenContent, type SignedContents, slicePart } from '../signed-contents.js';
+import { noContent } from '../tickets.js';
+import { partBytes } from '../wires.js';
+
+/** Downloads at a time: of all clients, and of one address. */
+const [downloadsMax, sourceDownloadsMax] = [2000, 1000];
+/** What waits for one slow client. */
+const pieceBytes = 32 * 1024;
+const turnBytes = 1024 * 1024;
+/** A client that takes nothing for this time is closed. The system takes more only when a good part of its buffer is free. */
+const stallMs = 300_000;
+
+/** No browser runs a file as a page of this host, and no shared cache keeps it beyond its ticket. */
+const safety = { 'x-content-type-options': 'nosniff', 'cache-control': 'private, no-cache' };
+const statuses: Readonly<Partial<Record<ErrorCode, number>>> = { 'not-found': 404, unauthorized: 403 };
+
+/** Answers GET and HEAD for `/TICKET/NAME`. */
+export class FileAnswers {
+  readonly #parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
+  readonly #contents: SignedContents;
+  readonly #budget: TurnBudget;
+  readonly #faults: FaultLog;
+  readonly #bySource = new Map<string, number>();
+  #downloads = 0;
+
+  constructor(parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>, contents: SignedContents) {
+    this.#parts = parts;
+    this.#contents = contents;
+    this.#budget = new TurnBudget(parts.clock, turnBytes);
+    this.#faults = new FaultLog(parts.clock, parts.logger);
+  }
+
+  /** Never rejects. It calls `onAdmitted` when the request has a right ticket and a place. */
+  async answer(
+    request: IncomingMessage,
+    response: ServerResponse,
+    source: string,
+    onAdmitted: () => void,
+  ): Promise<void> {
+    const { method, url = '', headers } = request;
+    try {
+      if (method !== 'GET' && method !== 'HEAD')
+        return refuse(response, 405, 'use GET or HEAD', { allow: 'GET, HEAD' });
+      if (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0) {
+        return refuse(response, 400, 'send no body');
+      }
+      // A proxy may leave its own folder before the ticket.
+      const [ticket = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
+      const content = await this.#contents.open(ticket, source);
+      // Tasmota asks for other names beside the given one, and must not get this file for them.
+      if (name.replaceAll(/%2b/gi, '+') !== content.name) throw noContent();
+      await this.#inPlace(source, () => {
+        onAdmitted();
+        return this.#serve(content, request, response);
+      });
+    } catch (error) {
+      this.#fail(response, ClusterError.from(error, 'internal'));
+    } finally {
+      const labels = { status: String(response.statusCode) };
+      this.#parts.metrics.counter('scalebus_file_requests_total', 'Requests at the port for files', labels).add();
+    }
+  }
+
+  async #inPlace(source: string, work: () => Promise<void>): Promise<void> {
+    const own = this.#bySource.get(source) ?? 0;
+    if (own >= sourceDownloadsMax || this.#downloads >= downloadsMax) {
+      throw new ClusterError('overloaded', 'too many downloads run');
+    }
+    this.#bySource.set(source, own + 1);
+    this.#downloads += 1;
+    try {
+      await work();
+    } finally {
+      this.#downloads -= 1;
+      const left = (this.#bySource.get(source) ?? 1) - 1;
+      if (left === 0) this.#bySource.delete(source);
+      else this.#bySource.set(source, left);
+    }
+  }
+
+  async #serve(content: OpenContent, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { size, sha256 } = content;
+    const etag = `"${sha256}"`;
+    const choice = chooseRange(request.method ?? '', request.headers, size, etag);
+    const head = { ...safety, etag, 'Accept-Ranges': 'bytes' };
+    if (!('start' in choice)) {
+      const range = choice.status === 416 && { 'Content-Range': `bytes */${size}` };
+      const length = choice.status !== 304 && { 'Content-Length': 0 };
+      return void response.writeHead(choice.status, { ...head, ...range, ...length }).end();
+    }
+    const { status, start, end } = choice;
+    // Some small clients compare these names with their case.
+    const headers = {
+      ...head,
+      'Content-Type': 'application/octet-stream',
+      'Content-Length': end - start,
+      ...(status === 206 && { 'Content-Range': `bytes ${start}-${end - 1}/${size}` }),
+    };
+    for (let at = start; at < end && request.method === 'GET' && request.socket.writable;) {
+      const piece = await this.#readPiece(content, at, Math.min(pieceBytes, end - at));
+      // Only now, so that a failure of the first read gets its status.
+      if (at === start) response.writeHead(status, headers);
+      at += piece.length;
+      await this.#write(response, piece);
+    }
+    if (!response.headersSent) response.writeHead(status, headers);
+    response.end();
+  }
+
+  /** A copy, so that a slow client does not keep the whole part in memory. */
+  async #readPiece(content: OpenContent, at: number, length: number): Promise<Uint8Array> {
+    if (!this.#budget.take(pieceBytes)) await this.#budget.runLater(pieceBytes, () => undefined);
+    const part = await repeatWhileAway(this.#parts, () => content.readPart(Math.floor(at / partBytes)));
+    return new Uint8Array(slicePart(part, at, length));
+  }
+
+  async #write(response: ServerResponse, piece: Uint8Array): Promise<void> {
+    const { socket } = response.req;
+    if (!socket.writable) return;
+    const isTaken = await waitFor(this.#parts.clock, stallMs, (done) => {
+      socket.once('close', done);
+      response.write(piece, done);
+      return () => void socket.off('close', done);
+    });
+    if (!isTaken) socket.destroy();
+  }
+
+  #fail(response: ServerResponse, error: ClusterError): void {
+    const known = statuses[error.code];
+    if (known === undefined) this.#faults.warn('a file could not be served by HTTP', error.code, { error });
+    // The client sees that bytes are missing, and can ask for the rest.
+    if (response.headersSent) response.req.socket.destroy();
+    else if (known !== undefined) refuse(response, known, withoutCode(error.message));
+    else if (canPass(error)) refuse(response, 503, error.code, { 'retry-after': '5' });
+    else refuse(response, 500, error.code);
+  }
+}
+
+/** The connection ends, so each guess costs a new one. */
+function refuse(response: ServerResponse, status: number, why: string, headers: OutgoingHttpHeaders = {}): void {
+  const type = { 'content-type': 'text/plain; charset=utf-8', 'content-length': why.length + 1 };
+  response.writeHead(status, { ...safety, ...type, connection: 'close', ...headers }).end(`${why}\n`);
+}

@@ -1,0 +1,132 @@
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { Duplex } from 'node:stream';
+import { addressToText, findAddress } from '../../../core/address.js';
+import { must } from '../../../core/assert.js';
+import { remoteToSource } from '../../../core/ip-range.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
+import { watchCertificates } from '../../../io/tls/certificates.js';
+import { clientCertificates } from '../../../io/tls/tls-options.js';
+import { connectionToDuplex } from '../../../io/transport/connection-duplex.js';
+import type { Connection, Connections } from '../../../io/transport/connections.js';
+import { LayeredListener } from '../../../io/transport/layered-listener.js';
+import { paceRequests } from '../../../io/transport/paced-requests.js';
+import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
+import { TlsLayer } from '../../../io/transport/tls-layer.js';
+import type { FilesHostOptions } from '../options.js';
+import type { SignedContents } from '../signed-contents.js';
+import { FileAnswers } from './file-answers.js';
+
+type PortOptions = NonNullable<FilesHostOptions['files']>;
+
+/** A port that serves signed addresses. */
+export interface FilePort {
+  /** How its addresses begin, as far as this node can tell. */
+  readonly url: string;
+  close(): Promise<void>;
+}
+
+/** A connection is a stranger whenever no request with a right ticket is being answered on it. */
+const strangerLimits = { port: 'files', connectionsMax: 4096, timeoutMs: 30_000 } as const;
+
+interface Client {
+  readonly remote: string;
+  stranger: Stranger | undefined;
+  /** The last request. Those of one connection are answered one after the other. */
+  answering: Promise<void>;
+}
+
+/** Opens the port of `options.listen`, if there is one. Rejects with `address-in-use`. */
+export async function openFilePort(
+  host: FeatureHost,
+  { listen, tls }: PortOptions,
+  contents: SignedContents,
+): Promise<FilePort | undefined> {
+  if (listen === undefined) return undefined;
+  const local = must(findAddress(listen), 'a checked address');
+  const front = new FileFront(host, contents);
+  const watched = new WatchedFiles(host.parts);
+  try {
+    const connections = tls === undefined ? host.parts.deviceConnections : await secure(host, tls, watched);
+    const server = await connections.listen(local, (connection) => front.add(connection));
+    const isEveryAddress = local.host === '0.0.0.0' || local.host === '::';
+    const name = isEveryAddress ? (findAddress(host.clusterParts.address)?.host ?? local.host) : local.host;
+    return {
+      url: `${tls === undefined ? 'http' : 'https'}://${addressToText({ host: name, port: server.local.port })}`,
+      close: async () => {
+        watched.stop();
+        await server.close();
+        front.stop();
+      },
+    };
+  } catch (error) {
+    watched.stop();
+    throw error;
+  }
+}
+
+async function secure(
+  { parts }: FeatureHost,
+  tls: NonNullable<PortOptions['tls']>,
+  watched: WatchedFiles,
+): Promise<Pick<Connections, 'listen'>> {
+  const current = await watchCertificates(watched, tls, (certificates) => {
+    const layer = new TlsLayer(clientCertificates(tls), parts.clock);
+    layer.use(certificates);
+    return layer;
+  });
+  const { clock, logger, metrics, unread } = parts;
+  const { port, connectionsMax: handshakesMax, timeoutMs: handshakeMs } = strangerLimits;
+  const layer: TlsLayer['layer'] = (arrival, exit) => current().layer(arrival, exit);
+  return new LayeredListener({ clock, logger, metrics, unread, layers: [layer], port, handshakesMax, handshakeMs });
+}
+
+/** Reads the requests of connections. Its time limits use the clock of the node. */
+class FileFront {
+  readonly #server = createServer({ keepAliveTimeout: 0, requireHostHeader: false, maxHeaderSize: 4096 });
+  readonly #clients = new Map<Duplex, Client>();
+  readonly #strangers: StrangerLimit;
+  readonly #answers: FileAnswers;
+
+  constructor({ parts }: FeatureHost, contents: SignedContents) {
+    this.#strangers = new StrangerLimit(parts, strangerLimits);
+    this.#answers = new FileAnswers(parts, contents);
+    paceRequests(this.#server, parts.clock, 1);
+    this.#server.on('request', (request, response) => {
+      const client = this.#clients.get(request.socket);
+      if (client !== undefined) client.answering = client.answering.then(() => this.#answer(client, request, response));
+    });
+  }
+
+  add(connection: Connection): void {
+    const stream = connectionToDuplex(connection);
+    const client: Client = { remote: connection.remote, stranger: undefined, answering: Promise.resolve() };
+    this.#clients.set(stream, client);
+    stream.once('close', () => {
+      this.#clients.delete(stream);
+      client.stranger?.leave();
+    });
+    this.#server.emit('connection', stream);
+    stream.on('data', (bytes: Uint8Array) => client.stranger?.hear(bytes.length));
+    this.#distrust(client, stream);
+  }
+
+  stop(): void {
+    for (const stream of this.#clients.keys()) stream.destroy();
+  }
+
+  #distrust(client: Client, stream: Duplex): void {
+    if (stream.destroyed) return;
+    client.stranger ??= this.#strangers.enter({ remote: client.remote, drop: () => stream.destroy() });
+    if (client.stranger === undefined) stream.destroy();
+  }
+
+  async #answer(client: Client, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    if (!request.socket.writable) return;
+    await this.#answers.answer(request, response, remoteToSource(client.remote), () => {
+      client.stranger?.leave();
+      client.stranger = undefined;
+    });
+    this.#distrust(client, request.socket);
+  }
+}

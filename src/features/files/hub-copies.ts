@@ -1,0 +1,274 @@
+import type { CancelTimer, Clock } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { hashText } from '../../core/hash.js';
+import { Listeners } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { Secrets } from '../../core/secrets.js';
+import { every } from '../../core/time/every.js';
+import { createFairSerializer } from '../../core/time/serializer.js';
+import { sleep, waitUntil } from '../../core/time/waiting.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import type { HubAccess } from '../edge/api/hub-files.js';
+import { ContentStream } from './content-stream.js';
+import { streamMark } from './file-names.js';
+import { canPass } from './files-caller.js';
+import { checkTicket, createTicket, noContent, readTicket } from './tickets.js';
+import { partBytes, type Seal } from './wires.js';
+
+/** What the copies of an edge are made with. */
+export interface HubCopiesParts {
+  readonly self: string;
+  readonly streams: NodeStreams;
+  readonly hub: () => NonNullable<HubAccess['files']>;
+  readonly bytesMax: number;
+  readonly clock: Clock;
+  readonly secrets: Secrets;
+  readonly logger: Logger;
+}
+
+interface Copy {
+  readonly content: string;
+  readonly stream: ContentStream;
+  readonly end: AbortController;
+  readonly changes: Listeners<undefined>;
+  size: number;
+  /** Missing in an incomplete copy from before a restart, until the hub has been asked. */
+  seal: Seal | undefined;
+  /** Parts that may be served. The last one counts only when the checksum is right. */
+  ready: number;
+  state: 'resting' | 'fetching' | 'complete';
+  usedAtMs: number;
+}
+
+const streamStart = `${streamMark}-of-hub.`;
+const copiesMax = 100;
+const [roundMs, unusedMs] = [60_000, 7 * 86_400_000];
+/** How long a device waits for a part, and the pause between two tries to fetch it. */
+const [partMs, retryMs] = [60_000, 2000];
+/** A content that could not be stored is not fetched again for this time. */
+const refusalMs = 60_000;
+/** Unknown tickets that wait for the hub: of one asker, and of all. */
+const [askerQuestionsMax, questionsMax] = [1000, 10_000];
+
+/** The files of the hub that one node of an edge keeps. It serves a part as soon as that has come, and checks tickets without the hub. */
+export class HubCopies {
+  readonly #parts: HubCopiesParts;
+  readonly #copies = new Map<string, Copy>();
+  readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(copiesMax);
+  readonly #inTurn = createFairSerializer();
+  readonly #questions = new Map<string, number>();
+  #questionCount = 0;
+  #stopRounds: CancelTimer | undefined;
+
+  constructor(parts: HubCopiesParts) {
+    this.#parts = parts;
+  }
+
+  /** Finds the copies from before a restart. */
+  async start(): Promise<void> {
+    const { streams, clock, logger } = this.#parts;
+    for (const name of streams.local?.names().filter((one) => one.startsWith(streamStart)) ?? []) {
+      const copy = this.#add(name.split('.')[1] ?? '', name);
+      try {
+        const { size, parts, seal } = await copy.stream.readEnd();
+        Object.assign(copy, { size }, seal && { seal, ready: parts, state: 'complete' });
+      } catch (error) {
+        logger.warn('the copy of a file of the hub cannot be read, and is deleted', { stream: name, error });
+        await this.#drop(copy);
+      }
+    }
+    this.#stopRounds = every(clock, roundMs, () => void this.#tidy());
+  }
+
+  stop(): void {
+    this.#stopRounds?.();
+    for (const copy of this.#copies.values()) end(copy, new ClusterError('unavailable', 'this node of the edge stops'));
+  }
+
+  async open({ ticket: text, asker }: { readonly ticket: string; readonly asker: string }): Promise<Seal> {
+    const { secrets, clock } = this.#parts;
+    const ticket = readTicket(text);
+    const seal = this.#copies.get(ticket.content)?.seal ?? (await this.#askInTurn(ticket.content, text, asker));
+    checkTicket(secrets, ticket, seal.key, clock.wallMs());
+    this.#use(ticket.content);
+    return seal;
+  }
+
+  async part({ content, index }: { readonly content: string; readonly index: number }): Promise<Uint8Array> {
+    const copy = this.#use(content);
+    const { signal } = copy.end;
+    const isSettled = (): boolean => index < copy.ready || signal.aborted;
+    if (copy.state === 'resting') void this.#fetch(copy);
+    if (!(await waitUntil(this.#parts.clock, partMs, isSettled, (done) => copy.changes.add(done)))) {
+      throw new ClusterError('unavailable', 'the hub has not sent this part of the file yet: try again');
+    }
+    signal.throwIfAborted();
+    try {
+      return await copy.stream.readPart(index);
+    } catch (error) {
+      // The next request fetches it again.
+      if (!canPass(error)) await this.#drop(copy);
+      throw error;
+    }
+  }
+
+  #use(content: string): Copy {
+    const copy = this.#copies.get(content);
+    if (copy === undefined) throw this.#findRefusal(content) ?? noContent();
+    copy.usedAtMs = this.#parts.clock.now();
+    return copy;
+  }
+
+  #findRefusal(content: string): ClusterError | undefined {
+    const refusal = this.#refusals.get(content);
+    if (refusal === undefined || this.#parts.clock.now() >= refusal.untilMs) return undefined;
+    return ClusterError.from(refusal.error, 'internal');
+  }
+
+  /** One question at a time crosses the link, so wrong tickets cannot fill it, and delay a right one of another asker by one round trip. */
+  async #askInTurn(content: string, ticket: string, asker: string): Promise<Seal> {
+    const own = this.#questions.get(asker) ?? 0;
+    if (
+      own >= askerQuestionsMax ||
+      (own > 0 && this.#questionCount >= questionsMax / 2) ||
+      this.#questionCount >= questionsMax
+    ) {
+      throw new ClusterError('overloaded', 'too many unknown tickets wait for the hub: try again');
+    }
+    this.#count(asker, 1);
+    try {
+      return await this.#inTurn(asker, async () => this.#copies.get(content)?.seal ?? this.#admit(content, ticket));
+    } finally {
+      this.#count(asker, -1);
+    }
+  }
+
+  #count(asker: string, change: number): void {
+    const count = (this.#questions.get(asker) ?? 0) + change;
+    this.#questionCount += change;
+    if (count === 0) this.#questions.delete(asker);
+    else this.#questions.set(asker, count);
+  }
+
+  async #admit(content: string, ticket: string): Promise<Seal> {
+    const refusal = this.#findRefusal(content);
+    if (refusal !== undefined) throw refusal;
+    const seal = await this.#parts.hub().describe(ticket);
+    if (!this.#copies.has(content)) await this.#makeRoom(seal);
+    const name = `${streamStart}${content}.${hashText(this.#parts.self) >>> 0}`;
+    Object.assign(this.#copies.get(content) ?? this.#add(content, name), { seal, size: seal.size });
+    return seal;
+  }
+
+  #add(content: string, name: string): Copy {
+    const { streams, clock } = this.#parts;
+    const copy: Copy = {
+      content,
+      stream: new ContentStream(streams, name),
+      end: new AbortController(),
+      changes: new Listeners(),
+      size: 0,
+      seal: undefined,
+      ready: 0,
+      state: 'resting',
+      usedAtMs: clock.now(),
+    };
+    this.#copies.set(content, copy);
+    return copy;
+  }
+
+  /** Deletes the copies that were used longest ago. Those in use stay, or two files would push each other out again and again. */
+  async #makeRoom({ name, size }: Seal): Promise<void> {
+    const { bytesMax, clock } = this.#parts;
+    const copies = [...this.#copies.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
+    while (copies.length >= copiesMax || copies.reduce((sum, copy) => sum + copy.size, size) > bytesMax) {
+      const oldest = copies.shift();
+      if (size > bytesMax || oldest === undefined || clock.now() - oldest.usedAtMs < partMs) {
+        const text = `the edge has no room for file ${name} of its hub: raise the option files.hubBytesMax`;
+        throw new ClusterError(size > bytesMax ? 'too-large' : 'overloaded', text);
+      }
+      await this.#drop(oldest);
+    }
+  }
+
+  /** Goes on after a lost link for as long as a device waits. */
+  async #fetch(copy: Copy): Promise<void> {
+    const { clock, logger } = this.#parts;
+    copy.state = 'fetching';
+    while (copy.seal !== undefined && !copy.end.signal.aborted && clock.now() - copy.usedAtMs <= partMs) {
+      try {
+        return await this.#transfer(copy, copy.seal);
+      } catch (error) {
+        if (copy.end.signal.aborted) return;
+        if (canPass(error)) {
+          logger.debug('the transfer of a file from the hub was interrupted', { file: copy.seal.name, error });
+          await sleep(clock, retryMs);
+        } else {
+          logger.warn('a file of the hub could not be fetched', { file: copy.seal.name, error });
+          this.#refusals.set(copy.content, { error, untilMs: clock.now() + refusalMs });
+          await this.#drop(copy, error);
+        }
+      }
+    }
+    copy.state = 'resting';
+  }
+
+  async #transfer(copy: Copy, seal: Seal): Promise<void> {
+    const { stream, changes } = copy;
+    const count = Math.ceil(seal.size / partBytes);
+    const show = (ready: number): void => {
+      copy.ready = ready;
+      changes.tell(undefined);
+    };
+    await stream.create({ copies: 1 });
+    let from = Math.min(count, await stream.countRecords());
+    show(Math.min(from, count - 1));
+    const wanted = { ticket: this.#createTicket(copy, seal), from };
+    for await (const part of from < count ? this.#parts.hub().read(wanted, copy.end.signal) : []) {
+      await stream.append(from, [part]);
+      from += 1;
+      show(Math.min(from, count - 1));
+    }
+    if ((await stream.measure()).sha256 !== seal.sha256) {
+      throw new ClusterError('damaged', `file ${seal.name} has come from the hub with another SHA-256`);
+    }
+    await stream.append(count, [seal]);
+    copy.state = 'complete';
+    show(count);
+  }
+
+  #createTicket({ content }: Copy, { key }: Seal): string {
+    return createTicket(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedMs);
+  }
+
+  /** Deletes what nobody uses, and what is in use although the hub has replaced or removed it. */
+  async #tidy(): Promise<void> {
+    const { clock, logger } = this.#parts;
+    for (const copy of this.#copies.values()) {
+      const idleMs = clock.now() - copy.usedAtMs;
+      try {
+        if (idleMs >= unusedMs) await this.#drop(copy);
+        else if (idleMs <= roundMs && copy.seal) await this.#parts.hub().describe(this.#createTicket(copy, copy.seal));
+      } catch (error) {
+        if (readField(error, 'code') === 'not-found') await this.#drop(copy);
+        else logger.debug('the hub did not say whether it still has a file', { error });
+      }
+    }
+  }
+
+  async #drop(copy: Copy, why: unknown = noContent()): Promise<void> {
+    if (this.#copies.get(copy.content) !== copy) return;
+    this.#copies.delete(copy.content);
+    end(copy, why);
+    await copy.stream.remove().catch((error: unknown) => {
+      const text = 'the copy of a file of the hub could not be deleted: remove its stream';
+      this.#parts.logger.warn(text, { stream: copy.stream.name, error });
+    });
+  }
+}
+
+function end(copy: Copy, why: unknown): void {
+  copy.end.abort(why);
+  copy.changes.tell(undefined);
+}

@@ -1,0 +1,137 @@
+import { fields } from '../../config/kinds.js';
+import { base64ToBytes } from '../../core/base64.js';
+import { ClusterError } from '../../core/errors.js';
+import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import { flag, toggle } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { unchanged } from '../../host/operations/tenant-call.js';
+import { fileToLine, signedToLines } from './commands/file-lines.js';
+import { inputs, sha256Field } from './inputs.js';
+import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.js';
+import { finishMs, wires } from './wires.js';
+
+const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
+const manage = { right: ['manage', 'files'], hasStrictQuery: true, audit: ['name'] } as const;
+const ofFile = { input: toClusterFile, output: findOwnFile };
+const ofName = { input: toClusterFile, output: unchanged };
+/** Longer than a stream needs to replace a dead node. */
+const patient = { timeoutMs: 60_000 };
+
+/** What people and tools can ask about files. */
+export const operations = [
+  defineGroup('file', 'store files in the cluster, and sign addresses for devices'),
+  defineOperation({
+    ...view,
+    summary: 'list the files',
+    input: inputs.list,
+    wire: wires.list,
+    tenants: listOfTenant,
+    http: 'GET /api/files',
+    cli: { usage: 'file ls [prefix]', lines: fileToLine, empty: 'there is no such file; see scalebus file put --help' },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'give the size and the SHA-256 of a file',
+    input: inputs.name,
+    wire: wires.info,
+    tenants: ofFile,
+    http: 'GET /api/files/info',
+    commands: ['file ls'],
+  }),
+  defineOperation({
+    ...view,
+    summary: 'give up to 1 MiB of a file, in Base64',
+    input: inputs.read,
+    wire: wires.read,
+    tenants: ofName,
+    http: 'GET /api/files/read',
+    commands: ['file get'],
+  }),
+  defineCommand({
+    usage: 'file get <name> [path]',
+    summary: 'write a file of the cluster to the disk',
+    flags: fields({ resume: flag('--resume', 'keep an interrupted download, and go on with an earlier one', toggle) }),
+    run: async (work, input) => (await import('./commands/get-file.js')).getFile(work, input),
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'begin an upload, or find one to resume',
+    input: inputs.begin,
+    wire: wires.begin,
+    tenants: ofName,
+    http: 'POST /api/files/begin',
+    answer: (input, { ask }) => ask(wires.begin, input, patient),
+    commands: ['file put'],
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'add bytes to an upload',
+    input: inputs.writeText,
+    wire: wires.write,
+    tenants: ofName,
+    http: 'POST /api/files/write',
+    audit: false,
+    answer: ({ base64, ...place }, { ask }) => ask(wires.write, { ...place, bytes: readBase64(base64) }, patient),
+    commands: ['file put'],
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'check an upload, and make it the file of its name',
+    input: inputs.finish,
+    wire: wires.finish,
+    tenants: ofFile,
+    http: 'POST /api/files/finish',
+    answer: (input, { ask }) => ask(wires.finish, input, { timeoutMs: finishMs }),
+    commands: ['file put'],
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'delete an upload',
+    input: inputs.abort,
+    wire: wires.abort,
+    tenants: ofName,
+    http: 'POST /api/files/abort',
+    commands: ['file put'],
+  }),
+  defineCommand({
+    usage: 'file put <path> [name]',
+    summary: 'store a file in the cluster; it replaces one of the same name',
+    flags: fields({
+      sha256: flag('--sha256 <HEX>', 'refuse other content', sha256Field),
+      resume: flag('--resume', 'keep an interrupted upload for an hour, and go on with an earlier one', toggle),
+    }),
+    run: async (work, input) => (await import('./commands/put-file.js')).putFile(work, input),
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'delete a file; its signed addresses end',
+    input: inputs.name,
+    wire: wires.remove,
+    tenants: ofName,
+    http: 'POST /api/files/remove',
+    cli: {
+      usage: 'file rm <name>',
+      show: (work, isRemoved, { name }) => {
+        if (!isRemoved) throw new ClusterError('not-found', `there is no file ${name}`);
+        work.print({ name, removed: true }, `removed ${name}`);
+      },
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'give an address and a ticket with which anybody can read the present content of a file',
+    input: inputs.sign,
+    wire: wires.sign,
+    tenants: ofFile,
+    http: 'POST /api/files/sign',
+    cli: { usage: 'file sign <name>', lines: signedToLines },
+  }),
+];
+
+function readBase64(text: string): Uint8Array {
+  try {
+    return base64ToBytes(text);
+  } catch (cause) {
+    throw new ClusterError('invalid-value', 'base64: give the bytes in Base64', { cause, ran: false });
+  }
+}

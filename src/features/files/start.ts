@@ -1,0 +1,76 @@
+import { ClusterError } from '../../core/errors.js';
+import { findTenant } from '../../core/tenant-names.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import { streams as streamsFeature } from '../../state/streams/feature.js';
+import { hubAccessOf } from '../edge/api/hub-files.js';
+import { Catalog } from './catalog.js';
+import { download } from './download.js';
+import { FileStore } from './file-store.js';
+import { fileUrlContract } from './file-url.js';
+import type { RunningFiles } from './files-ref.js';
+import { openFilePort } from './http/file-port.js';
+import { HubCopies } from './hub-copies.js';
+import type { Quotas } from './machine/catalog-rules.js';
+import type { FilesHostOptions } from './options.js';
+import { SignedContents } from './signed-contents.js';
+import { Sweeper } from './sweeper.js';
+import { upload } from './upload.js';
+
+type FilesHost = FeatureHost<FilesHostOptions>;
+
+const [usualCountMax, tenantCountMax] = [1000, 100];
+const [usualTenantBytes, usualHubBytes] = [256 * 1024 ** 2, 1024 ** 3];
+
+/** Lets a node store and serve files. */
+export async function start(host: FilesHost): Promise<RunningFiles> {
+  const { clock, logger, secrets } = host.environment;
+  const { rpc } = host.clusterParts;
+  const { streams } = await host.use(streamsFeature);
+  const shared = { streams, rpc, clock, logger, secrets };
+  const contents = new SignedContents(shared);
+  const options = host.options.files ?? {};
+  const port = await openFilePort(host, options, contents);
+  const url = options.url?.replace(/\/$/, '') ?? port?.url;
+  const announced = url && rpc.register(fileUrlContract, { url: () => url }, { id: 'node', tags: { url } });
+  const catalog = new Catalog(host.api(registry), secrets, (name) => findQuotas(host, name));
+  const isInCharge = (): boolean => host.storage !== undefined && host.api(registry).isPresent;
+  const sweeper = new Sweeper({ ...shared, catalog, isInCharge });
+  const copies = host.options.edge && createCopies(host, streams);
+  await copies?.start();
+  return {
+    store: new FileStore({ ...shared, catalog, sweeper }),
+    contents,
+    copies,
+    upload,
+    download,
+    stop: async () => {
+      if (announced) announced.stop();
+      sweeper.stop();
+      copies?.stop();
+      await port?.close();
+    },
+  };
+}
+
+function createCopies(host: FilesHost, streams: NodeStreams): HubCopies {
+  const { clock, logger, secrets } = host.environment;
+  const hub = () => {
+    const { files } = hubAccessOf(host);
+    if (files === undefined) throw new ClusterError('unavailable', 'this cluster is not connected with a hub now');
+    return files;
+  };
+  const bytesMax = host.options.files?.hubBytesMax ?? usualHubBytes;
+  return new HubCopies({ self: host.name, streams, hub, bytesMax, clock, logger, secrets });
+}
+
+function findQuotas({ options, parts }: FilesHost, name: string): Quotas {
+  const { bytesMax = Infinity, countMax = usualCountMax } = options.files ?? {};
+  const cluster = { bytesMax, countMax };
+  const owner = findTenant(name);
+  if (owner === undefined) return { cluster, tenant: undefined };
+  const tenant = parts.access.findTenant(owner);
+  if (tenant === undefined) throw new ClusterError('not-found', `this node does not run tenant/${owner}`);
+  return { cluster, tenant: { bytesMax: tenant.fileBytesMax ?? usualTenantBytes, countMax: tenantCountMax } };
+}

@@ -1,0 +1,45 @@
+import { base64ToBytes, bytesToBase64 } from '../../core/base64.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Secrets } from '../../core/secrets.js';
+import { bytesToHex, hexInto } from '../../io/storage/machine/log-id.js';
+
+/** A ticket whose signature is not checked yet. */
+export interface Ticket {
+  readonly content: string;
+  readonly bytes: Uint8Array;
+}
+
+/** A ticket has the id of a content, its end in seconds since 1970, and the first 88 bits of an HMAC of both. */
+const [contentBytes, signedBytes, ticketBytes] = [9, 13, 24];
+
+/** Makes the 32 characters that open a content until a time. */
+export function createTicket(secrets: Secrets, content: string, key: Uint8Array, expiresMs: number): string {
+  const bytes = new Uint8Array(ticketBytes);
+  hexInto(content, bytes, 0);
+  new DataView(bytes.buffer).setUint32(contentBytes, Math.ceil(expiresMs / 1000));
+  bytes.set(sign(secrets, key, bytes), signedBytes);
+  return bytesToBase64(bytes).replaceAll('+', '-').replaceAll('/', '_');
+}
+
+/** Throws `not-found` for a text that is no ticket. */
+export function readTicket(text: unknown): Ticket {
+  if (typeof text !== 'string' || !/^[\w-]{32}$/.test(text)) throw noContent();
+  const bytes = base64ToBytes(text.replaceAll('-', '+').replaceAll('_', '/'));
+  return { content: bytesToHex(bytes, 0, contentBytes), bytes };
+}
+
+/** Throws `not-found` for a wrong signature, and `unauthorized` for a right ticket that has expired. */
+export function checkTicket(secrets: Secrets, { bytes }: Ticket, key: Uint8Array, wallMs: number): void {
+  if (!secrets.isEqual(sign(secrets, key, bytes), bytes.subarray(signedBytes))) throw noContent();
+  if (wallMs < 1000 * new DataView(bytes.buffer).getUint32(contentBytes)) return;
+  throw new ClusterError('unauthorized', 'the ticket has expired: ask for a new one');
+}
+
+/** The one error for a wrong ticket and a missing content, so that a stranger learns nothing. */
+export function noContent(): ClusterError {
+  return new ClusterError('not-found', 'the ticket is wrong, or its file was replaced or removed');
+}
+
+function sign(secrets: Secrets, key: Uint8Array, ticket: Uint8Array): Uint8Array {
+  return secrets.hmac(key, ticket.subarray(0, signedBytes)).subarray(0, ticketBytes - signedBytes);
+}

@@ -1,0 +1,133 @@
+import { createHash } from 'node:crypto';
+import { unlessAborted } from '../../core/abort-listener.js';
+import { emptyBytes } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
+import { every } from '../../core/time/every.js';
+import type { FileInfo, PutFileOptions } from './api.js';
+import { type FilesCaller, persist } from './files-caller.js';
+import { callBytesMax, finishMs, type NamedUpload, wires } from './wires.js';
+
+type Source = Uint8Array | AsyncIterable<Uint8Array>;
+
+/** The uploader gives a sign of life this often, also while its source is slow. */
+const heartbeatMs = 15_000;
+const abortMs = 10_000;
+const optionNames = new Set(['sha256', 'size', 'resume', 'onProgress', 'signal']);
+
+/** Sends a file, and holds the bytes of two calls at most. See `Files.put`. An error of the source is passed on as it is. */
+export async function upload(
+  caller: FilesCaller & { readonly writeBytes?: number },
+  name: string,
+  source: Source,
+  options: PutFileOptions,
+): Promise<FileInfo> {
+  checkOptionNames(options, optionNames, 'put');
+  if (options.onProgress !== undefined) checkFunction('onProgress', options.onProgress);
+  const { sha256, resume, size = source instanceof Uint8Array ? source.length : undefined } = options;
+  const reader = new SourceReader(source, caller.signal);
+  let named: NamedUpload | undefined;
+  let stopHeartbeat: (() => void) | undefined;
+  try {
+    reader.begin();
+    const { upload: id, offset } = await persist(caller, wires.begin, withoutUndefined({ name, size, sha256, resume }));
+    const open = { name, upload: id };
+    named = open;
+    const beat = (): Promise<unknown> =>
+      caller.call(wires.write, { ...open, offset: 0, bytes: emptyBytes }, { timeoutMs: heartbeatMs });
+    // The next write meets the same error, and reports it.
+    stopHeartbeat = every(caller.clock, heartbeatMs, () => void Promise.allSettled([beat()]));
+    const sent = await send(caller, { ...open, offset }, reader, options);
+    return await persist(caller, wires.finish, { ...open, ...sent }, finishMs);
+  } catch (error) {
+    // An upload that gets no abort is deleted when it has been silent for a minute.
+    if (named !== undefined && resume !== true) {
+      await Promise.allSettled([caller.call(wires.abort, named, { timeoutMs: abortMs })]);
+    }
+    throw error;
+  } finally {
+    stopHeartbeat?.();
+    reader.close();
+  }
+}
+
+async function send(
+  caller: FilesCaller & { readonly writeBytes?: number },
+  { offset: stored, ...named }: NamedUpload & { readonly offset: number },
+  reader: SourceReader,
+  { sha256, onProgress }: PutFileOptions,
+): Promise<{ readonly size: number; readonly sha256: string }> {
+  const { writeBytes = callBytesMax } = caller;
+  const hash = createHash('sha256');
+  let offset = 0;
+  const take = async (): Promise<Uint8Array> => {
+    const bytes = await reader.read(offset < stored ? Math.min(writeBytes, stored - offset) : writeBytes);
+    if (sha256 === undefined) hash.update(bytes);
+    return bytes;
+  };
+  for (let bytes = await take(); bytes.length > 0;) {
+    const writing = offset < stored ? undefined : persist(caller, wires.write, { ...named, offset, bytes });
+    offset += bytes.length;
+    const end = offset;
+    [bytes] = await Promise.all([take(), writing?.then(() => onProgress?.(end))]);
+  }
+  return { size: offset, sha256: sha256 ?? hash.digest('hex') };
+}
+
+/** Cuts a source into pieces of any wanted size. It copies, because a source may use its memory again. */
+class SourceReader {
+  readonly #chunks: Iterator<unknown> | AsyncIterator<unknown>;
+  readonly #signal: AbortSignal | undefined;
+  #rest: Uint8Array = emptyBytes;
+  #first: Promise<IteratorResult<unknown>> | undefined;
+  #isDone = false;
+
+  constructor(source: Source, signal: AbortSignal | undefined) {
+    const given: unknown = source;
+    if (
+      typeof given !== 'object' ||
+      given === null ||
+      !(given instanceof Uint8Array || Symbol.asyncIterator in given)
+    ) {
+      throw optionError('the source', 'give bytes, or a stream of bytes', given);
+    }
+    this.#chunks = source instanceof Uint8Array ? [source].values() : source[Symbol.asyncIterator]();
+    this.#signal = signal;
+  }
+
+  /** A Node.js stream that fails before its first read would end the process. */
+  begin(): void {
+    this.#first = Promise.resolve(this.#chunks.next());
+    // `read` reports the error.
+    void Promise.allSettled([this.#first]);
+  }
+
+  /** The result is shorter only at the end. */
+  async read(length: number): Promise<Uint8Array> {
+    const bytes = new Uint8Array(this.#isDone ? 0 : length);
+    let filled = 0;
+    while (filled < length && !this.#isDone) {
+      if (this.#rest.length === 0) await this.#pull();
+      const piece = this.#rest.subarray(0, length - filled);
+      bytes.set(piece, filled);
+      filled += piece.length;
+      this.#rest = this.#rest.subarray(piece.length);
+    }
+    return bytes.subarray(0, filled);
+  }
+
+  /** It does not wait, because a source that hangs would never answer. */
+  close(): void {
+    if (!this.#isDone) void Promise.allSettled([this.#chunks.return?.()]);
+    this.#isDone = true;
+  }
+
+  async #pull(): Promise<void> {
+    const coming = this.#first ?? Promise.resolve(this.#chunks.next());
+    this.#first = undefined;
+    const next = await (this.#signal === undefined ? coming : unlessAborted(coming, this.#signal));
+    if (next.done === true) this.#isDone = true;
+    else if (next.value instanceof Uint8Array) this.#rest = next.value;
+    else throw new ClusterError('invalid-value', 'the source of a file must give bytes: do not set an encoding on it');
+  }
+}
