@@ -343,6 +343,14 @@ export type {
   HistoryValue,
   HistoryWrittenPoint,
 } from './features/history/api.js';
+export type {
+  FileInfo,
+  Files,
+  FilesOptions,
+  GetFileOptions,
+  PutFileOptions,
+  SignedFile,
+} from './features/files/api.js';
 export type { HistoryOptions } from './features/history/options.js';
 export type {
   LocalMap,

@@ -43,6 +43,7 @@ const featuresWithNode = [
   /^state\/resources\/(api\/resource-(code|files)|kinds|start)\.ts$/,
   /^features\/devices\/(network\/http\/|(listeners\/open-device-listener|products\/product-files)\.ts$)/,
   /^features\/devices\/protocols\/sparkplug\/payload-parts\.ts$/,
+  /^features\/files\/(http\/|(content-stream|upload|download)\.ts$)/,
   /^features\/broker\/(logins\/|(kinds|listener-options|open-listener)\.ts$)/,
   /^features\/rules\/(cluster\/(action-services|local-host|send-mail|value-text)|node-rules|trial\/trial-clock)\.ts$/,
   /^features\/bridges\/(ends\/|file-tools\.ts$)/,

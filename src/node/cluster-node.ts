@@ -1,6 +1,7 @@
 import type { Observable } from 'rxjs';
 import type { Bridges } from '../features/bridges/api.js';
 import type { Devices } from '../features/devices/api.js';
+import type { Files } from '../features/files/api.js';
 import type { History } from '../features/history/api.js';
 import type { Jobs } from '../features/jobs/api.js';
 import type { Gossip, PartitionState } from '../cluster/membership/api.js';
@@ -37,6 +38,8 @@ export interface ClusterNode extends HostNode {
   readonly objects: KeyedObjects;
   /** The devices of the cluster: their directory, state, latest values and commands. */
   readonly devices: Devices;
+  /** The files of the cluster, such as firmware. It needs a registry, and a node with a data folder. */
+  readonly files: Files;
   /** What devices have reported and done. Some node needs the option `history`, or the cluster a resource of that kind. */
   readonly history: History;
   /** The partition state first, then each change of it. It completes when the node stops. */

@@ -2,6 +2,7 @@ import { resolveKey } from '../cluster/access/node-key.js';
 import type { Member } from '../cluster/membership/api.js';
 import { bridges } from '../features/bridges/feature.js';
 import { devices } from '../features/devices/feature.js';
+import { files } from '../features/files/feature.js';
 import { history } from '../features/history/feature.js';
 import { jobs } from '../features/jobs/feature.js';
 import { objects } from '../features/objects/feature.js';
@@ -39,6 +40,7 @@ class AssembledNode implements ClusterNode {
   readonly startup: ClusterNode['startup'];
   readonly devices: ClusterNode['devices'];
   readonly bridges: ClusterNode['bridges'];
+  readonly files: ClusterNode['files'];
   readonly history: ClusterNode['history'];
   readonly resources: ClusterNode['resources'];
   readonly config: ClusterNode['config'];
@@ -49,6 +51,7 @@ class AssembledNode implements ClusterNode {
     this.startup = host.startup;
     this.devices = host.api(devices);
     this.bridges = host.api(bridges);
+    this.files = host.api(files);
     this.history = host.api(history);
     this.resources = host.api(resources);
     this.config = host.api(resources);

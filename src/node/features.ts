@@ -2,6 +2,7 @@ import { bridges } from '../features/bridges/feature.js';
 import { broker } from '../features/broker/feature.js';
 import { devices } from '../features/devices/feature.js';
 import { edge } from '../features/edge/feature.js';
+import { files } from '../features/files/feature.js';
 import { history } from '../features/history/feature.js';
 import { jobs } from '../features/jobs/feature.js';
 import { objects } from '../features/objects/feature.js';
@@ -30,6 +31,7 @@ export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOpt
   jobs,
   devices,
   edge,
+  files,
   broker,
   bridges,
   history,

@@ -89,6 +89,7 @@ export const adminAreas = [
   'registry',
   'resources',
   'audit',
+  'files',
 ] as const;
 
 /** One of `adminAreas`. */

@@ -148,7 +148,15 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
 };
 
 /** The areas of the console in which a tenant has things of its own. */
-const tenantAreas: ReadonlySet<string> = new Set(['devices', 'alarms', 'rules', 'clients', 'streams', 'resources']);
+const tenantAreas: ReadonlySet<string> = new Set([
+  'devices',
+  'alarms',
+  'rules',
+  'clients',
+  'streams',
+  'resources',
+  'files',
+]);
 
 /**
  * For each action: the subject as the tenant names it, or `undefined` if it is not the tenant's. `limits` follow. The broker and the gateway ask with

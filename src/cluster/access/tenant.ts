@@ -26,6 +26,8 @@ export const tenantFields = fields({
   registeredDevicesMax: count({ least: 0 }),
   /** The most that each of its streams keeps. */
   streamBytesMax: size({ usual: '256MiB' }),
+  /** The size of all its files and uploads. @defaultValue `256MiB` */
+  fileBytesMax: size({ least: 0 }),
   /** The memory of all its rules on each node: keys, windows, and events and steps that wait. */
   ruleBytesMax: size({ usual: '64MiB', least: 65_536 }),
 });

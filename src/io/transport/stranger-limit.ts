@@ -17,7 +17,7 @@ export interface StrangerParts {
 /** The limits of one port. */
 export interface StrangerOptions {
   /** The kind of port, for logs and metrics. */
-  readonly port: 'cluster' | 'console' | 'mqtt' | 'devices';
+  readonly port: 'cluster' | 'console' | 'mqtt' | 'devices' | 'files';
   /** Connections without a login. @defaultValue no limit: the owner calls `makeRoom` when its port is full */
   readonly connectionsMax?: number;
   /** Time until the login. @defaultValue none: the owner has a timer of its own */

@@ -32,6 +32,7 @@ import { memberMetadataBytesMax } from '../../core/limits.js';
 import { describeGiven } from '../../core/option-checks.js';
 import { utf8Length } from '../../core/text.js';
 import { edgeFields } from '../../features/edge/options.js';
+import { filesFields } from '../../features/files/options.js';
 import { historyField } from '../../features/history/options.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import { loggerField } from '../../io/nodejs/choose-logger.js';
@@ -249,6 +250,8 @@ export const nodeFields = fields({
    * `data`, and the same value on all nodes that have a folder. @defaultValue only what resources of the kind `history` record
    */
   history: historyField,
+  /** The port at which devices fetch files, and the quota of files. @defaultValue no port */
+  files: filesFields,
   ...accessFields.shape,
   /** Makes this node an edge: it dials a hub, and keeps what the hub has not stored yet. Needs `data`. @defaultValue no hub */
   edge: edgeFields,

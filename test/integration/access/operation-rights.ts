@@ -92,6 +92,15 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/clients/allow',
     'POST /api/retained/remove',
   ],
+  'view files': ['GET /api/files', 'GET /api/files/info', 'GET /api/files/read'],
+  'manage files': [
+    'POST /api/files/begin',
+    'POST /api/files/write',
+    'POST /api/files/finish',
+    'POST /api/files/abort',
+    'POST /api/files/remove',
+    'POST /api/files/sign',
+  ],
   'view bridges': ['GET /api/bridges', 'GET /api/bridges/info'],
   'manage bridges': [
     'POST /api/bridges/pause',
@@ -125,6 +134,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   objects: 'call info types',
   devices: 'products result',
   'device-secrets': 'rotateProduct',
+  files: 'abort begin finish info list read remove sign write',
   history: 'compact list',
   mqtt: 'changedAccounts clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',

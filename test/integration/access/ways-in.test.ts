@@ -38,6 +38,7 @@ const table: Readonly<Record<string, Way | string>> = {
   'MQTT gateway': gatewayWay,
   ...withPrefix('listener', listenerWays),
   'listener with certificates': certificateWay,
+  'port for files': 'a ticket opens one content until it expires, and gives no right; see features/files/http',
 };
 
 /** The compiler asks for each new action here. */
