@@ -62,23 +62,24 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     toValue: (text) => textToValue(text, (warning) => terminal.note(warning)),
     variable: (name) => readVariable(terminal.env, name),
     findUser: () => work.variable('USER') ?? work.variable('USERNAME') ?? readProcessUser(),
-    connect: async (run) => {
+    connect: async (run, options) => {
+      const signal = options?.outlastsInterrupt === true ? new AbortController().signal : terminal.signal;
       const login = findLogin(terminal.env, flags.node, key);
       const keyName = flags.key === undefined ? 'SCALEBUS_KEY' : '--key';
       const guest = await (login === undefined
         ? connect({ ...targetOf(flags), ...findGuestSecurity(terminal.env), ...keyOf(key, keyName) })
-        : (await import('./login/console-guest.js')).connectConsole(login, terminal, timeoutMs));
+        : (await import('./login/console-guest.js')).connectConsole(login, { env: terminal.env, signal }, timeoutMs));
       // An interrupt closes the link, which ends a call that still waits.
       const leave = (): void => void guest.stop();
-      terminal.signal.addEventListener('abort', leave, { once: true });
+      signal.addEventListener('abort', leave, { once: true });
       // A login has no link that keeps the process alive between two requests.
       const release = every(holdProcess(new NodeClock()), 60_000, () => undefined);
       try {
-        if (terminal.signal.aborted) leave();
+        if (signal.aborted) leave();
         await run(withGuest(work, guest));
       } finally {
         release();
-        terminal.signal.removeEventListener('abort', leave);
+        signal.removeEventListener('abort', leave);
         await guest.stop();
       }
     },

@@ -9,8 +9,16 @@ import { openClient } from './console-client.js';
 import type { Login } from './saved-login.js';
 
 /** A guest whose calls go through a console, which checks the right of each. */
-export function connectConsole(login: Login, terminal: Terminal, usualMs: number): Promise<GuestNode>;
-export async function connectConsole(login: Login, terminal: Terminal, usualMs: number): Promise<object> {
+export function connectConsole(
+  login: Login,
+  terminal: Pick<Terminal, 'env' | 'signal'>,
+  usualMs: number,
+): Promise<GuestNode>;
+export async function connectConsole(
+  login: Login,
+  terminal: Pick<Terminal, 'env' | 'signal'>,
+  usualMs: number,
+): Promise<object> {
   const client = openClient(login, terminal);
   const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
   const decode = (answer: unknown): unknown => codec.decode(base64ToBytes(String(readField(answer, 'base64'))));

@@ -39,8 +39,11 @@ export interface NodeWork extends Work {
   readonly followConsole: <Item>(path: string) => AsyncIterable<Item>;
   /** Says whether the command goes to a console with a token, and not to the cluster port. */
   readonly usesLogin: () => boolean;
-  /** Connects to the node while `run` runs. */
-  readonly connect: (run: (work: GuestWork) => Promise<void>) => Promise<void>;
+  /** Connects to the node while `run` runs. Ctrl-C ends the connection, unless it `outlastsInterrupt`; then `run` MUST end by itself. */
+  readonly connect: (
+    run: (work: GuestWork) => Promise<void>,
+    options?: { readonly outlastsInterrupt: boolean },
+  ) => Promise<void>;
 }
 
 /** Where a command sends a call, and how long it waits. */
