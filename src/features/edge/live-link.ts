@@ -6,6 +6,7 @@ import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
 import type { Principal } from '../../cluster/access/principal.js';
+import type { AdaptRequest } from './api/hub-files.js';
 import { signEvent, signRequest, viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
@@ -59,8 +60,8 @@ export interface LiveLinkParts {
   readonly principal?: Principal;
   /** At a hub. */
   readonly quotas?: EdgeQuotas;
-  /** At an edge: the value that a request of the hub has here. */
-  readonly adaptRequest?: (topic: string, value: unknown) => unknown;
+  /** At an edge. */
+  readonly adaptRequest?: AdaptRequest;
   readonly groupsOf: (topic: string) => TopicGroups;
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
@@ -186,15 +187,20 @@ export class LiveLink {
       this.#parts.quotas?.takeMessage(event.value);
       release = this.#parts.quotas?.hold(event);
       const passed = this.#withVia(event.headers);
-      const asked = this.#parts.adaptRequest?.(event.topic, event.value) ?? event.value;
-      const packed = takePackedPart(request);
       const options = {
         timeoutMs: Math.min(timeoutMs, requestMs),
         headers: principal === undefined ? passed : signRequest(event.topic, passed, principal.name, principal.scope),
         exceptGroups: event.groups,
-        [packedOption]: asked === event.value ? packed : undefined,
+        [packedOption]: takePackedPart(request),
       };
-      const answer = await bus.request(event.topic, asked, options);
+      const adapting = this.#parts.adaptRequest?.(event.topic, event.value);
+      if (adapting !== undefined) {
+        const { value: asked, adaptAnswer } = await adapting;
+        const unpacked = { ...options, [packedOption]: undefined };
+        const { value, headers } = await bus.request(event.topic, asked, unpacked);
+        return send({ kind: 'answer', id, value: adaptAnswer(value), headers });
+      }
+      const answer = await bus.request(event.topic, event.value, options);
       const { value, headers } = answer;
       send(withPackedPart({ kind: 'answer', id, value, headers }, value, SharedEvent.findPacked(answer)));
     } catch (error) {

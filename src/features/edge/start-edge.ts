@@ -3,7 +3,7 @@ import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
-import { hubAccessOf } from './api/hub-files.js';
+import { type AdaptRequest, hubAccessOf } from './api/hub-files.js';
 import { askHubForFiles } from './files/ask-hub-for-files.js';
 import { HubChoice } from './hub-choice.js';
 import { openHubLink } from './hub-link.js';
@@ -80,8 +80,7 @@ async function dialHub(
   const ended = new AbortController();
   port.open(client);
   const groupsOf = createGroupFinder(bus, clock);
-  const adaptRequest = (topic: string, value: unknown): unknown =>
-    hubAccessOf(host).adaptRequest?.(topic, value) ?? value;
+  const adaptRequest: AdaptRequest = (topic, value) => hubAccessOf(host).adaptRequest?.(topic, value);
   const channels = [
     (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),

@@ -59,19 +59,19 @@ export class Catalog {
     return {
       mark: room?.value,
       roomRevision: room?.revision ?? 0,
-      files: below(filesPath).map((entry) => readEntry<StoredFile>(entry)),
-      pending: below(pendingPath).map((entry) => readEntry<Pending>(entry)),
+      files: below(filesPath).map(readFile),
+      pending: below(pendingPath).map(readPending),
     };
   }
 
   async findFile(name: string): Promise<StoredFile | undefined> {
     const entry = await this.#registry.get(nameToPath(filesPath, name));
-    return entry && readEntry<StoredFile>(entry);
+    return entry && readFile(entry);
   }
 
   async findPending(content: string): Promise<Pending | undefined> {
     const entry = await this.#registry.get(`${pendingPath}/${content}`);
-    return entry && readEntry<Pending>(entry);
+    return entry && readPending(entry);
   }
 
   /** Lists a new upload, unless `isSame` finds one. Rejects with `too-large` if it has no room. */
@@ -195,8 +195,17 @@ function putPending(pending: Pending): RegistryCommit['writes'][number] {
   return { type: 'put', path: unchanged(pending).path, value: JSON.stringify({ ...pending, revision: undefined }) };
 }
 
-function readEntry<Entry extends Occupant>(entry: RegistryEntry): Entry;
-function readEntry({ path, value, revision }: RegistryEntry): object {
+function readFile(entry: RegistryEntry): StoredFile;
+function readFile(entry: RegistryEntry): object {
+  return readEntry(entry, { sha256: 'string', storedMs: 'number', upload: 'string' });
+}
+
+function readPending(entry: RegistryEntry): Pending;
+function readPending(entry: RegistryEntry): object {
+  return readEntry(entry, { keepMs: 'number' });
+}
+
+function readEntry({ path, value, revision }: RegistryEntry, ownTypes: Readonly<Record<string, string>>): object {
   const text = `the key ${path} of the registry is no entry of a file: delete it`;
   let entry: unknown;
   try {
@@ -204,7 +213,7 @@ function readEntry({ path, value, revision }: RegistryEntry): object {
   } catch (cause) {
     throw new ClusterError('damaged', text, { cause });
   }
-  const types = ['name', 'content', 'size'].map((field) => typeof readField(entry, field));
-  if (types.join() !== 'string,string,number') throw new ClusterError('damaged', text);
+  const types = Object.entries({ name: 'string', content: 'string', size: 'number', ...ownTypes });
+  if (types.some(([field, type]) => typeof readField(entry, field) !== type)) throw new ClusterError('damaged', text);
   return Object.assign({}, entry, { revision });
 }

@@ -7,8 +7,8 @@ import { deviceServices } from '../devices/api/device-services.js';
 import { devices } from '../devices/feature.js';
 import { filesForEdges, hubAccessOf } from '../edge/api/hub-files.js';
 import { edge } from '../edge/feature.js';
+import { adaptOrder } from './edge-orders.js';
 import { streamMark } from './file-names.js';
-import { toEdgeOrder } from './file-url.js';
 import { createFilesClient } from './files-client.js';
 import { filesRef } from './files-ref.js';
 import type { FilesHostOptions } from './options.js';
@@ -52,7 +52,7 @@ function serveHubCopies(host: FilesHost): void {
   const { rpc } = host.clusterParts;
   const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');
   rpc.register(hubCopiesContract, callLater(load, ['open', 'part']), { id: 'node' });
-  hubAccessOf(host).adaptRequest = (topic, value) => toEdgeOrder(rpc, topic, value);
+  hubAccessOf(host).adaptRequest = (topic, value) => adaptOrder(host, topic, value);
 }
 
 /** What a dead uploader has left is deleted also by nodes that nobody has asked for a file. */

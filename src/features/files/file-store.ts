@@ -6,6 +6,7 @@ import { ClusterError, errorText, readField, withoutCode } from '../../core/erro
 import type { Logger } from '../../core/logger.js';
 import { optionError } from '../../core/option-checks.js';
 import type { Secrets } from '../../core/secrets.js';
+import { findTenant } from '../../core/tenant-names.js';
 import { every } from '../../core/time/every.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { FileInfo, SignedFile } from './api.js';
@@ -15,6 +16,7 @@ import { toBaseName } from './file-names.js';
 import { findFileUrl } from './file-url.js';
 import { canPass } from './files-caller.js';
 import { inputs } from './inputs.js';
+import { Lanes } from './lanes.js';
 import type { Sweeper } from './sweeper.js';
 import { createTicket } from './tickets.js';
 import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type UploadEnd } from './wires.js';
@@ -33,13 +35,13 @@ export interface FileStoreParts {
 /** How long an upload stays without a sign of its uploader: a usual one, and one that can be resumed. */
 const [silenceMs, resumableMs] = [60_000, 3_600_000];
 const touchMs = 10_000;
-/** Each such call holds up to 1 MiB. */
-const readsMax = 32;
 
 /** Answers the methods of the service. It keeps nothing between two calls. */
 export class FileStore {
   readonly #parts: FileStoreParts;
-  #reads = 0;
+  /** Each read holds 1 MiB, or the whole catalog. */
+  readonly #reads = new Lanes(8);
+  readonly #checks = new Lanes(4);
 
   constructor(parts: FileStoreParts) {
     this.#parts = parts;
@@ -47,7 +49,7 @@ export class FileStore {
 
   async list(given: unknown): Promise<readonly FileInfo[]> {
     const { prefix = '' } = read(inputs.list, given ?? {});
-    const { files } = await this.#parts.catalog.list();
+    const { files } = await this.#reads.run(findTenant(prefix), () => this.#parts.catalog.list());
     const chosen = files.filter(({ name }) => name.startsWith(prefix));
     return chosen.map(toInfo).toSorted((left, right) => (left.name < right.name ? -1 : 1));
   }
@@ -58,10 +60,8 @@ export class FileStore {
 
   async read(given: unknown): Promise<Uint8Array> {
     const { name, sha256, offset = 0, length = callBytesMax } = read(inputs.read, given);
-    if (this.#reads >= readsMax) throw new ClusterError('overloaded', `this node reads ${readsMax} files already`);
-    this.#reads += 1;
-    try {
-      return await this.#withFile(name, sha256, async ({ size, content }) => {
+    return this.#reads.run(findTenant(name), () =>
+      this.#withFile(name, sha256, async ({ size, content }) => {
         if (offset > size) throw optionError('offset', `give at most the size of the file, ${size}`, offset);
         const end = Math.min(size, offset + length);
         const first = Math.floor(offset / partBytes);
@@ -72,10 +72,8 @@ export class FileStore {
           bytes.bytes(part.subarray(Math.max(0, offset - start), end - start));
         }
         return bytes.view();
-      });
-    } finally {
-      this.#reads -= 1;
-    }
+      }),
+    );
   }
 
   async sign(given: unknown): Promise<SignedFile> {
@@ -140,27 +138,12 @@ export class FileStore {
 
   async finish(given: unknown): Promise<FileInfo> {
     const sent = read(inputs.finish, given);
-    const { catalog, sweeper, clock, logger } = this.#parts;
+    const { clock, logger } = this.#parts;
     const touch = (): Promise<unknown> =>
       this.#touch(sent).catch((error: unknown) => logger.debug('an upload could not be kept alive', { error }));
     const stopTouching = every(clock, touchMs, () => void touch());
-    let sha256: string | undefined;
     try {
-      return await untilCommitted(sent.name, async () => {
-        // In this order, so that a repeated call finds the upload or its file.
-        const upload = await this.#findUpload(sent);
-        const old = await catalog.findFile(sent.name);
-        if (old?.upload === sent.upload) return toInfo(old);
-        if (upload === undefined) throw noUpload(sent.name);
-        sha256 ??= await this.#orDiscard(upload, () => this.#seal(upload, sent));
-        // The tickets of a file stay valid if the same bytes are put again.
-        const { content } = old?.sha256 === sha256 && (await this.#isSound(old)) ? old : upload;
-        const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
-        const touched = await this.#findUpload(sent);
-        const left = touched && (await catalog.complete(touched, { ...file, content, upload: sent.upload }, old));
-        for (const waste of left ?? []) await sweeper.discard(waste);
-        return left && file;
-      });
+      return await this.#checks.run(findTenant(sent.name), () => this.#complete(sent));
     } finally {
       stopTouching();
     }
@@ -168,6 +151,26 @@ export class FileStore {
 
   async abort(given: unknown): Promise<void> {
     await this.#discard(read(inputs.abort, given));
+  }
+
+  #complete(sent: UploadEnd): Promise<FileInfo> {
+    const { catalog, sweeper, clock } = this.#parts;
+    let sha256: string | undefined;
+    return untilCommitted(sent.name, async () => {
+      // In this order, so that a repeated call finds the upload or its file.
+      const upload = await this.#findUpload(sent);
+      const old = await catalog.findFile(sent.name);
+      if (old?.upload === sent.upload) return toInfo(old);
+      if (upload === undefined) throw noUpload(sent.name);
+      sha256 ??= await this.#orDiscard(upload, () => this.#seal(upload, sent));
+      // The tickets of a file stay valid if the same bytes are put again.
+      const { content } = old?.sha256 === sha256 && (await this.#isSound(old)) ? old : upload;
+      const file = { name: sent.name, size: sent.size, sha256, storedMs: clock.wallMs() };
+      const touched = await this.#findUpload(sent);
+      const left = touched && (await catalog.complete(touched, { ...file, content, upload: sent.upload }, old));
+      for (const waste of left ?? []) await sweeper.discard(waste);
+      return left && file;
+    });
   }
 
   /** Checks what the disks have, and resolves with its checksum. */

@@ -1,6 +1,5 @@
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
-import { readField } from '../../core/errors.js';
 import { findRendezvous } from '../../core/rendezvous.js';
 import { toBaseName } from './file-names.js';
 
@@ -15,16 +14,4 @@ export function findFileUrl(rpc: Pick<RpcApi, 'instances'>, ticket: string, name
   const starts = rpc.instances(fileUrlContract.name).flatMap(({ tags }) => tags['url'] ?? []);
   const start = starts[findRendezvous(ticket, starts)];
   return start === undefined ? undefined : `${start}/${ticket}/${toBaseName(name)}`;
-}
-
-/** At an edge: a request of the hub, in which an order to update has the address of the edge, or none. Other values stay as they are. */
-export function toEdgeOrder(rpc: Pick<RpcApi, 'instances'>, topic: string, value: unknown): unknown {
-  if (!topic.endsWith('/command/firmware') || typeof value !== 'object' || value === null) return value;
-  const [ticket, title, given] = ['ticket', 'title', 'url'].map((field) => readField(value, field));
-  if (typeof ticket !== 'string' || !/^[\w-]{32}$/.test(ticket) || typeof title !== 'string') return value;
-  // The address of another server is not ours to change.
-  if (typeof given === 'string' && !given.includes(`/${ticket}/`)) return value;
-  const url = findFileUrl(rpc, ticket, typeof given === 'string' ? given : title);
-  const rest = Object.entries(value).filter(([field]) => field !== 'url');
-  return { ...Object.fromEntries(rest), ...(url !== undefined && { url }) };
 }

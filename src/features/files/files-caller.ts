@@ -43,8 +43,9 @@ export async function repeatWhileAway<Result>(
 ): Promise<Result> {
   let untilMs: number | undefined;
   for (let pauses = 0; ; pauses += 1) {
-    if (signal?.aborted === true)
+    if (signal?.aborted === true) {
       throw new ClusterError('cancelled', 'the transfer was aborted', { cause: signal.reason });
+    }
     try {
       return await work();
     } catch (error) {

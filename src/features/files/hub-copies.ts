@@ -10,9 +10,10 @@ import { createFairSerializer } from '../../core/time/serializer.js';
 import { sleep, waitUntil } from '../../core/time/waiting.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { HubAccess } from '../edge/api/hub-files.js';
+import { hubCopyStreamStart } from './api/hub-copy-streams.js';
 import { ContentStream } from './content-stream.js';
-import { streamMark } from './file-names.js';
 import { canPass } from './files-caller.js';
+import { Lanes } from './lanes.js';
 import { checkTicket, createTicket, noContent, readTicket } from './tickets.js';
 import { partBytes, type Seal } from './wires.js';
 
@@ -41,7 +42,6 @@ interface Copy {
   usedAtMs: number;
 }
 
-const streamStart = `${streamMark}-of-hub.`;
 const copiesMax = 100;
 const [roundMs, unusedMs] = [60_000, 7 * 86_400_000];
 /** How long a device waits for a part, and the pause between two tries to fetch it. */
@@ -57,6 +57,7 @@ export class HubCopies {
   readonly #copies = new Map<string, Copy>();
   readonly #refusals = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(copiesMax);
   readonly #inTurn = createFairSerializer();
+  readonly #reads = new Lanes(4);
   readonly #questions = new Map<string, number>();
   #questionCount = 0;
   #stopRounds: CancelTimer | undefined;
@@ -68,7 +69,7 @@ export class HubCopies {
   /** Finds the copies from before a restart. */
   async start(): Promise<void> {
     const { streams, clock, logger } = this.#parts;
-    for (const name of streams.local?.names().filter((one) => one.startsWith(streamStart)) ?? []) {
+    for (const name of streams.local?.names().filter((one) => one.startsWith(hubCopyStreamStart)) ?? []) {
       const copy = this.#add(name.split('.')[1] ?? '', name);
       try {
         const { size, parts, seal } = await copy.stream.readEnd();
@@ -105,7 +106,7 @@ export class HubCopies {
     }
     signal.throwIfAborted();
     try {
-      return await copy.stream.readPart(index);
+      return await this.#reads.run(content, () => copy.stream.readPart(index));
     } catch (error) {
       // The next request fetches it again.
       if (!canPass(error)) await this.#drop(copy);
@@ -156,7 +157,7 @@ export class HubCopies {
     if (refusal !== undefined) throw refusal;
     const seal = await this.#parts.hub().describe(ticket);
     if (!this.#copies.has(content)) await this.#makeRoom(seal);
-    const name = `${streamStart}${content}.${hashText(this.#parts.self) >>> 0}`;
+    const name = `${hubCopyStreamStart}${content}.${hashText(this.#parts.self) >>> 0}`;
     Object.assign(this.#copies.get(content) ?? this.#add(content, name), { seal, size: seal.size });
     return seal;
   }
@@ -196,11 +197,12 @@ export class HubCopies {
   async #fetch(copy: Copy): Promise<void> {
     const { clock, logger } = this.#parts;
     copy.state = 'fetching';
-    while (copy.seal !== undefined && !copy.end.signal.aborted && clock.now() - copy.usedAtMs <= partMs) {
+    const hasEnded = (): boolean => copy.end.signal.aborted;
+    while (copy.seal !== undefined && !hasEnded() && clock.now() - copy.usedAtMs <= partMs) {
       try {
         return await this.#transfer(copy, copy.seal);
       } catch (error) {
-        if (copy.end.signal.aborted) return;
+        if (hasEnded()) return;
         if (canPass(error)) {
           logger.debug('the transfer of a file from the hub was interrupted', { file: copy.seal.name, error });
           await sleep(clock, retryMs);

@@ -1,7 +1,7 @@
 import { fields } from '../../config/kinds.js';
 import { base64ToBytes } from '../../core/base64.js';
 import { ClusterError } from '../../core/errors.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
 import { flag, toggle } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
@@ -93,14 +93,18 @@ export const operations = [
     http: 'POST /api/files/abort',
     commands: ['file put'],
   }),
-  defineCommand({
+  defineNodeCommand({
     usage: 'file put <path> [name]',
     summary: 'store a file in the cluster; it replaces one of the same name',
     flags: fields({
       sha256: flag('--sha256 <HEX>', 'refuse other content', sha256Field),
       resume: flag('--resume', 'keep an interrupted upload for an hour, and go on with an earlier one', toggle),
     }),
-    run: async (work, input) => (await import('./commands/put-file.js')).putFile(work, input),
+    run: async (work, input) => {
+      const { putFile } = await import('./commands/put-file.js');
+      // After Ctrl-C it still deletes the upload.
+      await work.connect((connected) => putFile(connected, input), { outlastsInterrupt: true });
+    },
   }),
   defineOperation({
     ...manage,

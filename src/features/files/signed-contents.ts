@@ -4,9 +4,9 @@ import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { findRendezvous } from '../../core/rendezvous.js';
 import type { Secrets } from '../../core/secrets.js';
-import { createSerializer } from '../../core/time/serializer.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { ContentStream, contentStreamStart } from './content-stream.js';
+import { Lanes } from './lanes.js';
 import { checkTicket, noContent, readTicket, type Ticket } from './tickets.js';
 import { hubCopiesContract, partBytes, type Seal } from './wires.js';
 
@@ -37,8 +37,7 @@ export class SignedContents {
   readonly #parts: SignedContentsParts;
   readonly #seals = new BoundedMap<string, Promise<Seal>>(cachedSealsMax);
   readonly #cached = new BoundedMap<string, Promise<Uint8Array>>(cachedPartsMax);
-  readonly #lanes = Array.from({ length: laneCount }, createSerializer);
-  #reads = 0;
+  readonly #lanes = new Lanes(laneCount);
 
   constructor(parts: SignedContentsParts) {
     this.#parts = parts;
@@ -60,7 +59,7 @@ export class SignedContents {
     checkTicket(secrets, ticket, seal.key, clock.wallMs());
     const readPart = (index: number): Promise<Uint8Array> =>
       remember(this.#cached, `${ticket.content} ${index}`, () =>
-        this.#inLane(() => stream.readPart(index).catch(hideStream)),
+        this.#lanes.run(ticket.content, () => stream.readPart(index).catch(hideStream)),
       );
     return { ...seal, readPart };
   }
@@ -75,11 +74,6 @@ export class SignedContents {
     const readPart = (index: number): Promise<Uint8Array> =>
       remember(this.#cached, `${content} ${index}`, () => client.part({ content, index }, options));
     return { ...(await client.open(question, options)), readPart };
-  }
-
-  #inLane(read: () => Promise<Uint8Array>): Promise<Uint8Array> {
-    this.#reads += 1;
-    return this.#lanes[this.#reads % laneCount]?.(read) ?? read();
   }
 }
 

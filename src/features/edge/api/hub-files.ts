@@ -26,6 +26,16 @@ export interface FilesForEdges {
 /** The store of files adds its answers here. */
 export const filesForEdges: ExtensionPoint<FilesForEdges> = { name: 'files for edges' };
 
+/** A request of the hub as the edge passes it on. */
+export interface AdaptedRequest {
+  readonly value: unknown;
+  /** Gives the answer for the hub. */
+  readonly adaptAnswer: (answer: unknown) => unknown;
+}
+
+/** See `HubAccess.adaptRequest`. */
+export type AdaptRequest = (topic: string, value: unknown) => Promise<AdaptedRequest> | undefined;
+
 /** Where the link to the hub meets the store of files, on a node of an edge. */
 export interface HubAccess {
   /** The edge sets it. Its methods fail with `unavailable` while there is no connection. */
@@ -33,8 +43,8 @@ export interface HubAccess {
     describe(ticket: string): Promise<HubFile>;
     read(wanted: WantedParts, signal: AbortSignal): AsyncIterable<Uint8Array>;
   };
-  /** The store sets it. It gives the value that a request of the hub has at this edge. */
-  adaptRequest?: (topic: string, value: unknown) => unknown;
+  /** The store sets it. It gives `undefined` for a request of the hub that stays as it is. */
+  adaptRequest?: AdaptRequest;
 }
 
 /** See `HubAccess`. */

@@ -25,8 +25,9 @@ export function fileHandlers(
     async *fileParts(wanted, context) {
       const { name } = admit(context);
       const running = transfers.get(name) ?? 0;
-      if (running >= transfersMax)
+      if (running >= transfersMax) {
         throw new ClusterError('overloaded', `edge ${name} fetches ${transfersMax} files already`);
+      }
       transfers.set(name, running + 1);
       try {
         yield* (await load()).read(wanted, name);

@@ -24,10 +24,13 @@ export async function createCaller(work: GuestWork): Promise<FilesCaller & { rea
 /** Returns a function that says now and then how many bytes are done. */
 export function showBytes(work: GuestWork, verb: string, size: number | undefined): (bytes: number) => void {
   const progress = createProgress(work.terminal);
-  const toText = (bytes: number): string => (bytes / 1024 ** 2).toFixed(1);
   const share = (bytes: number): string =>
     size ? ` of ${toText(size)} MiB (${Math.floor((100 * bytes) / size)} %)` : ' MiB';
   return (bytes) => progress(() => `${verb} ${toText(bytes)}${share(bytes)}`);
+}
+
+function toText(bytes: number): string {
+  return (bytes / 1024 ** 2).toFixed(1);
 }
 
 /** Hashes a local file. */

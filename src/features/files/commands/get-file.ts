@@ -41,8 +41,9 @@ export async function getFile(work: GuestWork, { name, path: given = '.', resume
       }
     }
     await pipeline(read, createWriteStream(partial, { flags: 'a', flush: true }));
-    if (hash.digest('hex') !== sha256)
+    if (hash.digest('hex') !== sha256) {
       throw new ClusterError('damaged', `${partial} had other bytes: get the file again`);
+    }
     await rename(partial, path);
   } catch (error) {
     if (!resume || readField(error, 'code') === 'damaged') await rm(partial, { force: true });

@@ -24,8 +24,9 @@ export async function putFile(
     const found = await stat(path);
     // A pipe has no size, and can be read only once.
     const size = found.isFile() ? found.size : undefined;
-    if (resume && size === undefined && sha256 === undefined)
+    if (resume && size === undefined && sha256 === undefined) {
       throw optionError('--sha256', 'give it to resume a pipe', sha256);
+    }
     const hash = resume && sha256 === undefined ? await hashChunks(work, createReadStream(path), size ?? 0) : undefined;
     const options = { size, sha256: sha256 ?? hash?.digest('hex'), resume, onProgress: showBytes(work, 'sent', size) };
     const file = await upload(caller, name, createReadStream(path), withoutUndefined(options));

@@ -47,8 +47,9 @@ export class FileAnswers {
   ): Promise<void> {
     const { method, url = '', headers } = request;
     try {
-      if (method !== 'GET' && method !== 'HEAD')
+      if (method !== 'GET' && method !== 'HEAD') {
         return refuse(response, 405, 'use GET or HEAD', { allow: 'GET, HEAD' });
+      }
       if (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0) {
         return refuse(response, 400, 'send no body');
       }

@@ -13,24 +13,22 @@ export type RangeChoice =
 
 /** Follows sections 13.2.2 and 14 of RFC 9110. A server may ignore `Range`, which this one does if it is malformed or has several ranges. */
 export function chooseRange(method: string, headers: RangeHeaders, size: number, etag: string): RangeChoice {
-  const {
-    range = '',
-    'if-range': ifRange = etag,
-    'if-match': ifMatch = '*',
-    'if-none-match': ifNoneMatch = '',
-  } = headers;
-  if (!listsTag(ifMatch, [etag])) return { status: 412 };
-  if (listsTag(ifNoneMatch, [etag, `W/${etag}`])) return { status: 304 };
-  const whole = { status: 200, start: 0, end: size } as const;
-  const [, first = '', last = ''] = /^bytes=[ \t]*(\d*)-(\d*)$/i.exec(range) ?? [];
-  if (method !== 'GET' || ifRange !== etag || first + last === '') return whole;
+  if (!listsTag(headers['if-match'] ?? '*', [etag])) return { status: 412 };
+  if (listsTag(headers['if-none-match'] ?? '', [etag, `W/${etag}`])) return { status: 304 };
+  const isAsked = method === 'GET' && (headers['if-range'] ?? etag) === etag;
+  return (isAsked ? findRange(headers.range ?? '', size) : undefined) ?? { status: 200, start: 0, end: size };
+}
+
+function findRange(header: string, size: number): RangeChoice | undefined {
+  const [, first = '', last = ''] = /^bytes=[ \t]*(\d*)-(\d*)$/i.exec(header) ?? [];
+  if (first + last === '') return undefined;
   if (first === '') {
     if (Number(last) === 0) return { status: 416 };
-    return size === 0 ? whole : { status: 206, start: Math.max(0, size - Number(last)), end: size };
+    return size === 0 ? undefined : { status: 206, start: Math.max(0, size - Number(last)), end: size };
   }
-  if (last !== '' && Number(last) < Number(first)) return whole;
-  if (Number(first) >= size) return { status: 416 };
-  return { status: 206, start: Number(first), end: last === '' ? size : Math.min(size, Number(last) + 1) };
+  const [start, end] = [Number(first), last === '' ? Infinity : Number(last) + 1];
+  if (end <= start && start < size) return undefined;
+  return start >= size ? { status: 416 } : { status: 206, start, end: Math.min(size, end) };
 }
 
 function listsTag(header: string, tags: readonly string[]): boolean {

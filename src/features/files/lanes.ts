@@ -1,0 +1,20 @@
+import { createFairSerializer } from '../../core/time/serializer.js';
+
+/** Runs a few tasks at a time, so that their memory and their work in one turn are bounded. Owners take turns. Its users limit what waits. */
+export class Lanes {
+  readonly #lanes: readonly { readonly inTurn: ReturnType<typeof createFairSerializer>; tasks: number }[];
+
+  constructor(count: number) {
+    this.#lanes = Array.from({ length: count }, () => ({ inTurn: createFairSerializer(), tasks: 0 }));
+  }
+
+  async run<Result>(owner: string | undefined, task: () => Promise<Result>): Promise<Result> {
+    const lane = this.#lanes.reduce((best, one) => (one.tasks < best.tasks ? one : best));
+    lane.tasks += 1;
+    try {
+      return await lane.inTurn(owner, task);
+    } finally {
+      lane.tasks -= 1;
+    }
+  }
+}
