@@ -3,13 +3,14 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { takers } from '../../state/takers/feature.js';
+import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
 import { withdrawOwnLoss } from './lose-node.js';
 
 /** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
 export const operations = defineFeature({
   name: 'operations',
-  uses: [takers, registry, placement, streams],
+  uses: [takers, registry, placement, streams, files],
   operations: () => import('./operations.js'),
   onLinked: serveOperations,
   onRunning: withdrawOwnLoss,

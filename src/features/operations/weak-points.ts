@@ -2,6 +2,7 @@ import type { WeakPoint } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import { awaitsStrict } from '../../state/streams/api/first-copy.js';
+import { hubCopyStreamStart } from '../files/api/hub-copy-streams.js';
 import type { RoleInfo } from '../../state/placement/api.js';
 
 /** A member with a data folder. */
@@ -100,6 +101,7 @@ function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
 }
 
 function judgeStream({ name, definition, hasCopy }: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
+  if (name.startsWith(hubCopyStreamStart)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one copy, so its records are lost with the disk of its home';
