@@ -88,6 +88,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/devices/wanted.ts', args),
   },
   {
+    name: 'files',
+    summary: 'time and memory for a file of 1 GiB, or of a given number of MiB, on three nodes of which one dies',
+    smoke: true,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/files/main.ts', args),
+  },
+  {
     name: 'device-directory',
     summary: 'time and memory for the entries of one million devices, or of a given number',
     smoke: false,

@@ -3,6 +3,7 @@ import type { operations as consoleList } from '../../src/console/operations.js'
 import type { operations as bridgesList } from '../../src/features/bridges/operations.js';
 import type { operations as brokerList } from '../../src/features/broker/operations.js';
 import type { operations as devicesList } from '../../src/features/devices/operations.js';
+import type { operations as filesList } from '../../src/features/files/operations.js';
 import type { operations as historyList } from '../../src/features/history/operations.js';
 import type { operations as objectsList } from '../../src/features/objects/operations.js';
 import type { operations as operationsList } from '../../src/features/operations/operations.js';
@@ -18,6 +19,7 @@ export type KnownOperation =
   | (typeof bridgesList)[number]
   | (typeof brokerList)[number]
   | (typeof devicesList)[number]
+  | (typeof filesList)[number]
   | (typeof historyList)[number]
   | (typeof objectsList)[number]
   | (typeof operationsList)[number]
