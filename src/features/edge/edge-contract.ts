@@ -49,7 +49,7 @@ export type EdgeMethods = typeof edgeContract.methods;
 
 /** The service of a hub for its edges. It is the only one that an account may call. */
 export const edgeContract = defineService('scalebus.edge', {
-  version: '1.4.0',
+  version: '1.3.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
     /** Whether this node of the hub has lost its registry: now, and after each change. Fails with `stopped` when the node begins to stop. */

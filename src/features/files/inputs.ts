@@ -1,19 +1,17 @@
+import type { Field } from '../../config/field.js';
 import { boolean, bytes, converted, count, duration, fields, text } from '../../config/kinds.js';
 import { toOwnName } from '../../core/tenant-names.js';
-import { flag, optional, required, whole } from '../../host/operations/inputs.js';
+import { anyText, flag, optional, required, whole } from '../../host/operations/inputs.js';
 import { callBytesMax } from './wires.js';
 
 /** Such a name needs no escape in an address, and names nothing outside of a folder. */
 const namePattern = /^(?=.{1,200}$)\w[\w.+-]*(?:\/\w[\w.+-]*)*$/;
 const nameAdvice = 'up to 200 letters, digits, ".", "_", "+" or "-", with "/" between segments, such as boiler/1.2.bin';
 
-const name = required(
-  'the name of the file',
-  converted(text({ expected: nameAdvice }), (given) => {
-    if (namePattern.test(toOwnName(given))) return given;
-    throw new Error(`give ${nameAdvice}`);
-  }),
-);
+const nameField = converted(text({ expected: nameAdvice }), (given) => {
+  if (namePattern.test(toOwnName(given))) return given;
+  throw new Error(`give ${nameAdvice}`);
+});
 
 /** A checksum in either case. */
 export const sha256Field = converted(
@@ -21,43 +19,52 @@ export const sha256Field = converted(
   (given) => given.toLowerCase(),
 );
 
-const upload = required(
-  'the id that begin has given',
-  text({ pattern: /^[\da-f]{18}$/, expected: 'the id of an upload' }),
-);
-const place = { name, upload, offset: required('the place of the first byte in the file', whole) };
+const uploadField = text({ pattern: /^[\da-f]{18}$/, expected: 'the id of an upload' });
 
-/** The inputs of the methods. Addresses and the service check them alike, because the input of a command with a login passes no address. */
-export const inputs = {
-  list: fields({ prefix: optional('only names that begin with this', text({ least: 0, most: 250 })) }),
-  name: fields({ name }),
-  read: fields({
-    name,
-    sha256: optional('fail if the file has another content', sha256Field),
-    offset: optional('the first byte; 0 unless given', whole),
-    length: optional(`most bytes, up to ${callBytesMax}`, count({ most: callBytesMax })),
-  }),
-  begin: fields({
-    name,
-    size: optional('the size of the file', whole),
-    sha256: optional('refuse other content', sha256Field),
-    resume: optional('go on with an upload of this name and sha256, and keep this one for an hour', boolean()),
-  }),
-  write: fields({ ...place, bytes: required('the bytes', bytes()) }),
-  writeText: fields({ ...place, base64: required('the bytes in Base64: 256 KiB or 512 KiB, or the rest of the file') }),
-  finish: fields({
-    name,
-    upload,
-    size: required('the size of the file', whole),
-    sha256: optional('refuse other content', sha256Field),
-  }),
-  abort: fields({ name, upload }),
-  sign: fields({
-    name,
-    expiresInMs: flag(
-      '--expires-in <TIME>',
-      'how long it can be used, up to 365d',
-      duration({ usual: '1h', least: 1000, most: '365d' }),
-    ),
-  }),
-};
+/** The inputs as the service checks them. It must, because the input of a command with a login passes no address. */
+export const inputs = createInputs(nameField, uploadField);
+
+/** The same for the addresses. They take any name, because that of a tenant is complete only at the service. */
+export const addressInputs = createInputs(anyText, anyText);
+
+function createInputs(nameText: Field<string, string>, uploadText: Field<string, string>) {
+  const name = required('the name of the file', nameText);
+  const upload = required('the id that begin has given', uploadText);
+  const place = { name, upload, offset: required('the place of the first byte in the file', whole) };
+  return {
+    list: fields({ prefix: optional('only names that begin with this', text({ least: 0, most: 250 })) }),
+    name: fields({ name }),
+    read: fields({
+      name,
+      sha256: optional('fail if the file has another content', sha256Field),
+      offset: optional('the first byte; 0 unless given', whole),
+      length: optional(`most bytes, up to ${callBytesMax}`, count({ most: callBytesMax })),
+    }),
+    begin: fields({
+      name,
+      size: optional('the size of the file', whole),
+      sha256: optional('refuse other content', sha256Field),
+      resume: optional('go on with an upload of this name and sha256, and keep this one for an hour', boolean()),
+    }),
+    write: fields({ ...place, bytes: required('the bytes', bytes()) }),
+    writeText: fields({
+      ...place,
+      base64: required('the bytes in Base64: 256 KiB or 512 KiB, or the rest of the file'),
+    }),
+    finish: fields({
+      name,
+      upload,
+      size: required('the size of the file', whole),
+      sha256: optional('refuse other content', sha256Field),
+    }),
+    abort: fields({ name, upload }),
+    sign: fields({
+      name,
+      expiresInMs: flag(
+        '--expires-in <TIME>',
+        'how long it can be used, up to 365d',
+        duration({ usual: '1h', least: 1000, most: '365d' }),
+      ),
+    }),
+  };
+}

@@ -6,7 +6,7 @@ import { flag, toggle } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { fileToLine, signedToLines } from './commands/file-lines.js';
-import { inputs, sha256Field } from './inputs.js';
+import { addressInputs as inputs, sha256Field } from './inputs.js';
 import { findOwnFile, listOfTenant, toClusterFile } from './tenant-calls.js';
 import { finishMs, wires } from './wires.js';
 
