@@ -245,6 +245,7 @@ describe('planted secrets', () => {
       acceptedKeys: [long('earlier cluster key')],
       accounts: { site: long('key'), ben: { key: long('key'), password } },
       resources: { codeKey: long('code key') },
+      files: { listen: '127.0.0.1:0', tls },
     };
     const node = createNode({ name: 'a', port: 0, seeds: [], registry: true, data, dataKeyFile, logger, ...ofNode });
     ends.push(() => node.stop());

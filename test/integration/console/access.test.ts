@@ -24,7 +24,7 @@ describe('accounts and roles in the console', function access() {
       .as('nobody')
       .json<{ paths: Record<string, Record<string, Operation>> }>('openapi.json');
     assert.ok(Object.keys(paths).length > 50);
-    const examples: Record<string, unknown> = { array: ['/a'], boolean: true };
+    const examples: Record<string, unknown> = { array: ['/a'], boolean: true, integer: 1 };
     // Every login may handle its own tokens, but this node has no registry to keep them.
     const own: Record<string, readonly [body: object | undefined, status: number]> = {
       '/api/tokens': [undefined, 404],

@@ -163,6 +163,19 @@ describe('the OpenAPI document', function document() {
     await check('streams/{stream}/remove', {});
   }
 
+  async function checkFiles(): Promise<void> {
+    const name = 'one.bin';
+    const begin = async (): Promise<string> => (await client.json<{ upload: string }>('files/begin', { name })).upload;
+    await check('files/begin', { name });
+    await check('files/abort', { name, upload: await begin() });
+    const upload = await begin();
+    await check('files/write', { name, upload, offset: 0, base64: 'AQID' });
+    await check('files/finish', { name, upload, size: 3 });
+    for (const path of ['files', `files/info?name=${name}`]) await check(path, undefined, /one.bin/);
+    await check(`files/read?name=${name}`, undefined, /AQID/);
+    for (const path of ['sign', 'remove']) await check(`files/${path}`, { name });
+  }
+
   async function checkNodes(): Promise<void> {
     const other = await consoles.startNode({ data: consoles.folder() });
     await eventually('both know each other', () =>
@@ -201,7 +214,8 @@ describe('the OpenAPI document', function document() {
     };
     paths = whole.paths;
     ajv.addSchema({ components: whole.components }, 'api');
-    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkNodes, checkLogins]) await step();
+    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkFiles, checkNodes, checkLogins])
+      await step();
     assert.deepEqual(faults, []);
     assert.deepEqual([...asked].toSorted(), Object.keys(paths).toSorted());
   });
