@@ -214,8 +214,9 @@ describe('the OpenAPI document', function document() {
     };
     paths = whole.paths;
     ajv.addSchema({ components: whole.components }, 'api');
-    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkFiles, checkNodes, checkLogins])
+    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkFiles, checkNodes, checkLogins]) {
       await step();
+    }
     assert.deepEqual(faults, []);
     assert.deepEqual([...asked].toSorted(), Object.keys(paths).toSorted());
   });
