@@ -1,0 +1,171 @@
+import type { BusSubscription } from '../../cluster/bus/api.js';
+import { errorText, readField, withoutCode } from '../../core/errors.js';
+import { findTenant, toOwnText } from '../../core/tenant-names.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { askEach } from '../../host/operations/ask-nodes.js';
+import type { DeviceInfo, Devices } from '../devices/api.js';
+import { nameToRef } from '../devices/api/device-names.js';
+import type { FirmwareOrder } from '../devices/api/device-services.js';
+import { reportTopic } from '../devices/api/device-topic.js';
+import { devicesOf } from '../devices/api/directory.js';
+import { findRemovals } from '../devices/api/find-removals.js';
+import { dialects, findText, type FirmwareDialect, type SendCommand } from './firmware-dialects.js';
+import type { Heard, HeardSigns } from './heard-signs.js';
+import { type DeviceRow, isOpen } from './machine/device-rows.js';
+import type { DeviceFacts, SendOutcome, Sign } from './machine/device-signs.js';
+import type { RolloutSettings } from './machine/rollout-head.js';
+import { memberWires } from './wires.js';
+
+/** What the contact with the devices of a rollout needs. */
+export interface ContactDeps {
+  readonly host: FeatureHost;
+  readonly heard: HeardSigns;
+  readonly count: (event: string) => void;
+  readonly settings: () => RolloutSettings;
+  readonly onSign: (row: DeviceRow, sign: Sign) => void;
+}
+
+const [orderMs, questionMs] = [10_000, 3000];
+
+/** Says whether the filter of a rollout selects a device of its product. Labels count as they do in rights. */
+export function isSelected(
+  { labels, devices }: RolloutSettings,
+  info: Pick<DeviceInfo, 'device' | 'labels' | 'disabled'>,
+): boolean {
+  if (info.disabled === true || devices?.includes(info.device) === false) return false;
+  return Object.entries(labels).every(([name, value]) => info.labels?.[name] === value);
+}
+
+/** Reads what the cluster knows of the devices of one rollout, and sends them their orders. */
+export class DeviceContact {
+  readonly dialect: FirmwareDialect;
+  readonly #deps: ContactDeps;
+  readonly #devices: Devices;
+  /** Only the reports of devices that have their turn come to this node. */
+  readonly #reports = new Map<DeviceRow, BusSubscription>();
+
+  constructor(deps: ContactDeps) {
+    this.#deps = deps;
+    this.#devices = devicesOf(deps.host);
+    this.dialect = dialects[deps.settings().protocol];
+  }
+
+  isWanted(reported: string | undefined): boolean {
+    const { version } = this.#deps.settings();
+    return reported !== undefined && (reported === version || this.dialect.shortenVersion?.(reported) === version);
+  }
+
+  /** Rejects if the directory does not answer. */
+  async look(row: DeviceRow): Promise<DeviceFacts> {
+    const settings = this.#deps.settings();
+    const [info, { properties, timesMs }] = await Promise.all([
+      this.#devices.get(row.device),
+      this.#devices.read(row.device),
+    ]);
+    const isOurs = isOpen(row) || isSelected(settings, info);
+    if (!isOurs || info.state === 'unknown') {
+      const leftBecause = await this.#findWhyLeft(info, isOurs);
+      if (!isOurs || leftBecause !== undefined)
+        return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
+    }
+    this.#followReports(row, info);
+    const asked = info.state === 'online' && !row.isAsking ? await this.#askVersion(info) : undefined;
+    const { all, isPartial } = await this.#recall(row);
+    const [own] = all;
+    const reported = this.dialect.progress?.read(properties);
+    const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
+    const progress = [...all.flatMap((one) => one.progress ?? []), ...(reported ? [{ ...reported, atMs }] : [])];
+    return {
+      isOnline: info.state === 'online' || row.isAsking,
+      hasVersion: this.isWanted(asked ?? own?.version ?? findText(properties[settings.property])),
+      progress: progress.toSorted((left, right) => left.atMs - right.atMs),
+      isPartial,
+    };
+  }
+
+  /** Never rejects. `mayGo` is asked again before each command. */
+  async send(device: string, order: FirmwareOrder, mayGo: () => boolean): Promise<SendOutcome> {
+    const send = this.sender(device, orderMs);
+    let isOrdered = false;
+    try {
+      if (this.dialect.prepare !== undefined && mayGo()) await this.dialect.prepare(send, order);
+      if (!mayGo()) return { kind: 'unsent' };
+      isOrdered = true;
+      await this.dialect.order(send, order);
+      return { kind: 'taken' };
+    } catch (error) {
+      const reason = readField(readField(error, 'details'), 'reason');
+      if (reason === 'refused' || reason === 'invalid') return { kind: 'refused', reason: toReason(device, error) };
+      return { kind: isOrdered && readField(error, 'ran') !== false ? 'unknown' : 'unsent' };
+    }
+  }
+
+  sender(device: string, timeoutMs = questionMs): SendCommand {
+    return async (name, input) => readField(await this.#devices.command(device, name, input, { timeoutMs }), 'output');
+  }
+
+  /** Stops following the devices whose turn is over. */
+  sweep(isEnd = false): void {
+    for (const [row, subscription] of this.#reports) {
+      if (!isEnd && (isOpen(row) || row.work !== undefined)) continue;
+      subscription.stop();
+      this.#reports.delete(row);
+    }
+  }
+
+  /** A record without an entry may have been lost with a node, so only an entry or a removal is a proof. */
+  async #findWhyLeft({ device, registered, disabled }: DeviceInfo, isOurs: boolean): Promise<string | undefined> {
+    if (disabled === true) return 'it is disabled';
+    if (!isOurs && (registered || this.#deps.settings().devices?.includes(device) === false)) {
+      return 'it no longer matches the filter';
+    }
+    const [removedMs] = registered ? [] : await findRemovals(this.#deps.host, [nameToRef(device)]);
+    return removedMs === undefined ? undefined : 'it was removed';
+  }
+
+  #followReports(row: DeviceRow, { edge }: DeviceInfo): void {
+    if (this.#reports.has(row)) return;
+    const { host, settings, onSign } = this.#deps;
+    const { product, id } = nameToRef(row.device);
+    const prefix = edge === undefined ? '' : (host.parts.access.prefixOf?.(edge) ?? '');
+    const subscription = host.bus.subscribe(
+      prefix + reportTopic({ product, id: id.slice(prefix.length) }),
+      ({ value }) => {
+        const properties = readField(value, 'properties');
+        const version = findText(readField(properties, settings().property));
+        onSign(row, { version, progress: this.dialect.progress?.read(properties) });
+      },
+    );
+    this.#reports.set(row, subscription);
+  }
+
+  /** Many devices do not know the question, so a failure is no fault. The hub has no latest values of the devices of an edge. */
+  async #askVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
+    const { protocol, property } = this.#deps.settings();
+    const send = this.sender(device);
+    try {
+      if (protocol === 'json' && edge !== undefined)
+        return findText(readField(await send('read', [property]), property));
+      return findText(await this.dialect.askVersion?.(send));
+    } catch {
+      this.#deps.count('version-unanswered');
+      return undefined;
+    }
+  }
+
+  /** What this node has heard comes first. Before an order is repeated, all nodes are asked. */
+  async #recall(row: DeviceRow): Promise<{ readonly all: readonly Heard[]; readonly isPartial: boolean }> {
+    const { host, heard } = this.#deps;
+    const { device } = row;
+    if (!isOpen(row) || row.has === 'yes') return { all: [heard.find(device)], isPartial: false };
+    const { answers, missing } = await askEach(host.rpc, memberWires.heard, { device }, {});
+    return { all: [heard.find(device), ...answers.map(({ answer }) => answer)], isPartial: missing.length > 0 };
+  }
+}
+
+function toReason(device: string, error: unknown): string {
+  const tenant = findTenant(device);
+  const said = findText(readField(readField(error, 'details'), 'output'));
+  const text = said === undefined ? withoutCode(errorText(error)) : `it refused the order: ${said}`;
+  return tenant === undefined ? text : toOwnText(tenant, text);
+}

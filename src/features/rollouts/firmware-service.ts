@@ -1,0 +1,18 @@
+import type { FeatureHost } from '../../host/feature.js';
+import { ask } from '../../host/operations/ask-nodes.js';
+import { refToName } from '../devices/api/device-names.js';
+import type { DeviceServices } from '../devices/api/device-services.js';
+import { rolloutsRef } from './rollouts-ref.js';
+import { leaderWaitMs, memberWires } from './wires.js';
+
+/** Answers devices on any node. The leader is asked only about products that have a rollout. */
+export function extend(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
+  return {
+    firmware: async (device) => {
+      const documents = host.find(rolloutsRef)?.documents.values() ?? [];
+      if (![...documents].some(({ product }) => product === device.product)) return undefined;
+      const options = { node: host.name, timeoutMs: leaderWaitMs };
+      return (await ask(host.rpc, memberWires.order, { device: refToName(device) }, options)) ?? undefined;
+    },
+  };
+}

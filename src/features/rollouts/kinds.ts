@@ -1,0 +1,28 @@
+import type { FeatureHost } from '../../host/feature.js';
+import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
+import { rolloutResource } from './options.js';
+import { documentToSettings } from './rollout-settings.js';
+import { rolloutsRef } from './rollouts-ref.js';
+
+/** The kind `rollout`. Every node takes the document, and the leader runs it. */
+export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
+  const rollout: ResourceKind = {
+    check: (document) => void documentToSettings(document),
+    start: async (first) => {
+      const rollouts = await host.use(rolloutsRef);
+      const update = (document: ResourceDocument): void =>
+        rollouts.setDocument(first.name, documentToSettings(document));
+      update(first);
+      return {
+        update,
+        stop: (reason) => (reason === 'node-stops' ? undefined : rollouts.setDocument(first.name, undefined)),
+      };
+    },
+  };
+  return { rollout };
+}
+
+/** What is known about the kind `rollout` without a node. */
+export const documentKinds: Record<string, DocumentKind> = {
+  rollout: { fields: rolloutResource, check: (document) => void documentToSettings(document) },
+};

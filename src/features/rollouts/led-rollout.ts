@@ -1,0 +1,269 @@
+import { readField } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { shuffle } from '../../core/random.js';
+import { toOwnName } from '../../core/tenant-names.js';
+import { visitInTurns } from '../../core/time/turns.js';
+import { waitUntil } from '../../core/time/waiting.js';
+import { zoneToOffsets } from '../../core/time/zone-offsets.js';
+import { topicSegment } from '../../core/topic.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { eachPage } from '../../host/operations/paging.js';
+import type { FirmwareOrder } from '../devices/api/device-services.js';
+import { devicesOf } from '../devices/api/directory.js';
+import type { Files } from '../files/api.js';
+import { DeviceContact, isSelected } from './device-contact.js';
+import type { HeardSigns, SignEvent } from './heard-signs.js';
+import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.js';
+import type { Sign } from './machine/device-signs.js';
+import type { RolloutHead, RolloutSettings } from './machine/rollout-head.js';
+import { RolloutMachine } from './machine/rollout-machine.js';
+import { weightOf } from './rollout-room.js';
+import type { RolloutChanges } from './rollout-store.js';
+import { SignedFirmware } from './signed-firmware.js';
+
+/** What a rollout gets from the leader. */
+export interface LedDeps {
+  readonly host: FeatureHost;
+  readonly files: Pick<Files, 'sign'>;
+  readonly heard: HeardSigns;
+  readonly count: (event: string) => void;
+  readonly isLeading: () => boolean;
+  /** Asks for the next step. */
+  readonly wake: () => void;
+  /** Calls the listener after each step. */
+  readonly onStep: (listener: () => void) => Unlisten;
+  /** Resolves when all that is decided now is stored. */
+  readonly stored: () => Promise<void>;
+  readonly findNewer: (rollout: LedRollout, device: string) => string | undefined;
+  readonly isBusy: (rollout: LedRollout, device: string) => boolean;
+  readonly countEarlier: (rollout: LedRollout) => number;
+}
+
+/** The longest time that a question of a device waits for a look or an order that is on its way. */
+const askWaitMs = 2000;
+
+/** Drives the machine of one rollout on the leading node. */
+export class LedRollout {
+  readonly machine: RolloutMachine;
+  /** What its rows count for the limit of all rollouts. */
+  weight = 0;
+  /** The last list had no room for all devices. */
+  isFull = false;
+  readonly #deps: LedDeps;
+  readonly #contact: DeviceContact;
+  readonly #firmware: SignedFirmware;
+  readonly #stops: Unlisten[] = [];
+  #storedHead: RolloutHead | undefined;
+  #offsets: (timeMs: number) => number;
+  #listedAt = -Infinity;
+  #isListStale = false;
+  #isStopped = false;
+
+  constructor(deps: LedDeps, head: RolloutHead, isStored: boolean) {
+    const { host, files } = deps;
+    this.#deps = deps;
+    this.#storedHead = isStored ? head : undefined;
+    this.#offsets = zoneToOffsets(head.settings.timeZone);
+    this.machine = new RolloutMachine(head, {
+      nowMs: () => host.parts.clock.wallMs(),
+      offsetMs: (timeMs) => this.#offsets(timeMs),
+      findNewer: (device) => deps.findNewer(this, device),
+      isBusy: (device) => deps.isBusy(this, device),
+      countEarlier: () => deps.countEarlier(this),
+    });
+    this.#firmware = new SignedFirmware(files, host.parts.clock, this.machine);
+    this.#contact = new DeviceContact({
+      ...deps,
+      settings: () => this.settings,
+      onSign: (row, sign) => this.#onSign(row, sign),
+    });
+  }
+
+  get settings(): RolloutSettings {
+    return this.machine.head.settings;
+  }
+
+  /** It may still give orders. */
+  get isAlive(): boolean {
+    return ['running', 'paused', 'halted'].includes(this.machine.head.state);
+  }
+
+  /** A list of many devices is costly, so it is read less often. */
+  get isListDue(): boolean {
+    const { rows, isThrough } = this.machine;
+    const isSoon = this.#isListStale || isThrough;
+    const pauseMs = isSoon ? Math.max(1000, rows.all.length / 2) : Math.max(30_000, rows.all.length * 10);
+    return this.isAlive && this.#deps.host.parts.clock.now() >= this.#listedAt + pauseMs;
+  }
+
+  restore(page: readonly StoredRow[]): void {
+    for (const stored of page) this.weight += weightOf(this.machine.restore(stored).device);
+  }
+
+  start(): void {
+    const { host, heard } = this.#deps;
+    const onLoss = (): void => this.listSoon();
+    const topic = `/device-state/${topicSegment(this.settings.product)}/*`;
+    const states = host.bus.subscribe(topic, ({ value }) => this.#onState(value), { onGap: onLoss, onDropped: onLoss });
+    this.#stops.push(
+      () => states.stop(),
+      heard.listen(this.settings, (event) => this.#onEvent(event)),
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const stop of this.#stops.splice(0)) stop();
+    this.#contact.sweep(true);
+  }
+
+  configure(settings: RolloutSettings): void {
+    this.#offsets = zoneToOffsets(settings.timeZone);
+    this.machine.configure(settings);
+    this.#listedAt = -Infinity;
+  }
+
+  listSoon(): void {
+    this.#isListStale = true;
+  }
+
+  step(): void {
+    const { machine } = this;
+    if (machine.head.state === 'running' && machine.fileFault !== undefined) void this.#checkFile();
+    for (const row of machine.step()) void this.#look(row);
+    this.#contact.sweep();
+  }
+
+  /** What must be stored, and the orders that may leave after that. */
+  takeChanges(): RolloutChanges & { readonly orders: readonly DeviceRow[] } {
+    const { head, rows } = this.machine;
+    const changed = head === this.#storedHead ? undefined : head;
+    this.#storedHead = head;
+    return { id: head.id, head: changed, rows, pages: rows.takeChangedPages(), orders: this.machine.takeOrders() };
+  }
+
+  async send(row: DeviceRow): Promise<void> {
+    const { count, isLeading, wake } = this.#deps;
+    const order = await this.#firmware.findOrder(row);
+    const mayGo = (): boolean => isLeading() && this.machine.maySend(row);
+    const outcome = order ? await this.#contact.send(row.device, order, mayGo) : ({ kind: 'unsent' } as const);
+    count(`order-${outcome.kind}`);
+    this.machine.onSent(row, outcome);
+    wake();
+  }
+
+  /** Answers a device that asks for its order. It gets its turn now if there is room, because commands may never reach it. */
+  async answer(device: string): Promise<FirmwareOrder | undefined> {
+    const { host, onStep, stored } = this.#deps;
+    const row = this.machine.rows.find(device);
+    if (row === undefined) return undefined;
+    if (this.machine.onAsk(row)) void this.#look(row);
+    // An order that is on its way must not arrive after the progress that this answer causes.
+    const isSettled = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
+    await waitUntil(host.parts.clock, askWaitMs, isSettled, onStep);
+    if (row.state === 'ordered' && row.has !== 'yes') await stored();
+    const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
+    return this.machine.mayAnswer(row) ? order : undefined;
+  }
+
+  /** Compares the rows with the directory. New devices may weigh `room`. Returns true if there were some. */
+  async list(room: number): Promise<boolean> {
+    const { clock, random } = this.#deps.host.parts;
+    const { machine, settings } = this;
+    this.#isListStale = false;
+    const { known, added, isWhole } = await this.#readList(settings, room).finally(() => {
+      if (settings === this.settings) this.#listedAt = clock.now();
+    });
+    if (settings !== this.settings || !this.isAlive) return false;
+    // The first wave should have devices of all places, and names often say the place.
+    shuffle(random, added);
+    await visitInTurns(clock, machine.rows.all, (row) => machine.onListed(row, known.get(row) ?? 'missing'));
+    await visitInTurns(clock, added, ([device, state]) => {
+      if (machine.head.state === 'retired') return;
+      this.weight += weightOf(device);
+      machine.onListed(machine.rows.add(device), state);
+    });
+    this.isFull = !isWhole;
+    if (settings === this.settings) machine.onListEnd(isWhole);
+    return added.length > 0;
+  }
+
+  async #readList(settings: RolloutSettings, room: number): Promise<DeviceList> {
+    const { product, labels, devices } = settings;
+    const directory = devicesOf(this.#deps.host);
+    const list: DeviceList = { known: new Map(), added: [], isWhole: true };
+    const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
+    let left = room;
+    for await (const page of eachPage((after) => directory.list({ ...filter, after }))) {
+      for (const info of page.devices.filter((one) => isSelected(settings, one))) {
+        const state = info.state === 'online' ? 'online' : 'absent';
+        const row = this.machine.rows.find(info.device);
+        if (row !== undefined) list.known.set(row, state);
+        else if ((left -= weightOf(info.device)) >= 0) list.added.push([info.device, state]);
+        else list.isWhole = false;
+      }
+    }
+    return list;
+  }
+
+  async #checkFile(): Promise<void> {
+    if ((await this.#firmware.check()) !== undefined) this.#deps.wake();
+  }
+
+  async #look(row: DeviceRow): Promise<void> {
+    const { host, count, wake } = this.#deps;
+    const facts = await this.#contact.look(row).catch((error: unknown) => {
+      count('look-failed');
+      host.parts.logger.debug('a rollout has not read a device, and tries again', { device: row.device, error });
+      return undefined;
+    });
+    this.machine.onLook(row, facts);
+    if (this.#isStopped) this.#contact.sweep(true);
+    wake();
+  }
+
+  #onState(status: unknown): void {
+    const device = String(readField(status, 'device'));
+    const row = this.machine.rows.find(device);
+    if (row !== undefined) this.machine.onPresence(row, readField(status, 'state') === 'online');
+    const labels = Object.fromEntries(Object.entries(readField(status, 'labels') ?? {}));
+    const isMember = row !== undefined && row.state !== 'skipped';
+    if (isMember !== isSelected(this.settings, { device, labels })) this.listSoon();
+    if (row !== undefined && row.state !== 'done') this.#deps.wake();
+  }
+
+  #onEvent({ device, name, data, sign }: SignEvent): void {
+    const row = this.machine.rows.find(device);
+    if (row === undefined) return;
+    this.#onSign(row, sign);
+    if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#answerPull(device, data);
+  }
+
+  async #answerPull(device: string, data: unknown): Promise<void> {
+    try {
+      const order = await this.answer(device);
+      if (order !== undefined) await this.#contact.dialect.pull?.answer(this.#contact.sender(device), data, order);
+    } catch (error) {
+      this.#deps.count('answer-failed');
+      const rollout = toOwnName(this.settings.name);
+      this.#deps.host.parts.logger.debug('a device did not get the order that it asked for', {
+        rollout,
+        device,
+        error,
+      });
+    }
+  }
+
+  #onSign(row: DeviceRow, { version, progress }: Sign): void {
+    const { state } = row;
+    if (this.#contact.isWanted(version)) this.machine.onVersion(row);
+    if (progress !== undefined) this.machine.onProgress(row, progress);
+    if (row.state !== state) this.#deps.wake();
+  }
+}
+
+interface DeviceList {
+  readonly known: Map<DeviceRow, 'online' | 'absent'>;
+  readonly added: (readonly [device: string, state: 'online' | 'absent'])[];
+  isWhole: boolean;
+}

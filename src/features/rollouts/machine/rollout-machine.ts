@@ -1,0 +1,353 @@
+import { ClusterError } from '../../../core/errors.js';
+import { retryDelayMs } from '../../../core/time/backoff.js';
+import { type DeviceRow, DeviceRows, isOpen, type StoredRow } from './device-rows.js';
+import type { DeviceFacts, Progress, SendOutcome } from './device-signs.js';
+import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
+
+/** What a rollout needs to know about the time and about other rollouts. */
+export interface RolloutWorld {
+  readonly nowMs: () => number;
+  /** By how much the time zone of the rollout is ahead of UTC. */
+  readonly offsetMs: (timeMs: number) => number;
+  /** The name of a newer rollout that has the device. */
+  readonly findNewer: (device: string) => string | undefined;
+  /** Says whether another rollout has an open order for the device. */
+  readonly isBusy: (device: string) => boolean;
+  /** The open orders of earlier versions of the same document. */
+  readonly countEarlier: () => number;
+}
+
+/** An order that may not have arrived is repeated when its device was online and quiet for this time. */
+export const quietMs = 30_000;
+const sendsMax = 3;
+const looksAtOnce = 64;
+const lookPauses = { backoffMs: 2000, backoffMaxMs: quietMs };
+const tryPauses = { backoffMs: 1000, backoffMaxMs: 300_000 };
+/** A large wave is judged by at least this many orders, so that its first failure does not halt it. */
+const judgedOrdersMin = 100;
+/** A device reports its version shortly after it connects. */
+const afterConnectMs = 1000;
+/** A failed device that connects is watched for about 15 seconds, because it may have the version after all. */
+const lateLooksMax = 4;
+const reasonLengthMax = 100;
+
+/**
+ * Decides which device gets an order, and when a rollout halts. Its driver MUST store the head and the changed pages before it sends what
+ * `takeOrders` has given, and MUST answer each look with `onLook` and each order with `onSent`.
+ */
+export class RolloutMachine {
+  readonly rows = new DeviceRows();
+  /** Why the file cannot be used. The driver sets it. */
+  fileFault: string | undefined = 'it checks the file';
+  readonly #world: RolloutWorld;
+  readonly #orders: DeviceRow[] = [];
+  #head: RolloutHead;
+  #isListed = false;
+  #restingSeenMs = 0;
+
+  constructor(head: RolloutHead, world: RolloutWorld) {
+    this.#head = head;
+    this.#world = world;
+  }
+
+  /** Each change makes a new object. */
+  get head(): RolloutHead {
+    return this.#head;
+  }
+
+  /** Nothing is left to do, so one more list of the devices can end it. */
+  get isThrough(): boolean {
+    const { rows } = this;
+    return this.#head.state === 'running' && rows.all.length > 0 && rows.waiting + rows.open.size === 0;
+  }
+
+  /** Why no order can leave now, apart from the limits of the wave and of `atOnce`. */
+  get obstacle(): string | undefined {
+    const { state, haltReason, settings, waveStartMs } = this.#head;
+    const nowMs = this.#world.nowMs();
+    if (state !== 'running') return haltReason ?? state;
+    if (this.fileFault !== undefined) return this.fileFault;
+    if (!this.#isListed) return 'it lists the devices';
+    if (nowMs < waveStartMs) return 'it waits between two waves';
+    const isTime = settings.hours === undefined || isInHours(settings, nowMs + this.#world.offsetMs(nowMs));
+    return isTime ? undefined : 'it waits for its hours';
+  }
+
+  orderIdOf({ attempt }: DeviceRow): string {
+    return `${this.#head.id}-${attempt}`;
+  }
+
+  /** Takes over a row of an earlier leader. A device with an open order gets time to connect again. */
+  restore(stored: StoredRow): DeviceRow {
+    const row = this.rows.restore(stored);
+    if (!isOpen(row)) return row;
+    const nowMs = this.#world.nowMs();
+    const endMs = (row.has === 'yes' ? row.orderedMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
+    this.rows.change(row, { dueMs: nowMs, quietSinceMs: nowMs, deadlineMs: Math.max(endMs, nowMs + quietMs) });
+    return row;
+  }
+
+  /** Judges the rollout, and returns the devices to look at. */
+  step(): readonly DeviceRow[] {
+    const { rows } = this;
+    const nowMs = this.#world.nowMs();
+    const looks: DeviceRow[] = [];
+    const lookAt = (row: DeviceRow): void => void looks.push(this.#beginLook(row));
+    this.#judge();
+    for (const row of rows.open) if (this.#isDue(row, nowMs)) lookAt(row);
+    if (this.obstacle === undefined) {
+      let room = this.#countRoom() - rows.candidates;
+      for (const row of rows.ready) {
+        if ((room -= 1) < 0 || rows.looks >= looksAtOnce) break;
+        lookAt(row);
+      }
+    }
+    // There can be very many, so they are visited once in a second.
+    if (Math.abs(nowMs - this.#restingSeenMs) < 1000) return looks;
+    this.#restingSeenMs = nowMs;
+    for (const row of rows.resting) {
+      if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) rows.change(row, { dueMs: 0 });
+      else if (this.#isDue(row, nowMs)) lookAt(row);
+    }
+    return looks;
+  }
+
+  takeOrders(): readonly DeviceRow[] {
+    return this.#orders.splice(0);
+  }
+
+  /** The last check before a stored order leaves. */
+  maySend(row: DeviceRow): boolean {
+    return row.state === 'ordered' && row.has !== 'yes' && !row.isAsking && this.obstacle === undefined;
+  }
+
+  /** A list of the directory has the device, or lacks it. It may be older than the last event, so it takes no device offline. */
+  onListed(row: DeviceRow, listed: 'online' | 'absent' | 'missing'): void {
+    if (row.state === 'skipped' && listed !== 'missing') this.rows.change(row, { state: 'waiting', reason: undefined });
+    if (row.state !== 'waiting' || this.#yieldsToNewer(row)) return;
+    // The directory may only have lost its record with a node, so a look decides.
+    if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#world.nowMs() });
+    else if (listed === 'online' && !row.isOnline) this.rows.change(row, { isOnline: true, dueMs: 0 });
+  }
+
+  /** `isWhole` is false if devices were left out. */
+  onListEnd(isWhole: boolean): void {
+    this.#isListed = true;
+    this.#judge();
+    if (isWhole && this.isThrough) this.#set({ state: 'done' });
+  }
+
+  onPresence(row: DeviceRow, isOnline: boolean): void {
+    const nowMs = this.#world.nowMs();
+    this.rows.change(row, { isOnline });
+    if (!isOnline) return;
+    this.rows.change(row, { hasReturned: true, pauses: 0, quietSinceMs: nowMs });
+    if (isUnfinished(row)) this.rows.change(row, { dueMs: nowMs + afterConnectMs });
+  }
+
+  /** The device has reported the wanted version. That also counts after its deadline. */
+  onVersion(row: DeviceRow): void {
+    if (isUnfinished(row)) this.#end(row, 'done');
+  }
+
+  onProgress(row: DeviceRow, { state, percent, error, orderId, version }: Progress): void {
+    const isOurs = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
+    if (!isOpen(row) || !isOurs || (version ?? this.#head.settings.version) !== this.#head.settings.version) return;
+    if (state === 'failed') this.#end(row, 'failed', error ?? 'the device gave no reason');
+    else if (state === 'installing' || row.state !== 'installing')
+      this.rows.change(row, { state, has: 'yes', percent });
+  }
+
+  /** Without facts, the look has failed. */
+  onLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
+    this.rows.change(row, { work: undefined });
+    if (facts?.hasVersion === true) this.onVersion(row);
+    if (isOpen(row)) this.#onOpenLook(row, facts);
+    else if (row.state === 'waiting') this.#onWaitingLook(row, facts);
+    else if (row.state === 'failed' && row.pauses < lateLooksMax) this.#rest(row);
+    row.isAsking = false;
+  }
+
+  onSent(row: DeviceRow, outcome: SendOutcome): void {
+    const nowMs = this.#world.nowMs();
+    this.rows.change(row, { work: undefined, quietSinceMs: nowMs, isAsking: false });
+    if (row.state !== 'ordered' || row.has === 'yes') return;
+    if (outcome.kind !== 'unsent') row.sends += 1;
+    if (row.has === 'no' && outcome.kind === 'refused') this.#end(row, 'failed', outcome.reason);
+    else if (row.has === 'no' && outcome.kind === 'unsent') {
+      this.rows.change(row, { state: 'waiting', round: 0, orderedMs: 0 });
+      this.#rest(row);
+    } else {
+      // A device may refuse a repeated order because it works on the first one.
+      const has = outcome.kind === 'taken' || outcome.kind === 'refused' ? 'yes' : 'maybe';
+      this.rows.change(row, { has, pauses: 0 });
+    }
+  }
+
+  /** The device asks for its order. Returns true if the driver must look at it now, because it can have its turn. */
+  onAsk(row: DeviceRow): boolean {
+    if (row.state === 'ordered' && row.has !== 'yes') {
+      this.rows.change(row, { has: 'maybe', quietSinceMs: this.#world.nowMs() });
+    }
+    row.isAsking = row.work !== undefined;
+    if (row.state !== 'waiting' || row.work !== undefined || this.obstacle !== undefined) return false;
+    if (this.#countRoom() <= this.rows.candidates) return false;
+    this.rows.change(row, { isOnline: true, isAsking: true });
+    this.#beginLook(row);
+    return true;
+  }
+
+  /** Says whether an asking device is told its order. While no order may leave, only a device that has one gets it again. */
+  mayAnswer(row: DeviceRow): boolean {
+    return isOpen(row) && (row.has === 'yes' || this.obstacle === undefined);
+  }
+
+  /** The first content stays that of the rollout. */
+  onFile(sha256: string): void {
+    if (this.#head.sha256 === undefined) this.#set({ sha256 });
+    this.fileFault =
+      sha256 === this.#head.sha256
+        ? undefined
+        : `the file has other content: put the earlier one back, or give sha256: ${sha256}`;
+  }
+
+  /** Takes a changed document that names the same update. */
+  configure(settings: RolloutSettings): void {
+    const { state, wave, settings: before } = this.#head;
+    const isSameFilter =
+      JSON.stringify([before.labels, before.devices]) === JSON.stringify([settings.labels, settings.devices]);
+    this.#isListed &&= isSameFilter;
+    const next = state === 'done' && !isSameFilter ? 'running' : state;
+    this.#set({ settings, state: next, wave: Math.min(wave, settings.waves.length - 1) });
+  }
+
+  /** Throws `conflict`. Each may be repeated. */
+  control(action: 'pause' | 'resume' | 'cancel'): void {
+    const { state, round } = this.#head;
+    if (state === 'cancelled' ? action !== 'cancel' : state === 'done' && action !== 'resume') this.#refuse();
+    if (action === 'cancel') this.#set({ state: 'cancelled', haltReason: undefined });
+    else if (action === 'pause') this.#set({ state: state === 'halted' ? state : 'paused' });
+    else this.#set({ state: 'running', haltReason: undefined, round: state === 'halted' ? round + 1 : round });
+  }
+
+  /** Lets a failed device wait for a new order. Throws `conflict`. */
+  retry(row: DeviceRow): void {
+    if (this.#head.state === 'cancelled') this.#refuse();
+    if (row.state !== 'failed') return;
+    const attempt = row.attempt + 1;
+    // The look finds out whether it is really online.
+    this.rows.change(row, { state: 'waiting', attempt, round: 0, orderedMs: 0, reason: undefined, isOnline: true });
+    this.rows.change(row, { pauses: 0, dueMs: 0 });
+    if (this.#head.state === 'done') this.#set({ state: 'running' });
+  }
+
+  retire(): void {
+    this.#set({ state: 'retired', haltReason: undefined });
+  }
+
+  #refuse(): never {
+    const message = `the rollout is ${this.#head.state}; another version in its document starts it again`;
+    throw new ClusterError('conflict', message, { ran: false });
+  }
+
+  #set(changes: Partial<RolloutHead>): void {
+    this.#head = { ...this.#head, ...changes };
+  }
+
+  #isDue(row: DeviceRow, nowMs: number): boolean {
+    return row.work === undefined && row.dueMs <= nowMs && this.rows.looks < looksAtOnce;
+  }
+
+  #beginLook(row: DeviceRow): DeviceRow {
+    this.rows.change(row, { work: 'look', dueMs: 0, hasReturned: false });
+    return row;
+  }
+
+  /** A wave is a number of orders, not a list of devices. So an absent device never holds it up. */
+  #countWaveRest(): number {
+    const { all, counts, ordered } = this.rows;
+    return Math.max(0, countWave(this.#head, all.length - counts.skipped) - ordered);
+  }
+
+  #countRoom(): number {
+    const free = this.#head.settings.atOnce - this.rows.open.size - this.#world.countEarlier();
+    return Math.min(free, this.#countWaveRest());
+  }
+
+  #judge(): void {
+    const { state, settings, wave, round } = this.#head;
+    if (state !== 'running') return;
+    const { ordered, failed } = this.rows.countRound(round);
+    const rest = Math.min(this.#countWaveRest(), this.rows.waiting);
+    if (failed * 100 > settings.failedPercentMax * Math.max(ordered, Math.min(ordered + rest, judgedOrdersMin))) {
+      const haltReason = `${failed} of ${ordered} devices have failed in wave ${wave + 1}, which is more than ${settings.failedPercentMax}%`;
+      this.#set({ state: 'halted', haltReason });
+    } else if (this.#isListed && this.rows.open.size === 0 && this.rows.waiting > 0 && this.#countWaveRest() === 0) {
+      const waveStartMs = this.#world.nowMs() + settings.wavePauseMs;
+      this.#set({ wave: wave + 1, round: round + 1, waveStartMs });
+    }
+  }
+
+  #onWaitingLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
+    if (facts === undefined) return this.#rest(row);
+    if (facts.leftBecause !== undefined) return this.#end(row, 'skipped', facts.leftBecause);
+    if (this.#yieldsToNewer(row)) return;
+    // An event or a question during the look makes the next look come soon.
+    if (!facts.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
+    this.rows.change(row, { isOnline: true });
+    if (this.#world.isBusy(row.device)) return this.#rest(row);
+    this.#judge();
+    if (this.obstacle !== undefined || this.#countRoom() <= 0) return;
+    const nowMs = this.#world.nowMs();
+    // Progress of an earlier update must not count, although the clock of its node may be ahead.
+    const orderedMs = Math.floor(Math.max(nowMs, ...facts.progress.map(({ atMs }) => atMs + 1)));
+    const has = row.isAsking ? 'maybe' : 'no';
+    this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, has, sends: 0 });
+    this.#order(row, nowMs);
+  }
+
+  #onOpenLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
+    const nowMs = this.#world.nowMs();
+    for (const progress of facts?.progress ?? []) {
+      if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
+    }
+    if (!isOpen(row)) return;
+    if (facts !== undefined && nowMs >= row.deadlineMs && !row.hasReturned) {
+      const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
+      return this.#end(row, 'failed', reason);
+    }
+    if (facts?.isOnline === false) row.quietSinceMs = nowMs;
+    const isQuiet = facts?.isOnline === true && facts.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
+    if (isQuiet && row.sends < sendsMax && this.maySend(row)) return this.#order(row, nowMs);
+    if (row.hasReturned) return;
+    const pauseMs = retryDelayMs(lookPauses, row.pauses);
+    const timesMs = [nowMs + pauseMs, row.deadlineMs, row.has === 'yes' ? 0 : row.quietSinceMs + quietMs];
+    this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
+  }
+
+  #order(row: DeviceRow, nowMs: number): void {
+    const deadlineMs = nowMs + this.#head.settings.timeoutMs;
+    const dueMs = Math.min(deadlineMs, nowMs + lookPauses.backoffMs);
+    this.rows.change(row, { deadlineMs, dueMs, quietSinceMs: nowMs, work: row.isAsking ? undefined : 'send' });
+    if (!row.isAsking) this.#orders.push(row);
+  }
+
+  #yieldsToNewer(row: DeviceRow): boolean {
+    const newer = this.#world.findNewer(row.device);
+    if (newer !== undefined) this.#end(row, 'replaced', `the newer rollout ${newer} has it`);
+    return newer !== undefined;
+  }
+
+  #rest(row: DeviceRow): void {
+    const dueMs = this.#world.nowMs() + retryDelayMs(tryPauses, row.pauses);
+    this.rows.change(row, { dueMs, pauses: row.pauses + 1 });
+  }
+
+  #end(row: DeviceRow, state: 'done' | 'failed' | 'skipped' | 'replaced', reason?: string): void {
+    this.rows.change(row, { state, reason: reason?.slice(0, reasonLengthMax), percent: undefined, dueMs: 0 });
+  }
+}
+
+function isUnfinished(row: DeviceRow): boolean {
+  return isOpen(row) || row.state === 'waiting' || row.state === 'failed';
+}

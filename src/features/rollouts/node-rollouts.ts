@@ -1,0 +1,127 @@
+import { ClusterError, readField } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { retryDelayMs } from '../../core/time/backoff.js';
+import { waitFor } from '../../core/time/waiting.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
+import { registry } from '../../state/registry/feature.js';
+import { files } from '../files/feature.js';
+import { HeardSigns } from './heard-signs.js';
+import { LeaderAnswers } from './leader-answers.js';
+import type { RolloutSettings } from './machine/rollout-head.js';
+import { RolloutLeader } from './rollout-leader.js';
+
+/** The name of the election. */
+export const election = 'scalebus.rollouts';
+
+const pauses = { backoffMs: 200, backoffMaxMs: 10_000 };
+
+/** The part of one node in the rollouts: it has their documents, notes what devices say, and leads when its turn comes. */
+export class NodeRollouts {
+  readonly heard: HeardSigns;
+  readonly documents = new Map<string, RolloutSettings>();
+  /** The name of the leading node, as far as this one knows. */
+  leaderName: string | undefined;
+  readonly #host: FeatureHost;
+  readonly #events: Record<string, number> = {};
+  readonly #stopped = new AbortController();
+  readonly #ends = new Listeners<void>();
+  readonly #unlistens = new Map<string, Unlisten>();
+  readonly #standing: Promise<void>;
+  #term: { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined;
+
+  constructor(host: FeatureHost) {
+    this.#host = host;
+    this.heard = new HeardSigns(host);
+    const leaders = host
+      .api(registry)
+      .leader$(election)
+      .subscribe({
+        next: (leader) => void (this.leaderName = leader?.value),
+        error: (error: unknown) => host.parts.logger.error('the leader of the rollouts is unknown', { error }),
+      });
+    const members = host.members$.subscribe(() => this.#term?.leader.onMembersChanged());
+    const metrics = new CounterMetrics(host.parts, () => [
+      {
+        name: 'scalebus_rollouts_events_total',
+        help: 'What the leader of the rollouts did, by event',
+        labels: {},
+        events: this.#events,
+      },
+    ]);
+    this.#ends.add(() => {
+      leaders.unsubscribe();
+      members.unsubscribe();
+      metrics.stop();
+    });
+    this.#standing = this.#stand();
+  }
+
+  /** Set while this node leads and can answer. */
+  get term(): { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined {
+    return this.#term?.leader.isReady === true ? this.#term : undefined;
+  }
+
+  /** Without settings, the document is gone. */
+  setDocument(name: string, settings: RolloutSettings | undefined): void {
+    const unlisten = this.#unlistens.get(name);
+    if (settings === undefined) {
+      this.documents.delete(name);
+      this.#unlistens.delete(name);
+    } else {
+      this.documents.set(name, settings);
+      this.#unlistens.set(name, this.heard.listen(settings));
+    }
+    unlisten?.();
+    this.#term?.leader.syncSoon();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort();
+    this.#term?.leader.stop();
+    this.#ends.tell();
+    for (const unlisten of this.#unlistens.values()) unlisten();
+    await this.#standing;
+  }
+
+  async #stand(): Promise<void> {
+    const { clock, logger, random } = this.#host.parts;
+    const faults = new FaultLog(clock, logger);
+    const { signal } = this.#stopped;
+    for (let failures = 0; !signal.aborted;) {
+      const begunAt = clock.now();
+      try {
+        await this.#lead();
+      } catch (error) {
+        if (signal.aborted || readField(error, 'code') === 'stopped') return;
+        this.#count('lead-lost');
+        faults.warn('this node has stopped leading the rollouts; check the registry', election, { error });
+        failures = clock.now() - begunAt > pauses.backoffMaxMs ? 0 : failures + 1;
+        await waitFor(clock, retryDelayMs(pauses, failures, random), (end) => this.#ends.add(end));
+      }
+    }
+  }
+
+  async #lead(): Promise<void> {
+    const host = this.#host;
+    const { signal } = this.#stopped;
+    const lock = await host.api(registry).elect(election, host.name, { signal });
+    try {
+      if (signal.aborted) throw new ClusterError('stopped', 'the node stops');
+      const { documents, heard } = this;
+      const count = (event: string): void => this.#count(event);
+      const leader = new RolloutLeader({ host, files: host.api(files), documents, heard, count }, lock);
+      this.#term = { leader, answers: new LeaderAnswers(host, leader) };
+      this.#count('lead-taken');
+      await leader.run();
+    } finally {
+      this.#term = undefined;
+      await lock.release();
+    }
+  }
+
+  #count(event: string): void {
+    this.#events[event] = (this.#events[event] ?? 0) + 1;
+  }
+}

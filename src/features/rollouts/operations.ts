@@ -1,0 +1,191 @@
+import { choice, fields } from '../../config/kinds.js';
+import { ClusterError } from '../../core/errors.js';
+import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import { flag, required } from '../../host/operations/inputs.js';
+import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
+import type { Asker, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { eachPage, page } from '../../host/operations/paging.js';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
+import type { RolloutStatus } from './api.js';
+import { deviceToLine, statusToLine } from './commands/rollout-lines.js';
+import { findOwnStatus, toClusterInput, toClusterScope, toOwnPage } from './tenant-calls.js';
+import { type AboutRollout, deviceStates, leaderWaitMs, memberWires, rolloutService, wires } from './wires.js';
+
+const name = required('the name of the rollout');
+const state = flag('--state <STATE>', 'only devices in this state', choice(deviceStates));
+const view = { right: ['view', 'devices'], hasStrictQuery: true } as const;
+const aboutOne = {
+  input: fields({ name }),
+  tenants: { input: toClusterInput, output: findOwnStatus },
+  relay: callInScope,
+} as const;
+const change = { ...aboutOne, right: ['manage', 'devices'], hasStrictQuery: true, audit: ['name'] } as const;
+
+/** What people and tools can ask about rollouts. */
+export const operations = [
+  defineGroup('rollout', 'follow and steer updates of firmware'),
+  defineOperation({
+    ...view,
+    summary: 'list the rollouts with their progress',
+    wire: wires.list,
+    tenants: {
+      input: toClusterScope,
+      output: (all, tenant) => all.flatMap((status) => findOwnStatus(status, tenant) ?? []),
+    },
+    http: 'GET /api/rollouts',
+    answer: (_input, request) => (isServed(request) ? askInScope(request, wires.list, {}) : []),
+    relay: (_input, { call, caller }) => call(inScope({}, caller)),
+    cli: { usage: 'rollout ls', empty: 'there is no rollout', lines: statusToLine },
+  }),
+  defineOperation({
+    ...view,
+    ...aboutOne,
+    summary: 'show the progress of a rollout',
+    wire: wires.status,
+    http: 'GET /api/rollouts/status',
+    answer: (input, request) => askInScope(request, wires.status, input),
+    cli: { usage: 'rollout status <name>', lines: statusToLine },
+  }),
+  defineOperation({
+    ...view,
+    summary: 'give a page of the devices of a rollout',
+    input: fields({ name, state, ...page }),
+    wire: wires.devices,
+    tenants: { input: toClusterInput, output: toOwnPage },
+    http: 'GET /api/rollouts/devices',
+    answer: (input, request) => askInScope(request, wires.devices, input),
+    relay: callInScope,
+    commands: ['rollout devices'],
+  }),
+  defineCommand({
+    usage: 'rollout devices <name>',
+    summary: 'list the devices of a rollout with their states',
+    flags: fields({ state }),
+    run: async (work, query) => {
+      let isEmpty = true;
+      for await (const { devices } of eachPage((after) => work.ask(wires.devices, { ...query, after, limit: 500 }))) {
+        for (const device of devices) work.print(device, deviceToLine(device));
+        isEmpty &&= devices.length === 0;
+      }
+      if (isEmpty) work.hint('no device matches');
+    },
+  }),
+  defineOperation({
+    ...view,
+    ...aboutOne,
+    summary: 'give the progress of a rollout, until it is done, halted or cancelled',
+    wire: wires.watch,
+    http: 'GET /api/rollouts/live',
+    events: itemEvents,
+    answer: watchInScope,
+    relay: (input, { items, caller }) => items(inScope(input, caller)),
+    commands: ['rollout watch'],
+  }),
+  defineCommand({
+    usage: 'rollout watch <name>',
+    summary: 'print the progress of a rollout until it ends; fail if it halts, or a device fails',
+    run: async (work, input) => {
+      let last: RolloutStatus | undefined;
+      try {
+        await work.require(rolloutService);
+        for await (last of work.follow(wires.watch, input)) work.print(last, statusToLine(last));
+      } catch (error) {
+        if (!work.terminal.signal.aborted) throw error;
+      }
+      if (!work.terminal.signal.aborted) checkEnd(last);
+    },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'let no more orders of a rollout leave; devices that have one go on',
+    wire: wires.pause,
+    http: 'POST /api/rollouts/pause',
+    answer: (input, request) => askInScope(request, wires.pause, input),
+    cli: { usage: 'rollout pause <name>', lines: statusToLine },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'let a rollout go on after a pause or a halt',
+    wire: wires.resume,
+    http: 'POST /api/rollouts/resume',
+    answer: (input, request) => askInScope(request, wires.resume, input),
+    cli: { usage: 'rollout resume <name>', lines: statusToLine },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'end a rollout for good; devices that have an order go on',
+    wire: wires.cancel,
+    http: 'POST /api/rollouts/cancel',
+    answer: (input, request) => askInScope(request, wires.cancel, input),
+    cli: { usage: 'rollout cancel <name>', lines: statusToLine },
+  }),
+  defineOperation({
+    ...change,
+    summary: 'give the failed devices of a rollout a new order',
+    input: fields({ name, device: flag('--device <PRODUCT/ID>', 'only this device') }),
+    wire: wires.retry,
+    http: 'POST /api/rollouts/retry',
+    audit: ['name', 'device'],
+    answer: (input, request) => askInScope(request, wires.retry, input),
+    cli: { usage: 'rollout retry <name>', lines: statusToLine },
+  }),
+  defineOperation({
+    summary: 'give the order of a device that asks for it',
+    right: 'members',
+    wire: memberWires.order,
+  }),
+  defineOperation({
+    summary: 'tell the leader what a device has said last',
+    right: 'members',
+    wire: memberWires.heard,
+  }),
+];
+
+/** A scope that the input brings does not count. */
+function inScope<Input>(input: Input, { deviceScope }: Asker): Input {
+  return { ...input, scope: deviceScope };
+}
+
+function callInScope<Input, Output>(input: Input, { call, caller }: RelayRequest<Input, Output>): Promise<Output> {
+  return call(inScope(input, caller));
+}
+
+function isServed({ node }: OperationRequest): boolean {
+  return nodesOf(node.rpc, rolloutService).length > 0;
+}
+
+function requireServed(request: OperationRequest): void {
+  if (!isServed(request)) throw new ClusterError('not-found', rolloutService.absent.text, { ran: false });
+}
+
+function askInScope<W extends Wire>(request: OperationRequest, wire: W, input: WireInput<W>): Promise<WireOutput<W>> {
+  requireServed(request);
+  return request.ask(wire, inScope(input, request.caller), { timeoutMs: leaderWaitMs });
+}
+
+/** Ends when the caller loses the right, or gets other devices. */
+function watchInScope(given: AboutRollout, request: OperationRequest): Live<RolloutStatus> {
+  requireServed(request);
+  const { node, clock, caller } = request;
+  const input = inScope(given, caller);
+  return liveItems(clock, async function* readItems(cancel) {
+    for await (const status of follow(node.rpc, wires.watch, input, { cancel })) {
+      caller.require('view', 'devices');
+      if (String(caller.deviceScope) !== String(input.scope)) {
+        throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
+      }
+      yield status;
+    }
+  });
+}
+
+function checkEnd(last: RolloutStatus | undefined): void {
+  if (last === undefined || last.state === 'running' || last.state === 'paused') {
+    throw new ClusterError('link-lost', 'the node that served the watch has stopped');
+  }
+  if (last.state !== 'done') throw new ClusterError('remote', `the rollout is ${last.state}`);
+  if (last.devices.failed > 0)
+    throw new ClusterError('remote', `${last.devices.failed} of ${last.total} devices have failed`);
+}

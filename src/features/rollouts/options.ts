@@ -1,0 +1,57 @@
+import { choice, converted, count, duration, fields, list, map, text } from '../../config/kinds.js';
+import { zoneToOffsets } from '../../core/time/zone-offsets.js';
+
+const percent = /^(?:100|\d\d?(?:\.\d{1,3})?)\s?%$/;
+const clockTime = String.raw`(?:[01]?\d|2[0-3]):[0-5]\d`;
+
+/** The fields of the kind `rollout`. */
+export const rolloutResource = fields({
+  /** The product whose devices are updated. */
+  product: text({ required: true, most: 200, pattern: /^[^/*%]+$/, expected: 'the name of a product' }),
+  /** Only devices that have all these labels, in exactly this spelling. */
+  labels: map(text({ least: 0, most: 256 }), { most: 20 }),
+  /** Only the devices with these ids. */
+  devices: list(text({ most: 256 }), { single: true, least: 1, most: 1000 }),
+  /** The name of the firmware among the files of the cluster. */
+  file: text({ required: true, most: 256 }),
+  /** The content that the file must have, in hexadecimal. @defaultValue its content when the rollout starts */
+  sha256: text({ pattern: /^[\da-f]{64}$/i, expected: '64 hexadecimal digits' }),
+  /** The version that a device reports after its update. */
+  version: text({ required: true, most: 100 }),
+  /** The title in the order. @defaultValue the name of the file */
+  title: text({ most: 256 }),
+  /** The messages that the devices understand. */
+  protocol: choice(['json', 'jetlinks', 'thingsboard', 'tasmota', 'shelly'], { usual: 'json' }),
+  /** The property in which a device reports its version. @defaultValue `firmware`, or `current_fw_version` for ThingsBoard */
+  property: text({ most: 128 }),
+  /** How many devices have an order by the end of each wave: a number, a share, or `all`. A last wave has all others. */
+  waves: list(
+    text({
+      pattern: /^(?:all|[1-9]\d{0,8}|(?!0+(?:\.0+)?\s?%)(?:100|\d\d?(?:\.\d{1,3})?)\s?%)$/,
+      expected: 'a number of devices, a share such as 10%, or all',
+    }),
+    { usual: ['1%', '10%', 'all'], single: true, least: 1, most: 20 },
+  ),
+  /** The time between the end of a wave and the next one. */
+  wavePauseMs: duration({ usual: '0s', least: 0, most: '30d' }),
+  /** The most devices with an open order, from 1 to 1000. */
+  atOnce: count({ usual: 100, most: 1000 }),
+  /** The rollout halts when a larger share of a wave fails. With `100%` it never halts. */
+  failedMax: text({ usual: '5%', pattern: percent, expected: 'a share such as 5%' }),
+  /** The time from the order of a device to the report of its new version. After it the device has failed. */
+  timeoutMs: duration({ usual: '30m', least: '1s', most: '2d' }),
+  /** The time of day in which orders leave, such as `22:00-04:30`. @defaultValue all day */
+  hours: text({
+    pattern: new RegExp(`^${clockTime}\\s?-\\s?(?:${clockTime}|24:00)$`),
+    expected: 'two times such as 22:00-04:30',
+  }),
+  /** The time zone of `hours`, such as `Europe/Berlin`. */
+  timeZone: converted(text({ usual: 'UTC', most: 64 }), (zone) => {
+    try {
+      zoneToOffsets(zone);
+      return zone;
+    } catch (cause) {
+      throw new Error('give a time zone such as Europe/Berlin', { cause });
+    }
+  }),
+});

@@ -1,0 +1,41 @@
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { ask, follow, nodesOf } from '../../host/operations/ask-nodes.js';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
+import { checkRunning } from '../../host/running-node.js';
+import { registry } from '../../state/registry/feature.js';
+import { resources } from '../../state/resources/feature.js';
+import type { Rollouts } from './api.js';
+import { rolloutsRef } from './rollouts-ref.js';
+import { leaderWaitMs, rolloutService, wires } from './wires.js';
+
+/** `node.rollouts`. It starts nothing in a cluster without rollouts. */
+export function createRolloutClient(host: FeatureHost): Rollouts {
+  const isUsed = async (): Promise<boolean> => {
+    checkRunning(host);
+    if (!host.api(registry).isPresent) return false;
+    return nodesOf(host.rpc, rolloutService).length > 0 || (await host.api(resources).get('rollout')).length > 0;
+  };
+  const start = async (): Promise<void> => {
+    if (!(await isUsed())) throw new ClusterError('not-found', rolloutService.absent.text, { ran: false });
+    await host.use(rolloutsRef);
+  };
+  const call = async <W extends Wire>(wire: W, input: WireInput<W>): Promise<WireOutput<W>> => {
+    await start();
+    return ask(host.rpc, wire, input, { node: host.name, timeoutMs: leaderWaitMs });
+  };
+  return {
+    list: async () => ((await isUsed()) ? call(wires.list, undefined) : []),
+    status: (name) => call(wires.status, { name }),
+    devices: (name, query) => call(wires.devices, { ...query, name }),
+    pause: (name) => call(wires.pause, { name }),
+    resume: (name) => call(wires.resume, { name }),
+    cancel: (name) => call(wires.cancel, { name }),
+    retry: (name, options) => call(wires.retry, { ...options, name }),
+    async *watch(name, { signal } = {}) {
+      await start();
+      yield* follow(host.rpc, wires.watch, { name }, withoutUndefined({ node: host.name, signal }));
+    },
+  };
+}

@@ -1,0 +1,287 @@
+import { ClusterError } from '../../core/errors.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { toOwnName } from '../../core/tenant-names.js';
+import { createYield } from '../../core/time/turns.js';
+import { sleep, waitUntil } from '../../core/time/waiting.js';
+import { concernsOf } from '../../host/concerns.js';
+import type { RegistryLock } from '../../state/registry/api.js';
+import { registry } from '../../state/registry/feature.js';
+import { resources } from '../../state/resources/feature.js';
+import type { FirmwareOrder } from '../devices/api/device-services.js';
+import { type LedDeps, LedRollout } from './led-rollout.js';
+import { isOpen } from './machine/device-rows.js';
+import { createHead, isSameUpdate, replaces, type RolloutHead, type RolloutSettings } from './machine/rollout-head.js';
+import { countRoom } from './rollout-room.js';
+import { RolloutStore } from './rollout-store.js';
+import { leaderWaitMs } from './wires.js';
+
+/** What the leader gets from its node. */
+export interface LeaderDeps extends Pick<LedDeps, 'host' | 'files' | 'heard' | 'count'> {
+  /** The documents that run on this node, by name. They can be behind the registry. */
+  readonly documents: ReadonlyMap<string, RolloutSettings>;
+}
+
+/** Changes of this time share a commit. */
+const gatherMs = 10;
+const [tickMs, idleMs] = [1000, 3_600_000];
+
+/** Leads all rollouts of the cluster while it has the lock. One node has them all, so no two of them update a device at once. */
+export class RolloutLeader {
+  readonly #deps: LeaderDeps;
+  readonly #ledDeps: LedDeps;
+  readonly #lock: RegistryLock;
+  readonly #store: RolloutStore;
+  readonly #faults: FaultLog;
+  readonly #all = new Set<LedRollout>();
+  /** Only rollouts of one product can meet at a device. */
+  readonly #byProduct = new Map<string, readonly LedRollout[]>();
+  readonly #halts = new Map<LedRollout, () => void>();
+  readonly #wakes = new Listeners<void>();
+  readonly #steps = new Listeners<void>();
+  #begunSteps = 0;
+  #storedSteps = 0;
+  #isWoken = true;
+  #isSyncDue = true;
+  #isListing = false;
+  #isOver = false;
+
+  constructor(deps: LeaderDeps, lock: RegistryLock) {
+    const { host } = deps;
+    this.#deps = deps;
+    this.#lock = lock;
+    this.#store = new RolloutStore(host.api(registry), lock);
+    this.#faults = new FaultLog(host.parts.clock, host.parts.logger);
+    const others = (own: LedRollout): readonly LedRollout[] => this.#byProduct.get(own.settings.product) ?? [];
+    this.#ledDeps = {
+      ...deps,
+      isLeading: () => this.isLeading,
+      wake: () => this.wake(),
+      onStep: (listener) => this.onStep(listener),
+      stored: () => this.stored(),
+      findNewer: (own, device) => {
+        const newer = others(own).find(({ machine }) => {
+          const state = replaces(machine.head, own.machine.head) ? machine.rows.find(device)?.state : undefined;
+          return (state ?? 'skipped') !== 'skipped';
+        });
+        return newer && toOwnName(newer.settings.name);
+      },
+      isBusy: (own, device) =>
+        others(own).some(({ machine }) => {
+          const row = machine.rows.find(device);
+          return row !== undefined && isOpen(row);
+        }),
+      countEarlier: (own) =>
+        others(own)
+          .filter((other) => other !== own && other.settings.name === own.settings.name)
+          .reduce((sum, { machine }) => sum + machine.rows.open.size, 0),
+    };
+  }
+
+  get isLeading(): boolean {
+    return !this.#isOver && this.#lock.isHeld;
+  }
+
+  /** It has read the registry, and can answer. */
+  get isReady(): boolean {
+    return this.isLeading && this.#storedSteps > 0;
+  }
+
+  /** The rollouts that have a document. */
+  get rollouts(): readonly LedRollout[] {
+    return [...this.#all].filter(({ machine }) => machine.head.state !== 'retired');
+  }
+
+  /** Ends when the lock is lost or `stop` is called. After an error the caller MUST give up the lock. */
+  async run(): Promise<void> {
+    const { clock } = this.#deps.host.parts;
+    this.#lock.lost.addEventListener('abort', () => this.stop());
+    try {
+      await this.#load();
+      while (this.isLeading) {
+        await this.#step();
+        const isActive = [...this.#all].some(
+          ({ isAlive, machine: { rows } }) => isAlive || rows.open.size + rows.resting.size > 0,
+        );
+        await sleep(clock, gatherMs);
+        await waitUntil(
+          clock,
+          isActive ? tickMs : idleMs,
+          () => this.#isWoken,
+          (look) => this.#wakes.add(look),
+        );
+      }
+    } finally {
+      this.stop();
+      for (const rollout of this.#all) this.#drop(rollout);
+    }
+  }
+
+  stop(): void {
+    this.#isOver = true;
+    this.wake();
+    this.#steps.tell();
+  }
+
+  wake(): void {
+    this.#isWoken = true;
+    this.#wakes.tell();
+  }
+
+  /** Calls the listener after each step, and at the end. */
+  onStep(listener: () => void): Unlisten {
+    return this.#steps.add(listener);
+  }
+
+  /** The documents may have changed. */
+  syncSoon(): void {
+    this.#isSyncDue = true;
+    this.wake();
+  }
+
+  /** Events about devices may have been lost with a node. */
+  onMembersChanged(): void {
+    for (const rollout of this.#all) rollout.listSoon();
+  }
+
+  /** Resolves when all that is decided now is stored. Rejects with `link-lost` if that is unknown. */
+  async stored(): Promise<void> {
+    const step = this.#begunSteps + 1;
+    const isStored = (): boolean => this.#storedSteps >= step;
+    this.wake();
+    await waitUntil(
+      this.#deps.host.parts.clock,
+      leaderWaitMs,
+      () => isStored() || this.#isOver,
+      (look) => this.#steps.add(look),
+    );
+    if (!isStored()) throw new ClusterError('link-lost', 'the leader of the rollouts has lost the registry: ask again');
+  }
+
+  /** The open order of a device, or a new one if its turn has come. */
+  async answer(device: string): Promise<FirmwareOrder | undefined> {
+    for (const rollout of this.#all) {
+      const order = rollout.machine.rows.find(device) && (await rollout.answer(device));
+      if (order !== undefined) return order;
+    }
+    return undefined;
+  }
+
+  async #load(): Promise<void> {
+    for (const head of await this.#store.readHeads()) {
+      const rollout = this.#add(head, true);
+      for await (const page of this.#store.readPages(head.id)) rollout.restore(page);
+      rollout.start();
+    }
+  }
+
+  async #step(): Promise<void> {
+    const pause = createYield(this.#deps.host.parts.clock);
+    const step = (this.#begunSteps += 1);
+    this.#isWoken = false;
+    if (this.#isSyncDue) await this.#sync(pause);
+    for (const rollout of this.#all) {
+      rollout.step();
+      await pause();
+    }
+    const changes = Array.from(this.#all, (rollout) => ({ rollout, ...rollout.takeChanges() }));
+    await this.#store.write(changes);
+    this.#storedSteps = step;
+    this.#steps.tell();
+    for (const { rollout, head, orders } of changes) {
+      for (const row of orders) void rollout.send(row);
+      if (head !== undefined) this.#report(rollout, head);
+      await this.#removeIfOver(rollout);
+      await pause();
+    }
+    if (!this.#isListing) void this.#listDevices();
+  }
+
+  /** The copy of this node can be old, so the registry says which documents exist, and an older document never replaces a newer one. */
+  async #sync(pause: () => Promise<void>): Promise<void> {
+    const { host, documents } = this.#deps;
+    this.#isSyncDue = false;
+    const infos = await host.api(resources).get('rollout');
+    const revisions = new Map(infos.map(({ id, revision }) => [id.slice('rollout/'.length), revision]));
+    const current = new Map(this.rollouts.map((rollout) => [rollout.settings.name, rollout]));
+    for (const [name, { machine }] of current) if (!revisions.has(name)) machine.retire();
+    for (const [name, settings] of documents) {
+      const known = current.get(name);
+      const revision = known?.settings.revision ?? 0;
+      const isNewer = settings.revision > revision || settings.revision === revisions.get(name);
+      if (!revisions.has(name) || !isNewer || settings.revision === revision) continue;
+      if (known !== undefined && isSameUpdate(known.machine.head, settings)) known.configure(settings);
+      else this.#begin(settings, known);
+      await pause();
+    }
+  }
+
+  #begin(settings: RolloutSettings, earlier: LedRollout | undefined): void {
+    const { clock, random } = this.#deps.host.parts;
+    const nowMs = Math.floor(clock.wallMs());
+    const head = createHead(nowMs.toString(36) + random.below(36 ** 5).toString(36), settings, nowMs);
+    const isPaused = earlier?.machine.head.state === 'paused';
+    earlier?.machine.retire();
+    this.#add(isPaused ? { ...head, state: 'paused' } : head, false).start();
+  }
+
+  #add(head: RolloutHead, isStored: boolean): LedRollout {
+    const rollout = new LedRollout(this.#ledDeps, head, isStored);
+    const { product } = head.settings;
+    this.#all.add(rollout);
+    this.#byProduct.set(product, [...(this.#byProduct.get(product) ?? []), rollout]);
+    if (isStored) this.#report(rollout, head);
+    return rollout;
+  }
+
+  #drop(rollout: LedRollout): void {
+    const { product } = rollout.settings;
+    const rest = this.#byProduct.get(product)?.filter((other) => other !== rollout) ?? [];
+    if (rest.length === 0) this.#byProduct.delete(product);
+    else this.#byProduct.set(product, rest);
+    rollout.stop();
+    this.#all.delete(rollout);
+    this.#halts.get(rollout)?.();
+    this.#halts.delete(rollout);
+  }
+
+  async #removeIfOver(rollout: LedRollout): Promise<void> {
+    const { head, rows } = rollout.machine;
+    if (head.state !== 'retired' || rows.open.size > 0) return;
+    this.#drop(rollout);
+    await this.#store.remove(head.id, rows.pageCount);
+  }
+
+  #report(rollout: LedRollout, { haltReason, settings: { name } }: RolloutHead): void {
+    const { host, count } = this.#deps;
+    if (haltReason === undefined) {
+      this.#halts.get(rollout)?.();
+      this.#halts.delete(rollout);
+    } else if (!this.#halts.has(rollout)) {
+      const remedy = `see scalebus rollout devices ${name} --state failed; then resume it, or apply another version`;
+      const concern = { kind: 'stopped', subject: `rollout ${name}`, message: haltReason, remedy } as const;
+      this.#halts.set(rollout, concernsOf(host).raise(concern));
+      host.parts.logger.warn('a rollout has halted', { rollout: name, reason: haltReason, remedy });
+      count('halted');
+    }
+  }
+
+  /** One list at a time, however many rollouts there are. */
+  async #listDevices(): Promise<void> {
+    this.#isListing = true;
+    for (const rollout of this.rollouts) {
+      if (!rollout.isListDue || !this.isLeading) continue;
+      const { name, product } = rollout.settings;
+      try {
+        const hasMore = await rollout.list(countRoom(name, this.#all));
+        if (hasMore) for (const other of this.#byProduct.get(product) ?? []) if (other !== rollout) other.listSoon();
+      } catch (error) {
+        rollout.listSoon();
+        if (this.isLeading)
+          this.#faults.warn('a rollout cannot list its devices; it tries again', name, { rollout: name, error });
+      }
+      this.wake();
+    }
+    this.#isListing = false;
+  }
+}

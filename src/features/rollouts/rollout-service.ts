@@ -1,0 +1,162 @@
+import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import type { Resolved } from '../../config/field.js';
+import { choice, count, fields, list, text } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
+import { ClusterError, mayHaveRun } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { sleep, waitUntil } from '../../core/time/waiting.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
+import { resources } from '../../state/resources/feature.js';
+import type { RolloutStatus } from './api.js';
+import type { NodeRollouts } from './node-rollouts.js';
+import {
+  type AboutRollout,
+  deviceStates,
+  leaderWaitMs,
+  memberWires,
+  type rolloutContract,
+  rolloutService,
+  wires,
+} from './wires.js';
+
+type Term = NonNullable<NodeRollouts['term']>;
+type Call = Pick<CallContext, 'headers' | 'signal'>;
+
+/** Marks a call that another node has passed on, so that it is never passed on again. */
+const passedHeader = 'scalebus-passed';
+const [askAgainMs, watchMs] = [100, 500];
+/** A device must not wait long for its answer. */
+const orderWaitMs = 5000;
+/** The time that the leader may need to start a document which the registry has. */
+const startMs = 3000;
+
+const scoped = { scope: list(text({ least: 0 }), { most: 1000 }) };
+const named = { ...scoped, name: text({ required: true, most: 300 }) };
+const paged = { state: choice(deviceStates), after: text({ least: 0, most: 1000 }), limit: count({ most: 500 }) };
+const inputs = {
+  list: fields(scoped),
+  named: fields(named),
+  devices: fields({ ...named, ...paged }),
+  retry: fields({ ...named, device: text({ most: 1000 }) }),
+};
+
+/** Serves the rollouts on any node. It passes each call on to the leader, and waits while there is none. */
+export function rolloutHandlers(
+  host: FeatureHost,
+  node: NodeRollouts,
+): ServiceHandlers<typeof rolloutContract.methods> {
+  const route = new LeaderRoute(host, node);
+  const status = (given: unknown, call: Call): Promise<RolloutStatus> =>
+    route.about(wires.status, check(inputs.named, given), call, ({ answers }, input) => answers.status(input));
+  const control = (action: 'pause' | 'resume' | 'cancel') => async (given: unknown, call: Call) =>
+    route.about(wires[action], check(inputs.named, given), call, ({ answers }, input) =>
+      answers.control(action, input),
+    );
+  return {
+    list: async (given, call) =>
+      route.run(wires.list, check(inputs.list, given ?? {}), call, ({ answers }, input) => answers.list(input ?? {})),
+    status: async (given, call) => status(given, call),
+    devices: async (given, call) =>
+      route.about(wires.devices, check(inputs.devices, given), call, ({ answers }, input) => answers.devices(input)),
+    pause: control('pause'),
+    resume: control('resume'),
+    cancel: control('cancel'),
+    retry: async (given, call) =>
+      route.about(wires.retry, check(inputs.retry, given), call, ({ answers }, input) => answers.retry(input)),
+    async *watch(given, call) {
+      for (let last = ''; !call.signal.aborted; await sleep(host.parts.clock, watchMs)) {
+        const now = await status(given, call);
+        if (last !== (last = JSON.stringify(now))) yield now;
+        if (now.state !== 'running' && now.state !== 'paused') return;
+      }
+    },
+    order: (given, call) =>
+      route.run(
+        memberWires.order,
+        given,
+        call,
+        async ({ leader }, { device }) => (await leader.answer(device)) ?? null,
+      ),
+    heard: ({ device }) => node.heard.find(device),
+  };
+}
+
+function check<Input extends (typeof inputs)[keyof typeof inputs]>(field: Input, given: unknown): Resolved<Input> {
+  return read(field, typeof given === 'object' && given !== null ? withoutUndefined(given) : given);
+}
+
+type Local<W extends Wire> = (term: Term, input: WireInput<W>) => WireOutput<W> | Promise<WireOutput<W>>;
+
+class LeaderRoute {
+  readonly #host: FeatureHost;
+  readonly #node: NodeRollouts;
+  readonly #awaited = new BoundedMap<string, number>(1000);
+
+  constructor(host: FeatureHost, node: NodeRollouts) {
+    this.#host = host;
+    this.#node = node;
+  }
+
+  /** A call directly after `apply` must get the rollout of that document. */
+  about<W extends Wire>(
+    wire: W,
+    input: WireInput<W> & AboutRollout,
+    call: Call,
+    local: Local<W>,
+  ): Promise<WireOutput<W>> {
+    return this.run(wire, input, call, async (term) => {
+      await this.#awaitDocument(term, input.name);
+      return local(term, input);
+    });
+  }
+
+  async run<W extends Wire>(
+    wire: W,
+    input: WireInput<W>,
+    { headers, signal }: Call,
+    local: Local<W>,
+  ): Promise<WireOutput<W>> {
+    const { parts, rpc, name } = this.#host;
+    const endAt = parts.clock.now() + (wire.name === 'order' ? orderWaitMs : leaderWaitMs - 2000);
+    let cause: unknown;
+    for (;;) {
+      const { term, leaderName: node = name } = this.#node;
+      if (term !== undefined) return local(term, input);
+      const timeoutMs = Math.floor(endAt - parts.clock.now());
+      if (passedHeader in headers || timeoutMs <= 0 || signal.aborted) {
+        throw new ClusterError('unavailable', 'no node leads the rollouts now: check the registry', {
+          ran: false,
+          cause,
+        });
+      }
+      try {
+        const isThere = node !== name && nodesOf(rpc, rolloutService).includes(node);
+        if (isThere) return await ask(rpc, wire, input, { node, timeoutMs, headers: { [passedHeader]: name } });
+      } catch (error) {
+        if (!mayAskAgain(wire, ClusterError.from(error, 'internal'))) throw error;
+        cause = error;
+      }
+      await sleep(parts.clock, askAgainMs);
+    }
+  }
+
+  async #awaitDocument({ leader }: Term, name: string): Promise<void> {
+    const { clock } = this.#host.parts;
+    const [info] = await this.#host.api(resources).get(`rollout/${name}`);
+    const hasIt = (): boolean =>
+      leader.rollouts.find(({ settings }) => settings.name === name)?.settings.revision === info?.revision;
+    // A change of only a comment gives a new revision that never reaches the leader, so each is waited for only once.
+    if (hasIt() || (info !== undefined && this.#awaited.get(name) === info.revision)) return;
+    await waitUntil(clock, startMs, hasIt, (look) => leader.onStep(look));
+    if (info !== undefined) this.#awaited.set(name, info.revision);
+  }
+}
+
+function mayAskAgain({ name }: Wire, error: ClusterError): boolean {
+  if (error.code === 'unavailable') return true;
+  const isLost = ['link-lost', 'stopped', 'not-executed', 'no-responders'].includes(error.code);
+  return isLost && (!mayHaveRun(error) || (name !== 'retry' && name !== 'resume'));
+}

@@ -1,0 +1,61 @@
+import { readDocument } from '../../config/read.js';
+import { ClusterError } from '../../core/errors.js';
+import { optionError } from '../../core/option-checks.js';
+import { findTenant, toClusterName } from '../../core/tenant-names.js';
+import type { ResourceDocument } from '../../host/resource-kind.js';
+import { selectsNodes } from '../../state/resources/api/open-document.js';
+import { toName } from '../devices/api/device-names.js';
+import type { RolloutSettings, Wave } from './machine/rollout-head.js';
+import { rolloutResource } from './options.js';
+
+/** Reads a document of the kind `rollout`. Throws `invalid-options`. */
+export function documentToSettings(document: ResourceDocument): RolloutSettings {
+  const { name, tenant, revision = 0 } = document;
+  if (selectsNodes(document)) {
+    throw new ClusterError('invalid-options', 'nodes: every node can lead a rollout, so remove this field');
+  }
+  const { labels = {}, failedMax, ...given } = readDocument(rolloutResource, document);
+  for (const field of ['product', 'file'] as const) {
+    if (findTenant(given[field]) === undefined) continue;
+    throw optionError(field, 'give a name that does not begin with tenant--', given[field]);
+  }
+  const product = toClusterName(tenant, given.product);
+  return {
+    ...given,
+    name,
+    revision,
+    product,
+    labels,
+    devices: given.devices?.map((id) => toName({ product, id })),
+    file: toClusterName(tenant, given.file),
+    sha256: given.sha256?.toLowerCase(),
+    title: given.title ?? given.file,
+    property: given.property ?? (given.protocol === 'thingsboard' ? 'current_fw_version' : 'firmware'),
+    waves: readWaves(given.waves),
+    failedPercentMax: Number.parseFloat(failedMax),
+    hours: given.hours === undefined ? undefined : readHours(given.hours),
+  };
+}
+
+function readWaves(texts: readonly string[]): readonly Wave[] {
+  const waves = texts.map((text): Wave => {
+    if (text === 'all') return { percent: 100 };
+    return text.endsWith('%') ? { percent: Number.parseFloat(text) } : { count: Number(text) };
+  });
+  const last = { percent: 0, count: 0 };
+  for (const wave of waves) {
+    const [unit, size] = 'count' in wave ? (['count', wave.count] as const) : (['percent', wave.percent] as const);
+    if (size <= last[unit] || last.percent === 100) {
+      throw optionError('waves', 'give growing sizes, because each includes the waves before it', texts.join(', '));
+    }
+    last[unit] = size;
+  }
+  return last.percent === 100 ? waves : [...waves, { percent: 100 }];
+}
+
+function readHours(text: string): RolloutSettings['hours'] {
+  const [fromHour = 0, fromMinute = 0, toHour = 0, toMinute = 0] = text.split(/[:-]/).map(Number);
+  const [from, to] = [fromHour * 60 + fromMinute, toHour * 60 + toMinute];
+  if (from === to) throw optionError('hours', 'give two different times', text);
+  return { from, to };
+}

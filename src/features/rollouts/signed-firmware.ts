@@ -1,0 +1,71 @@
+import type { Clock } from '../../core/clock.js';
+import { errorText, readField, withoutCode } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { FirmwareOrder } from '../devices/api/device-services.js';
+import type { Files, SignedFile } from '../files/api.js';
+import { dialects } from './firmware-dialects.js';
+import type { DeviceRow } from './machine/device-rows.js';
+import type { RolloutMachine } from './machine/rollout-machine.js';
+
+/** A ticket serves the orders of this time. */
+const reuseMs = 5000;
+/** A ticket outlasts the deadline of its order by about this time. */
+const spareMs = 60_000;
+
+/** The file of a rollout. It is signed when an order leaves, so a device that returns after weeks gets a fresh ticket. */
+export class SignedFirmware {
+  readonly #files: Pick<Files, 'sign'>;
+  readonly #clock: Clock;
+  readonly #machine: RolloutMachine;
+  #signing: Promise<SignedFile | undefined> | undefined;
+  #signedAt = -Infinity;
+
+  constructor(files: Pick<Files, 'sign'>, clock: Clock, machine: RolloutMachine) {
+    this.#files = files;
+    this.#clock = clock;
+    this.#machine = machine;
+  }
+
+  /** Never rejects. `undefined` if the file cannot be used; the machine then has the reason. */
+  check(): Promise<SignedFile | undefined> {
+    if (this.#signing === undefined || this.#clock.now() >= this.#signedAt + reuseMs) {
+      this.#signedAt = Infinity;
+      this.#signing = this.#sign().finally(() => {
+        this.#signedAt = this.#clock.now();
+      });
+    }
+    return this.#signing;
+  }
+
+  async findOrder(row: DeviceRow): Promise<FirmwareOrder | undefined> {
+    const file = await this.check();
+    if (file === undefined) return undefined;
+    const { title, version } = this.#machine.head.settings;
+    const { size, sha256, url, ticket } = file;
+    return withoutUndefined({ id: this.#machine.orderIdOf(row), title, version, size, sha256, url, ticket });
+  }
+
+  async #sign(): Promise<SignedFile | undefined> {
+    const machine = this.#machine;
+    const { file: name, timeoutMs, protocol } = machine.head.settings;
+    try {
+      const file = await this.#files.sign(name, { expiresIn: `${timeoutMs + spareMs}ms` });
+      machine.onFile(file.sha256);
+      machine.fileFault ??= findUrlFault(file, dialects[protocol].urlLengthMax);
+      return machine.fileFault === undefined ? file : undefined;
+    } catch (error) {
+      const isMissing = readField(error, 'code') === 'not-found';
+      machine.fileFault = isMissing
+        ? `there is no file ${name}: store it with scalebus file put`
+        : `the file cannot be read: ${withoutCode(errorText(error))}`;
+      return undefined;
+    }
+  }
+}
+
+function findUrlFault({ url }: SignedFile, lengthMax: number | undefined): string | undefined {
+  if (lengthMax === undefined) return undefined;
+  if (url === undefined) return 'these devices download by HTTP: give the files of the cluster an address';
+  if (url.length <= lengthMax) return undefined;
+  return `the address of the file has ${url.length} characters, and these devices take ${lengthMax}: shorten its name`;
+}

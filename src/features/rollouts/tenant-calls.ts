@@ -1,0 +1,46 @@
+import { findOwnName, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { readName } from '../../host/operations/tenant-call.js';
+import type { RolloutDevicePage, RolloutStatus } from './api.js';
+import type { AboutRollout, InScope } from './wires.js';
+
+/** The devices of a caller of a tenant. */
+export function toClusterScope(given: InScope | undefined, tenant: string): InScope {
+  return { scope: (given?.scope ?? ['*']).map((selector) => readName(tenant, selector)) };
+}
+
+/** The input of a method about one rollout, for a tenant. */
+export function toClusterInput<Input extends AboutRollout<{ readonly device?: string; readonly after?: string }>>(
+  given: Input,
+  tenant: string,
+): Input {
+  const { name, device, after = '' } = given;
+  return {
+    ...given,
+    ...toClusterScope(given, tenant),
+    name: readName(tenant, name),
+    ...(device !== undefined && { device: readName(tenant, device) }),
+    ...(after !== '' && { after: readName(tenant, after) }),
+  };
+}
+
+/** A status with the tenant's names; `undefined` if the rollout is not the tenant's. */
+export function findOwnStatus(status: RolloutStatus, tenant: string): RolloutStatus | undefined {
+  const { product, file, reason } = status;
+  const name = findOwnName(tenant, status.name);
+  if (name === undefined) return undefined;
+  const texts = {
+    product: toOwnName(product),
+    file: toOwnName(file),
+    ...(reason && { reason: toOwnText(tenant, reason) }),
+  };
+  return { ...status, ...texts, name };
+}
+
+/** A page of devices for a tenant. */
+export function toOwnPage({ devices, next }: RolloutDevicePage, tenant: string): RolloutDevicePage {
+  const own = devices.flatMap((row) => {
+    const device = findOwnName(tenant, row.device);
+    return device === undefined ? [] : [{ ...row, device }];
+  });
+  return next === undefined ? { devices: own } : { devices: own, next: toOwnName(next) };
+}

@@ -1,0 +1,59 @@
+import { call, stream } from '../../cluster/rpc/contract.js';
+import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { FirmwareOrder } from '../devices/api/device-services.js';
+import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api.js';
+import type { Heard } from './heard-signs.js';
+
+/** A caller that acts for a user adds the user's devices. */
+export interface InScope {
+  readonly scope?: readonly string[] | undefined;
+}
+
+/** A call about one rollout. */
+export type AboutRollout<More = unknown> = InScope & { readonly name: string } & More;
+
+/** The service of every node that knows a rollout. Each passes a call on to the leader. */
+export const rolloutService = {
+  name: 'scalebus.rollouts',
+  version: '1.0.0',
+  absent: { code: 'not-found', text: 'the cluster has no rollout: apply a document of the kind rollout', waitMs: 1000 },
+} as const;
+
+/** The states of a device in a rollout. */
+export const deviceStates = [
+  'waiting',
+  'absent',
+  'ordered',
+  'downloading',
+  'installing',
+  'done',
+  'failed',
+  'skipped',
+] as const;
+
+/** The time that a call may take. It outlasts the change to a new leader. */
+export const leaderWaitMs = 30_000;
+
+/** The methods for people and tools. `retry` must not run twice, because a device may have failed again in between. */
+export const wires = {
+  list: defineWire(rolloutService, 'list', call<InScope | undefined, readonly RolloutStatus[]>(idempotent)),
+  status: defineWire(rolloutService, 'status', call<AboutRollout, RolloutStatus>(idempotent)),
+  devices: defineWire(rolloutService, 'devices', call<AboutRollout<RolloutDeviceQuery>, RolloutDevicePage>(idempotent)),
+  pause: defineWire(rolloutService, 'pause', call<AboutRollout, RolloutStatus>(idempotent)),
+  resume: defineWire(rolloutService, 'resume', call<AboutRollout, RolloutStatus>()),
+  cancel: defineWire(rolloutService, 'cancel', call<AboutRollout, RolloutStatus>(idempotent)),
+  retry: defineWire(rolloutService, 'retry', call<AboutRollout<{ readonly device?: string }>, RolloutStatus>()),
+  watch: defineWire(rolloutService, 'watch', stream<AboutRollout, RolloutStatus>()),
+};
+
+/** The methods for other nodes. */
+export const memberWires = {
+  order: defineWire(rolloutService, 'order', call<{ readonly device: string }, FirmwareOrder | null>(idempotent)),
+  heard: defineWire(rolloutService, 'heard', call<{ readonly device: string }, Heard>(idempotent)),
+};
+
+/** See `rolloutService`. */
+export const rolloutContract = contractOf(
+  rolloutService,
+  Object.values({ ...wires, ...memberWires }).map((wire) => ({ wire })),
+);

@@ -1,0 +1,215 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
+import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.js';
+import type { DeviceFacts, SendOutcome } from '../../../../src/features/rollouts/machine/device-signs.js';
+import { createHead, type RolloutSettings } from '../../../../src/features/rollouts/machine/rollout-head.js';
+import { quietMs, RolloutMachine } from '../../../../src/features/rollouts/machine/rollout-machine.js';
+
+const settings: RolloutSettings = {
+  name: 'two',
+  revision: 1,
+  product: 'p',
+  labels: {},
+  file: 'f',
+  title: 'f',
+  version: '2',
+  protocol: 'json',
+  property: 'firmware',
+  waves: [{ percent: 100 }],
+  wavePauseMs: 0,
+  atOnce: 1000,
+  failedPercentMax: 5,
+  timeoutMs: 600_000,
+  timeZone: 'UTC',
+};
+
+/** A machine with a driver that answers at once. */
+class Bench {
+  nowMs = 86_400_000;
+  machine: RolloutMachine;
+  facts: Partial<DeviceFacts> | undefined = {};
+  outcome: SendOutcome = { kind: 'taken' };
+
+  constructor(online: number, changes: Partial<RolloutSettings> = {}, absent = 0) {
+    this.machine = this.#create(createHead('r', { ...settings, ...changes }, 0));
+    for (let index = 0; index < absent + online; index += 1) {
+      this.machine.onListed(this.machine.rows.add(`p/${index}`), index < absent ? 'absent' : 'online');
+    }
+    this.machine.onListEnd(true);
+  }
+
+  get row(): DeviceRow {
+    return must(this.machine.rows.all[0], 'a row');
+  }
+
+  /** The orders that leave. */
+  pass(durationMs = 0): readonly DeviceRow[] {
+    const { machine } = this;
+    const sent: DeviceRow[] = [];
+    this.nowMs += durationMs;
+    for (let idle = 0; idle < 2;) {
+      const looks = machine.step();
+      for (const row of looks)
+        machine.onLook(row, this.facts && { isOnline: true, hasVersion: false, progress: [], ...this.facts });
+      for (const row of machine.takeOrders()) {
+        sent.push(row);
+        machine.onSent(row, this.outcome);
+      }
+      if (looks.length === 0) idle += 1;
+    }
+    return sent;
+  }
+
+  end(rows: readonly DeviceRow[], failed = 0): void {
+    for (const row of rows.slice(0, failed)) this.machine.onProgress(row, { state: 'failed' });
+    for (const row of rows.slice(failed)) this.machine.onVersion(row);
+  }
+
+  /** A new leader has only what was stored. */
+  takeOver(): void {
+    const { head, rows } = this.machine;
+    this.machine = this.#create(head);
+    for (const stored of rows.readPage(0)) this.machine.onListed(this.machine.restore(stored), 'online');
+    this.machine.onListEnd(true);
+  }
+
+  #create(head: RolloutMachine['head']): RolloutMachine {
+    const others = { findNewer: () => undefined, isBusy: () => false, countEarlier: () => 0 };
+    const machine = new RolloutMachine(head, { nowMs: () => this.nowMs, offsetMs: () => 3_600_000, ...others });
+    machine.onFile('abc');
+    return machine;
+  }
+}
+
+describe('features/rollouts/machine/rollout-machine', () => {
+  const waves = [{ percent: 1 }, { percent: 10 }, { percent: 100 }];
+
+  it('fills each wave with present devices, and begins the next when all of them have ended', () => {
+    const bench = new Bench(500, { waves, wavePauseMs: 1000 }, 500);
+    for (const size of [10, 90, 400]) {
+      const sent = bench.pass(1000);
+      assert.equal(sent.length, size);
+      bench.end(sent.slice(1));
+      assert.equal(bench.pass(1000).length, 0);
+      bench.end(sent);
+      assert.equal(bench.pass().length, 0);
+    }
+    bench.machine.onListEnd(true);
+    assert.equal(bench.machine.head.state, 'running');
+    bench.machine.onPresence(bench.row, true);
+    assert.deepEqual([bench.pass(), bench.pass(1000)], [[], [bench.row]]);
+  });
+
+  it('halts above its share of failures, and counts again after resume', () => {
+    const bench = new Bench(10_000, { waves, atOnce: 10 });
+    bench.end(bench.pass(), 5);
+    bench.end(bench.pass(), 1);
+    assert.equal(bench.pass().length, 0);
+    assert.equal(bench.machine.head.haltReason, '6 of 20 devices have failed in wave 1, which is more than 5%');
+    bench.takeOver();
+    assert.equal(bench.pass().length, 0);
+    bench.machine.control('resume');
+    assert.equal(bench.pass().length, 10);
+  });
+
+  it('does not forget failures in a pause', () => {
+    const bench = new Bench(1000, { atOnce: 5 });
+    bench.end(bench.pass(), 5);
+    for (const action of ['pause', 'resume'] as const) bench.machine.control(action);
+    bench.end(bench.pass(), 1);
+    assert.deepEqual([bench.pass().length, bench.machine.head.state], [0, 'halted']);
+  });
+
+  it('keeps to hours that span midnight, in the local time', () => {
+    const bench = new Bench(3, { atOnce: 1, hours: { from: 23 * 60, to: 60 } });
+    const counts = [0, 22 * 60 - 1, 1, 119, 1].map((minutes) => {
+      const sent = bench.pass(minutes * 60_000);
+      bench.end(sent);
+      return sent.length;
+    });
+    assert.deepEqual(counts, [0, 0, 1, 1, 0]);
+  });
+
+  it('fails a device at its deadline only if it can look at it, and takes a late version', () => {
+    const bench = new Bench(1);
+    bench.pass();
+    bench.facts = undefined;
+    bench.pass(600_000);
+    assert.equal(bench.row.state, 'ordered');
+    bench.facts = {};
+    bench.pass(quietMs);
+    assert.equal(bench.row.reason, 'it was still ordered at its deadline');
+    bench.facts = { hasVersion: true };
+    bench.machine.onPresence(bench.row, true);
+    bench.pass(1000);
+    assert.equal(bench.row.state, 'done');
+  });
+
+  it('repeats a doubtful order twice, but not before all nodes have said that they heard nothing', () => {
+    const bench = new Bench(1);
+    bench.outcome = { kind: 'unknown' };
+    assert.deepEqual([bench.pass().length, bench.pass(quietMs - 1).length], [1, 0]);
+    bench.facts = { isPartial: true };
+    assert.equal(bench.pass(quietMs).length, 0);
+    bench.facts = {};
+    assert.deepEqual(
+      [1, 2, 3].map(() => bench.pass(quietMs).length),
+      [1, 1, 0],
+    );
+  });
+
+  for (const [what, orderId, repeats] of [
+    ['its order', 'r-0', 0],
+    ['another order', 'q-0', 1],
+  ] as const) {
+    it(`repeats ${repeats} times after a takeover, if a node has heard progress of ${what}`, () => {
+      const bench = new Bench(1);
+      bench.outcome = { kind: 'unknown' };
+      bench.pass();
+      bench.takeOver();
+      bench.facts = { progress: [{ state: 'downloading', orderId, atMs: 0 }] };
+      assert.deepEqual([bench.pass().length, bench.pass(quietMs).length], [0, repeats]);
+    });
+  }
+
+  it('ignores the failure of an earlier try, although its time lies ahead', () => {
+    const bench = new Bench(1);
+    bench.facts = { progress: [{ state: 'failed', atMs: bench.nowMs + 3000 }] };
+    bench.pass();
+    bench.pass(5000);
+    assert.equal(bench.row.state, 'ordered');
+  });
+
+  it('frees the place of an order that was not sent, and tries with growing pauses', () => {
+    const bench = new Bench(1);
+    bench.outcome = { kind: 'unsent' };
+    const tries = Array.from({ length: 8 }, () => bench.pass(1000).length);
+    assert.deepEqual([tries, bench.machine.rows.ordered], [[1, 1, 0, 1, 0, 0, 0, 1], 0]);
+  });
+
+  it('gives an asking device its turn without sending, within the limit', () => {
+    const bench = new Bench(0, { atOnce: 1 }, 2);
+    const { machine, row } = bench;
+    assert.deepEqual(
+      machine.rows.all.map((one) => machine.onAsk(one)),
+      [true, false],
+    );
+    machine.onLook(row, { isOnline: true, hasVersion: false, progress: [] });
+    assert.deepEqual([machine.takeOrders(), machine.mayAnswer(row)], [[], true]);
+    machine.control('pause');
+    assert.equal(machine.mayAnswer(row), false);
+  });
+
+  it('keeps a device that a list lacks, until a look proves that it has left', () => {
+    const bench = new Bench(0, {}, 1);
+    for (const [leftBecause, state] of [
+      [undefined, 'waiting'],
+      ['it was removed', 'skipped'],
+    ] as const) {
+      bench.facts = { isOnline: false, leftBecause };
+      bench.machine.onListed(bench.row, 'missing');
+      bench.pass(1000);
+      assert.equal(bench.row.state, state);
+    }
+  });
+});

@@ -1,0 +1,160 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../src/core/errors.js';
+import { extend } from '../../../src/features/rollouts/firmware-service.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { hostOf } from '../../../src/host/host-of.js';
+import { takeRows } from '../../../src/host/operations/paging.js';
+import { RolloutSite } from './rollout-site.js';
+
+describe('features/rollouts/rollout-leader', function leader() {
+  this.timeout(60_000);
+
+  it('halts, retries with a new id, resumes, and gives an absent device a fresh ticket', async () => {
+    const site = await RolloutSite.start();
+    const { plant, rollouts } = site;
+    const { devices, registry } = plant.node('a');
+    const [good, bad, had, away] = [
+      site.device('a'),
+      site.device('b', 'refuses'),
+      site.device('c', 'quick', '2'),
+      site.device('d'),
+    ];
+    for (const device of [good, bad, had]) device.connect();
+    for (const id of ['d', 'e']) await plant.settle(devices.put(`lamp/${id}`));
+    assert.deepEqual(await plant.settle(rollouts.list()), []);
+    assert.equal(hostOf(plant.node('a')).find({ name: 'rollouts' }), undefined);
+    await site.apply({ timeout: '5s' });
+    const reason = '1 of 2 devices have failed in wave 1, which is more than 5%';
+    const failure = 'b failed it refused the order: battery low';
+    assert.deepEqual(await site.show(), [`halted ${reason}`, 'a done', failure, 'c done', 'd absent', 'e absent']);
+    assert.deepEqual(
+      concernsOf(plant.node('a'))
+        .list()
+        .map(({ message }) => message),
+      [reason],
+    );
+    bad.habit = 'quick';
+    await plant.settle(rollouts.retry('two'));
+    await plant.settle(rollouts.resume('two'));
+    await plant.settle(devices.remove('lamp/e'));
+    await plant.pass(70_000);
+    assert.equal((await site.status()).reason, 'it waits for absent devices');
+    away.connect();
+    await plant.pass(5000);
+    assert.deepEqual(await site.show(), ['done', 'a done', 'b done', 'c done', 'd done', 'e skipped it was removed']);
+    assert.deepEqual([had.orders, new Set(bad.orders.map((order) => readField(order, 'id'))).size], [[], 2]);
+    assert.notEqual(readField(away.orders[0], 'ticket'), readField(good.orders[0], 'ticket'));
+    assert.deepEqual(concernsOf(plant.node('a')).list(), []);
+    await plant.done(plant.resources.delete(['rollout/two']));
+    await plant.pass(1000);
+    assert.deepEqual((await plant.settle(registry.list('/rollouts'))).entries, []);
+  });
+
+  it('waits while its file is replaced or missing, and takes a new content only by its checksum @slow', async () => {
+    const site = await RolloutSite.start();
+    const { plant } = site;
+    await site.apply();
+    const sha256 = await site.put('other');
+    await plant.pass(6000);
+    const device = site.device('a').connect();
+    await plant.pass(3000);
+    assert.match(String(await site.show()), new RegExp(`^running the file has other content.*${sha256},a waiting$`));
+    await plant.settle(plant.node('a').files.remove('lamp.bin'));
+    await plant.pass(7000);
+    assert.match(String(await site.show()), /there is no file lamp.bin/);
+    await site.put('other');
+    await site.apply({ sha256 });
+    assert.deepEqual(
+      [await site.show(), device.orders.map((order) => readField(order, 'sha256'))],
+      [['done', 'a done'], [sha256]],
+    );
+  });
+
+  it('gives a device to the newer of two rollouts, after its open order has ended @slow', async () => {
+    const site = await RolloutSite.start();
+    const [slow, away] = [site.device('a', 'slow').connect(), site.device('b')];
+    await site.plant.settle(site.plant.node('a').devices.put('lamp/b'));
+    await site.apply();
+    await site.apply({ name: 'three', version: '3' });
+    assert.deepEqual(await site.show(), ['running', 'a downloading 10', 'b skipped the newer rollout three has it']);
+    assert.equal(slow.orders.length, 1);
+    slow.habit = 'quick';
+    away.connect();
+    await site.plant.pass(135_000);
+    assert.deepEqual([slow.version, away.version, away.orders.length], ['3', '3', 1]);
+  });
+
+  it('takes new limits and labels while it runs, and counts the open orders of an earlier version @slow', async () => {
+    const site = await RolloutSite.start();
+    const devices = ['a', 'b', 'c', 'd'].map((id) => site.device(id, 'hangs').connect());
+    const count = (): number => devices.flatMap(({ orders }) => orders).length;
+    for (const { name } of devices) {
+      await site.plant.settle(
+        site.plant.node('a').devices.put(name, { labels: { site: name === 'lamp/d' ? 'south' : 'north' } }),
+      );
+    }
+    await site.apply({ atOnce: 1, devices: 'a' });
+    await site.apply({ atOnce: 1 });
+    assert.deepEqual([count(), (await site.status()).total], [1, 4]);
+    await site.apply({ atOnce: 2, labels: { site: 'north' } });
+    assert.deepEqual([count(), (await site.show())[4]], [2, 'd skipped it no longer matches the filter']);
+    await site.apply({ atOnce: 3, version: '3' });
+    assert.deepEqual([count(), (await site.status()).devices.downloading], [3, 1]);
+  });
+
+  it('sends nothing outside its hours, in a pause, or after it is cancelled @slow', async () => {
+    const site = await RolloutSite.start();
+    const { plant, rollouts } = site;
+    const device = site.device('a').connect();
+    const hour = new Date(plant.node('a').parts.clock.wallMs()).getUTCHours();
+    const hours = `${(hour + 9) % 24}:00-${(hour + 11) % 24}:00`;
+    await site.apply({ hours });
+    assert.deepEqual(await site.show(), ['running it waits for its hours', 'a waiting']);
+    await plant.settle(rollouts.pause('two'));
+    await site.apply({ hours, timeZone: 'Asia/Tokyo', version: '3' });
+    assert.deepEqual(await site.show(), ['paused', 'a waiting']);
+    await plant.settle(rollouts.cancel('two'));
+    await assert.rejects(plant.settle(rollouts.resume('two')), { code: 'conflict' });
+    assert.deepEqual([await site.show(), device.orders], [['cancelled', 'a skipped'], []]);
+    await site.apply({ hours, timeZone: 'Asia/Tokyo', version: '4' });
+    assert.equal(device.version, '4');
+  });
+
+  it('answers a device and a watch on a node that does not lead @slow', async () => {
+    const site = await RolloutSite.start(['a', 'b']);
+    const { plant } = site;
+    await plant.settle(plant.node('a').devices.put('lamp/a'));
+    await site.apply();
+    const other = plant.node((await site.status()).node === 'a' ? 'b' : 'a');
+    const ask = (id: string) => plant.settle(extend(hostOf(other)).firmware({ product: 'lamp', id }));
+    const watching = takeRows(other.rollouts.watch('two'));
+    await plant.pass(1000);
+    const order = await ask('a');
+    assert.deepEqual(
+      [order?.version, order?.size, (await ask('a'))?.id, await ask('x')],
+      ['2', 3, order?.id, undefined],
+    );
+    await plant.pass(1000);
+    site.device('a', 'quick', '2').connect();
+    const seen = (await plant.settle(watching)).rows.map(
+      ({ devices }) => Object.entries(devices).find(([, count]) => count > 0)?.[0],
+    );
+    assert.deepEqual([[...new Set(seen)], await ask('a')], [['absent', 'ordered', 'done'], undefined]);
+  });
+
+  it('names each mistake of a document @slow', async () => {
+    const site = await RolloutSite.start();
+    for (const [fields, message] of [
+      [{ waves: ['10%', '1%'] }, /waves.*growing/],
+      [{ waves: ['0%'] }, /waves/],
+      [{ failedMax: 5 }, /failedMax.*5%/],
+      [{ hours: '2:00-02:00' }, /two different times/],
+      [{ timeZone: 'Mars/Olympus' }, /timeZone/],
+      [{ nodes: ['a'] }, /every node/],
+      [{ file: 'tenant--acme.lamp.bin' }, /file.*tenant--/],
+      [{ product: 'tenant--acme.lamp' }, /product.*tenant--/],
+    ] as const) {
+      await assert.rejects(site.apply(fields), { code: 'invalid-options', message });
+    }
+  });
+});
