@@ -95,6 +95,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/files/main.ts', args),
   },
   {
+    name: 'rollouts',
+    summary: 'a rollout to 10,000 simulated devices, or to a given number, whose leader is killed twice',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/rollouts/main.ts', args),
+  },
+  {
     name: 'device-directory',
     summary: 'time and memory for the entries of one million devices, or of a given number',
     smoke: false,

@@ -69,6 +69,7 @@ export const suites: readonly Suite[] = [
   program('stalls', [10]),
   program('devices', [4]),
   program('files', [1]),
+  program('rollouts', [1]),
   program('device-directory', [2], 'bench/devices/directory.ts'),
   program('wanted-state', [3], 'bench/devices/wanted.ts'),
   {

@@ -295,6 +295,15 @@ export type {
   JobWaitOptions,
 } from './features/jobs/api.js';
 export type {
+  RolloutDevice,
+  RolloutDevicePage,
+  RolloutDeviceQuery,
+  RolloutDeviceState,
+  Rollouts,
+  RolloutState,
+  RolloutStatus,
+} from './features/rollouts/api.js';
+export type {
   BridgeConnector,
   BridgeContext,
   BridgeEnd,

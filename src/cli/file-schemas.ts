@@ -53,7 +53,7 @@ function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema
     nodes: either([list(text(), { single: true }), map(text())]),
     /** Resources that must start first, such as `[stream/readings]`. */
     needs: list(text(), { single: true }),
-    /** The tenant that an account, role, product, stream, history or rule belongs to. */
+    /** The tenant that an account, role, product, stream, history, rule or rollout belongs to. */
     tenant: text(tenantName),
   });
   const given = Object.fromEntries(Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]));

@@ -15,6 +15,8 @@ export interface ResourceDocument {
   readonly tenant?: string;
   /** The document is checked before its commit, and not before a start. */
   readonly isDraft?: boolean;
+  /** The revision of its last change. A draft has none. */
+  readonly revision?: number;
   /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is no text. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** The same fields, with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of the file. */

@@ -4,6 +4,7 @@ import type { Devices } from '../features/devices/api.js';
 import type { Files } from '../features/files/api.js';
 import type { History } from '../features/history/api.js';
 import type { Jobs } from '../features/jobs/api.js';
+import type { Rollouts } from '../features/rollouts/api.js';
 import type { Gossip, PartitionState } from '../cluster/membership/api.js';
 import type { KeyedObjects } from '../features/objects/api.js';
 import type { Registry } from '../state/registry/api.js';
@@ -42,6 +43,8 @@ export interface ClusterNode extends HostNode {
   readonly files: Files;
   /** What devices have reported and done. Some node needs the option `history`, or the cluster a resource of that kind. */
   readonly history: History;
+  /** The updates of firmware that documents of the kind `rollout` have started. */
+  readonly rollouts: Rollouts;
   /** The partition state first, then each change of it. It completes when the node stops. */
   readonly partition$: Observable<PartitionState>;
   /** Small messages that travel with gossip. They may get lost. */

@@ -6,6 +6,7 @@ import { files } from '../features/files/feature.js';
 import { history } from '../features/history/feature.js';
 import { jobs } from '../features/jobs/feature.js';
 import { objects } from '../features/objects/feature.js';
+import { rollouts } from '../features/rollouts/feature.js';
 import { shared } from '../features/shared/feature.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import type { FeatureRef } from '../host/feature.js';
@@ -42,6 +43,7 @@ class AssembledNode implements ClusterNode {
   readonly bridges: ClusterNode['bridges'];
   readonly files: ClusterNode['files'];
   readonly history: ClusterNode['history'];
+  readonly rollouts: ClusterNode['rollouts'];
   readonly resources: ClusterNode['resources'];
   readonly config: ClusterNode['config'];
 
@@ -53,6 +55,7 @@ class AssembledNode implements ClusterNode {
     this.bridges = host.api(bridges);
     this.files = host.api(files);
     this.history = host.api(history);
+    this.rollouts = host.api(rollouts);
     this.resources = host.api(resources);
     this.config = host.api(resources);
   }

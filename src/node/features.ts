@@ -7,6 +7,7 @@ import { history } from '../features/history/feature.js';
 import { jobs } from '../features/jobs/feature.js';
 import { objects } from '../features/objects/feature.js';
 import { operations } from '../features/operations/feature.js';
+import { rollouts } from '../features/rollouts/feature.js';
 import { rules } from '../features/rules/feature.js';
 import { shared } from '../features/shared/feature.js';
 import type { Feature, RunningFeature } from '../host/feature.js';
@@ -32,6 +33,7 @@ export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOpt
   devices,
   edge,
   files,
+  rollouts,
   broker,
   bridges,
   history,

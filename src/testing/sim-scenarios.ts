@@ -14,6 +14,7 @@ import { registryScenario } from '../state/registry/sim/registry-scenario.js';
 import { callScenario } from '../cluster/rpc/sim/rpc-seed.js';
 import { reportsScenario } from '../state/takers/sim/reports-scenario.js';
 import { alarmsScenario } from '../state/takers/sim/alarms-scenario.js';
+import { rolloutScenario } from '../features/rollouts/sim/rollout-scenario.js';
 import { rulesScenario } from '../features/rules/sim/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
 import { copiesScenario } from '../state/streams/sim/copies-scenario.js';
@@ -39,6 +40,7 @@ export const simScenarios: readonly SimScenario[] = [
   alarmsScenario,
   devicesScenario,
   historyScenario,
+  rolloutScenario,
   placementScenario,
   raftScenario,
   registryScenario,

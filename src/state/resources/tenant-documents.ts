@@ -5,7 +5,15 @@ import { findTenant, tenantName, toClusterName } from '../../core/tenant-names.j
 import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
 
 /** The kinds that keep tenants apart. A tenant can have no other. In a document of another kind, `tenant` is a field of that kind. */
-export const tenantKinds: ReadonlySet<string> = new Set(['account', 'role', 'product', 'stream', 'history', 'rule']);
+export const tenantKinds: ReadonlySet<string> = new Set([
+  'account',
+  'role',
+  'product',
+  'stream',
+  'history',
+  'rule',
+  'rollout',
+]);
 
 /** The common fields of a document that decide its id. */
 export interface DocumentNames {

@@ -69,6 +69,10 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'GET /api/readings/query',
     'GET /api/readings/rows',
     'GET /api/timeline',
+    'GET /api/rollouts',
+    'GET /api/rollouts/status',
+    'GET /api/rollouts/devices',
+    'GET /api/rollouts/live',
     'GET /api/profiles',
     'GET /api/products',
   ],
@@ -83,6 +87,10 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/devices/unwant',
     'POST /api/readings/write',
     'POST /api/readings/remove',
+    'POST /api/rollouts/pause',
+    'POST /api/rollouts/resume',
+    'POST /api/rollouts/cancel',
+    'POST /api/rollouts/retry',
   ],
   'view clients': ['GET /api/clients', 'GET /api/clients/denied', 'GET /api/retained'],
   'manage clients': [
@@ -136,6 +144,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   'device-secrets': 'rotateProduct',
   files: 'abort begin finish info list read remove sign write',
   history: 'compact list',
+  rollouts: 'heard order',
   mqtt: 'changedAccounts clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume skip',
@@ -155,6 +164,8 @@ export const methodsByAccount: Readonly<Record<string, readonly string[]>> = {
     'mqtt/changedAccounts',
     'resources/check',
     'resources/report',
+    'rollouts/heard',
+    'rollouts/order',
   ],
 };
 

@@ -112,6 +112,7 @@ describe('the OpenAPI document', function document() {
     for (const path of ['get', 'read', 'log', 'history', 'count']) await check(`devices/${path}?device=${device}`);
     for (const path of ['devices', 'devices/live', 'clients', 'retained']) await check(path, undefined, /r1/);
     await checkHistory(device);
+    await checkRollouts();
     await check('devices/kick', { device });
     await check('devices/put', { device, entry: { secrets: { password: 'old' } } });
     await check('devices/rotate', { device }, /oldUntilMs/);
@@ -148,6 +149,16 @@ describe('the OpenAPI document', function document() {
     await check('timeline', undefined, /online/);
     await check('readings/remove', { device });
     await check('readings/compact', {}, /default/);
+  }
+
+  async function checkRollouts(): Promise<void> {
+    const text = "{ kind: rollout, name: two, product: room, file: room.bin, version: '2' }";
+    await node.resources.wait((await node.resources.apply([{ file: 'two.yaml', text }])).revision);
+    await until('rollouts/devices?name=two', 'r1');
+    for (const path of ['', '/status?name=two', '/devices?name=two', '/live?name=two']) {
+      await check(`rollouts${path}`, undefined, /room/);
+    }
+    for (const path of ['pause', 'resume', 'retry', 'cancel']) await check(`rollouts/${path}`, { name: 'two' });
   }
 
   async function checkStreams(): Promise<void> {

@@ -37,7 +37,7 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
   return {
     name: id.slice(id.indexOf('/') + 1),
     ...(tenant !== undefined && { tenant }),
-    ...(revision === 0 && { isDraft: true }),
+    ...(revision === 0 ? { isDraft: true } : { revision }),
     fields,
     texts: read(typed),
     files,
