@@ -7,6 +7,7 @@ import type { operations as filesList } from '../../src/features/files/operation
 import type { operations as historyList } from '../../src/features/history/operations.js';
 import type { operations as objectsList } from '../../src/features/objects/operations.js';
 import type { operations as operationsList } from '../../src/features/operations/operations.js';
+import type { operations as rolloutsList } from '../../src/features/rollouts/operations.js';
 import type { operations as rulesList } from '../../src/features/rules/operations.js';
 import type { operations as nodeList } from '../../src/node/operations.js';
 import type { operations as registryList } from '../../src/state/registry/operations.js';
@@ -23,6 +24,7 @@ export type KnownOperation =
   | (typeof historyList)[number]
   | (typeof objectsList)[number]
   | (typeof operationsList)[number]
+  | (typeof rolloutsList)[number]
   | (typeof rulesList)[number]
   | (typeof nodeList)[number]
   | (typeof registryList)[number]
