@@ -3,7 +3,7 @@ import { errorText, readField, withoutCode } from '../../core/errors.js';
 import { findTenant, toOwnText } from '../../core/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { askEach } from '../../host/operations/ask-nodes.js';
-import type { DeviceInfo, Devices } from '../devices/api.js';
+import type { DeviceInfo, Devices, DeviceValues } from '../devices/api.js';
 import { nameToRef } from '../devices/api/device-names.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import { reportTopic } from '../devices/api/device-topic.js';
@@ -58,16 +58,14 @@ export class DeviceContact {
   /** Rejects if the directory does not answer. */
   async look(row: DeviceRow): Promise<DeviceFacts> {
     const settings = this.#deps.settings();
-    const [info, { properties, timesMs }] = await Promise.all([
-      this.#devices.get(row.device),
-      this.#devices.read(row.device),
-    ]);
+    const [info, values] = await Promise.all([this.#devices.get(row.device), this.#devices.read(row.device)]);
     const isOurs = isOpen(row) || isSelected(settings, info);
-    if (!isOurs || info.state === 'unknown') {
-      const leftBecause = await this.#findWhyLeft(info, isOurs);
-      if (!isOurs || leftBecause !== undefined)
-        return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
-    }
+    const leftBecause = isOurs && info.state !== 'unknown' ? undefined : await this.#findWhyLeft(info, isOurs);
+    if (!isOurs || leftBecause !== undefined) return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
+    return this.#readFacts(row, info, values);
+  }
+
+  async #readFacts(row: DeviceRow, info: DeviceInfo, { properties, timesMs }: DeviceValues): Promise<DeviceFacts> {
     this.#followReports(row, info);
     const asked = info.state === 'online' && !row.isAsking ? await this.#askVersion(info) : undefined;
     const { all, isPartial } = await this.#recall(row);
@@ -77,7 +75,7 @@ export class DeviceContact {
     const progress = [...all.flatMap((one) => one.progress ?? []), ...(reported ? [{ ...reported, atMs }] : [])];
     return {
       isOnline: info.state === 'online' || row.isAsking,
-      hasVersion: this.isWanted(asked ?? own?.version ?? findText(properties[settings.property])),
+      hasVersion: this.isWanted(asked ?? own?.version ?? findText(properties[this.#deps.settings().property])),
       progress: progress.toSorted((left, right) => left.atMs - right.atMs),
       isPartial,
     };
@@ -144,8 +142,9 @@ export class DeviceContact {
     const { protocol, property } = this.#deps.settings();
     const send = this.sender(device);
     try {
-      if (protocol === 'json' && edge !== undefined)
+      if (protocol === 'json' && edge !== undefined) {
         return findText(readField(await send('read', [property]), property));
+      }
       return findText(await this.dialect.askVersion?.(send));
     } catch {
       this.#deps.count('version-unanswered');

@@ -70,8 +70,9 @@ export class LeaderAnswers {
     if (device === undefined) await this.#visit(rollout, (row) => machine.retry(row));
     else {
       const row = machine.rows.find(device);
-      if (row?.state !== 'failed')
+      if (row?.state !== 'failed') {
         throw new ClusterError('not-found', `${device} has not failed in this rollout`, { ran: false });
+      }
       machine.retry(row);
     }
     return this.#store(rollout);

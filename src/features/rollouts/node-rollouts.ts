@@ -94,7 +94,7 @@ export class NodeRollouts {
       try {
         await this.#lead();
       } catch (error) {
-        if (signal.aborted || readField(error, 'code') === 'stopped') return;
+        if (this.#stopped.signal.aborted || readField(error, 'code') === 'stopped') return;
         this.#count('lead-lost');
         faults.warn('this node has stopped leading the rollouts; check the registry', election, { error });
         failures = clock.now() - begunAt > pauses.backoffMaxMs ? 0 : failures + 1;

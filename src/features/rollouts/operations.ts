@@ -186,6 +186,7 @@ function checkEnd(last: RolloutStatus | undefined): void {
     throw new ClusterError('link-lost', 'the node that served the watch has stopped');
   }
   if (last.state !== 'done') throw new ClusterError('remote', `the rollout is ${last.state}`);
-  if (last.devices.failed > 0)
+  if (last.devices.failed > 0) {
     throw new ClusterError('remote', `${last.devices.failed} of ${last.total} devices have failed`);
+  }
 }

@@ -269,19 +269,21 @@ export class RolloutLeader {
   /** One list at a time, however many rollouts there are. */
   async #listDevices(): Promise<void> {
     this.#isListing = true;
-    for (const rollout of this.rollouts) {
-      if (!rollout.isListDue || !this.isLeading) continue;
-      const { name, product } = rollout.settings;
-      try {
-        const hasMore = await rollout.list(countRoom(name, this.#all));
-        if (hasMore) for (const other of this.#byProduct.get(product) ?? []) if (other !== rollout) other.listSoon();
-      } catch (error) {
-        rollout.listSoon();
-        if (this.isLeading)
-          this.#faults.warn('a rollout cannot list its devices; it tries again', name, { rollout: name, error });
-      }
-      this.wake();
-    }
+    for (const rollout of this.rollouts) if (rollout.isListDue && this.isLeading) await this.#list(rollout);
     this.#isListing = false;
+  }
+
+  async #list(rollout: LedRollout): Promise<void> {
+    const { name, product } = rollout.settings;
+    try {
+      const hasMore = await rollout.list(countRoom(name, this.#all));
+      // Older rollouts may have to give up the new devices.
+      const others = hasMore ? (this.#byProduct.get(product) ?? []) : [];
+      for (const other of others) if (other !== rollout) other.listSoon();
+    } catch (error) {
+      rollout.listSoon();
+      if (!this.#isOver) this.#faults.warn('a rollout cannot list its devices; it tries again', name, { name, error });
+    }
+    this.wake();
   }
 }

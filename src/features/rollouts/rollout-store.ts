@@ -77,10 +77,12 @@ export class RolloutStore {
 
 function* toWrites(changes: readonly RolloutChanges[]): Generator<RegistryWrite> {
   for (const { id, head, rows, pages } of changes) {
-    if (head !== undefined)
+    if (head !== undefined) {
       yield { type: 'put', path: `${root}/heads/${id}`, value: JSON.stringify({ ...head, format }) };
-    for (const page of pages)
+    }
+    for (const page of pages) {
       yield { type: 'put', path: pagePath(id, page), value: JSON.stringify(rows.readPage(page)) };
+    }
   }
 }
 

@@ -14,8 +14,9 @@ describe('the operations of rollouts', function operations() {
   // The operator and both tenants have a device and a rollout of the same name. Only zeta has no file.
   before(async () => {
     site = await TenantSite.start();
-    for (const name of ['lamp.bin', 'tenant--acme.lamp.bin'])
+    for (const name of ['lamp.bin', 'tenant--acme.lamp.bin']) {
       await site.loading(site.node.files.put(name, textToBytes(name)));
+    }
     await site.apply('root', `{ kind: account, name: north, key: ${key}, manage: [devices], devices: [site=north] }`);
     for (const user of ['root', 'admin@acme', 'admin@zeta']) {
       const client = await site.connect(user, 'l1');
@@ -50,8 +51,9 @@ describe('the operations of rollouts', function operations() {
       await site.read('admin@acme', 'rollouts/status?name=two'),
       String(await site.follow('admin@acme', 'rollouts/live?name=two')),
     ];
-    for (const action of ['pause', 'resume', 'retry', 'cancel'])
+    for (const action of ['pause', 'resume', 'retry', 'cancel']) {
       texts.push(await site.read('admin@acme', `rollouts/${action}`, { name: 'two' }));
+    }
     for (const text of texts) assert.deepEqual(text.match(/of-\w+|tenant--/g), ['of-acme'], text);
     assert.match(
       await site.read('admin@acme', 'rollouts/devices?name=two'),
@@ -67,8 +69,9 @@ describe('the operations of rollouts', function operations() {
   });
 
   it('let an account with some devices see and steer only a rollout within them', async () => {
-    for (const id of ['n1', 'n2'])
+    for (const id of ['n1', 'n2']) {
       await site.read('root', 'devices/put', { device: `lamp/${id}`, entry: { labels: { site: 'north' } } });
+    }
     await site.apply('root', rollout('name: north, version: "2", labels: { site: north }'));
     await site.read('root', 'devices/put', { device: 'lamp/n2', entry: { labels: { site: 'south' } } });
     assert.deepEqual((await site.read('north', 'rollouts')).match(/"name":"\w+"/g), ['"name":"north"']);

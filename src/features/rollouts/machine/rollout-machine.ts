@@ -154,8 +154,9 @@ export class RolloutMachine {
     const isOurs = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
     if (!isOpen(row) || !isOurs || (version ?? this.#head.settings.version) !== this.#head.settings.version) return;
     if (state === 'failed') this.#end(row, 'failed', error ?? 'the device gave no reason');
-    else if (state === 'installing' || row.state !== 'installing')
+    else if (state === 'installing' || row.state !== 'installing') {
       this.rows.change(row, { state, has: 'yes', percent });
+    }
   }
 
   /** Without facts, the look has failed. */
@@ -308,17 +309,23 @@ export class RolloutMachine {
 
   #onOpenLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
     const nowMs = this.#world.nowMs();
-    for (const progress of facts?.progress ?? []) {
+    if (facts === undefined) return this.#planLook(row, nowMs);
+    for (const progress of facts.progress) {
       if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
     }
     if (!isOpen(row)) return;
-    if (facts !== undefined && nowMs >= row.deadlineMs && !row.hasReturned) {
+    if (nowMs >= row.deadlineMs && !row.hasReturned) {
       const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
       return this.#end(row, 'failed', reason);
     }
-    if (facts?.isOnline === false) row.quietSinceMs = nowMs;
-    const isQuiet = facts?.isOnline === true && facts.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
-    if (isQuiet && row.sends < sendsMax && this.maySend(row)) return this.#order(row, nowMs);
+    if (!facts.isOnline) row.quietSinceMs = nowMs;
+    const isQuiet = facts.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
+    if (isQuiet && row.sends < sendsMax && this.maySend(row)) this.#order(row, nowMs);
+    else this.#planLook(row, nowMs);
+  }
+
+  #planLook(row: DeviceRow, nowMs: number): void {
+    // Its return has planned one already.
     if (row.hasReturned) return;
     const pauseMs = retryDelayMs(lookPauses, row.pauses);
     const timesMs = [nowMs + pauseMs, row.deadlineMs, row.has === 'yes' ? 0 : row.quietSinceMs + quietMs];

@@ -42,8 +42,9 @@ export class RolloutChecker {
     for (const [other, sinceMs] of this.#openSinceMs) if (nowMs >= sinceMs + timeoutMs) this.#openSinceMs.delete(other);
     this.#ids.set(device, id);
     const { size } = this.#openSinceMs.set(device, nowMs);
-    if (size > atOnce && size > this.openMax)
+    if (size > atOnce && size > this.openMax) {
       this.faults.push(`${size} devices had an order at once, with a limit of ${atOnce}`);
+    }
     this.openMax = Math.max(this.openMax, size);
   }
 
@@ -67,19 +68,23 @@ export class RolloutChecker {
     if (rows.length > states.size) this.faults.push('a device is listed twice');
     for (const [device, truth] of truths) {
       const shown = states.get(device) ?? 'missing';
-      if (truth === 'had' && this.#ids.has(device))
+      if (truth === 'had' && this.#ids.has(device)) {
         this.faults.push(`${device} got an order for a version that it had`);
+      }
       if (truth !== 'had' && !this.#ids.has(device)) this.faults.push(`${device} was forgotten`);
-      else if (shown !== (truth === 'failed' ? 'failed' : 'done'))
+      else if (shown !== (truth === 'failed' ? 'failed' : 'done')) {
         this.faults.push(`${device} is ${shown}, but its truth is ${truth}`);
+      }
     }
   }
 
   /** For a rollout in which too many devices fail. */
   checkHalted({ state, wave }: Pick<RolloutStatus, 'state' | 'wave'>, firstWave: number): void {
-    if (state !== 'halted' || wave !== 1)
+    if (state !== 'halted' || wave !== 1) {
       this.faults.push(`the rollout is ${state} in wave ${wave}, and not halted in the first`);
-    if (this.ordered > firstWave)
+    }
+    if (this.ordered > firstWave) {
       this.faults.push(`${this.ordered} devices got an order, but the first wave has ${firstWave}`);
+    }
   }
 }

@@ -24,7 +24,7 @@ export const rolloutScenario: SimScenario = {
   name: 'rollouts',
   summary:
     'a rollout loses its leader twice: no device is forgotten, no order follows progress, the limit holds, failures halt it',
-  weight: 5,
+  weight: 25,
   run: (seed) =>
     runRollout(seed, { devices: 50, atOnce: 8, firstWave: seed % 3 === 0 ? 44 : 5, isBadFirmware: seed % 3 === 0 }),
 };
@@ -38,7 +38,7 @@ const names = ['n1', 'n2', 'n3'];
 const timeoutMs = 90_000;
 /** The leader starts the time of an order before the device has it, and the clocks of the nodes differ. */
 const deadlineSlackMs = 2000;
-const patienceMs = 3_600_000;
+const patienceMs = 600_000;
 
 class RolloutRun {
   readonly #plan: RolloutPlan;
@@ -78,7 +78,7 @@ class RolloutRun {
     const had = new Set(this.#devices.filter(({ version }) => version === '2'));
     await this.#apply();
     for (let kill = 0; kill < 2; kill += 1) {
-      await this.#killLeader(this.#random.below(Math.ceil((isBadFirmware ? firstWave / 4 : devices) / 3)));
+      await this.#killLeader(this.#random.below(Math.ceil((isBadFirmware ? firstWave / 2 : devices) / 5)));
     }
     await this.#await(
       ({ state, devices: counts }) => state !== 'running' || counts.done + counts.failed >= devices - absent.length,
@@ -109,7 +109,7 @@ class RolloutRun {
     const odd = ['slow', 'slow', 'slow', 'slow', 'fails', 'refuses', 'hangs', 'deaf'] as const;
     const habits = Array.from({ length: devices }, (_, index): UpdateHabit => {
       if (isBadFirmware) return index % 5 === 0 ? 'fails' : 'quick';
-      return odd[index % Math.ceil(Math.sqrt(8 * devices))] ?? 'quick';
+      return odd[index % Math.min(devices, 250)] ?? 'quick';
     });
     const absent: UpdatingDevice[] = [];
     shuffle(this.#random, habits);
@@ -139,9 +139,11 @@ class RolloutRun {
   async #killLeader(afterOrders: number): Promise<void> {
     const [cluster, checker] = [this.#cluster, this.#checker];
     const { node, state } = await this.#status();
-    const count = checker.ordered + afterOrders;
+    const { devices, isBadFirmware } = this.#plan;
+    // Some devices are absent, or need no order. A halt can come first too.
+    const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
     if (state === 'running')
-      await cluster.simulator.runUntil(() => checker.ordered > count, this.#plan.isBadFirmware ? 60_000 : patienceMs);
+      await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : patienceMs);
     const how = pickRandom(this.#random, ['reset', 'silent', 'power'] as const);
     addCount(this.#counts, how);
     this.#up.delete(node);
@@ -158,8 +160,9 @@ class RolloutRun {
   }
 
   async #await(holds: (status: RolloutStatus) => boolean): Promise<void> {
-    for (let waitedMs = 0; waitedMs < patienceMs && !holds(await this.#status()); waitedMs += 5000)
+    for (let waitedMs = 0; waitedMs < patienceMs && !holds(await this.#status()); waitedMs += 5000) {
       await this.#cluster.pass(5000);
+    }
   }
 
   #status(): Promise<RolloutStatus> {

@@ -49,8 +49,9 @@ class Bench {
     this.nowMs += durationMs;
     for (let idle = 0; idle < 2;) {
       const looks = machine.step();
-      for (const row of looks)
+      for (const row of looks) {
         machine.onLook(row, this.facts && { isOnline: true, hasVersion: false, progress: [], ...this.facts });
+      }
       for (const row of machine.takeOrders()) {
         sent.push(row);
         machine.onSent(row, this.outcome);
