@@ -142,6 +142,23 @@ describe('features/rollouts/rollout-leader', function leader() {
     assert.deepEqual([[...new Set(seen)], await ask('a')], [['absent', 'ordered', 'done'], undefined]);
   });
 
+  it('sends no order that it could not store, and leaves it to the next leader @slow', async () => {
+    const site = await RolloutSite.start(['a', 'b']);
+    const { plant } = site;
+    await plant.settle(plant.node('a').devices.put('lamp/a'));
+    await site.apply({}, 1000);
+    const { node } = await site.status();
+    const device = site.device('a').connect();
+    plant.registry.cutOff(node);
+    await plant.pass(5000);
+    assert.equal(device.orders.length, 0);
+    await plant.pass(15_000);
+    plant.registry.reconnect(node);
+    await plant.pass(3000);
+    assert.deepEqual([device.orders.length, await site.show()], [1, ['done', 'a done']]);
+    assert.notEqual((await site.status()).node, node);
+  });
+
   it('names each mistake of a document @slow', async () => {
     const site = await RolloutSite.start();
     for (const [fields, message] of [
