@@ -6,7 +6,7 @@ const plan = { devices, atOnce: Math.ceil(devices / 20), firstWave: Math.ceil(de
 
 for (const isBadFirmware of [false, true]) {
   const before = process.cpuUsage();
-  const { faults, counts } = await runRollout(2, { ...plan, isBadFirmware });
+  const { faults, counts } = await runRollout(1, { ...plan, isBadFirmware });
   const { user, system } = process.cpuUsage(before);
   const { done, failed, ordered, repeats, openMax } = counts;
   const name = `${devices} devices, ${isBadFirmware ? 'a fifth fail' : 'good firmware'}`;

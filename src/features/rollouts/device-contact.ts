@@ -26,6 +26,8 @@ export interface ContactDeps {
 }
 
 const [orderMs, questionMs] = [10_000, 3000];
+/** The clock of another node may be behind by this much. */
+const clockSlackMs = 5000;
 
 /** Says whether the filter of a rollout selects a device of its product. Labels count as they do in rights. */
 export function isSelected(
@@ -69,13 +71,16 @@ export class DeviceContact {
     this.#followReports(row, info);
     const asked = info.state === 'online' && !row.isAsking ? await this.#askVersion(info) : undefined;
     const { all, isPartial } = await this.#recall(row);
-    const [own] = all;
+    const latest = asked ?? all[0]?.version ?? findText(properties[this.#deps.settings().property]);
+    const sinceMs = isOpen(row) ? row.orderedMs - clockSlackMs : Infinity;
+    const noted = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
+    const versions = [latest, ...noted.map(({ version }) => version)];
     const reported = this.dialect.progress?.read(properties);
     const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
     const progress = [...all.flatMap((one) => one.progress ?? []), ...(reported ? [{ ...reported, atMs }] : [])];
     return {
       isOnline: info.state === 'online' || row.isAsking,
-      hasVersion: this.isWanted(asked ?? own?.version ?? findText(properties[this.#deps.settings().property])),
+      hasVersion: versions.some((version) => this.isWanted(version)),
       progress: progress.toSorted((left, right) => left.atMs - right.atMs),
       isPartial,
     };
@@ -152,11 +157,11 @@ export class DeviceContact {
     }
   }
 
-  /** What this node has heard comes first. Before an order is repeated, all nodes are asked. */
+  /** What this node has heard comes first. All nodes are asked about a device with an open order. */
   async #recall(row: DeviceRow): Promise<{ readonly all: readonly Heard[]; readonly isPartial: boolean }> {
     const { host, heard } = this.#deps;
     const { device } = row;
-    if (!isOpen(row) || row.has === 'yes') return { all: [heard.find(device)], isPartial: false };
+    if (!isOpen(row)) return { all: [heard.find(device)], isPartial: false };
     const { answers, missing } = await askEach(host.rpc, memberWires.heard, { device }, {});
     return { all: [heard.find(device), ...answers.map(({ answer }) => answer)], isPartial: missing.length > 0 };
   }

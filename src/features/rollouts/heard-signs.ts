@@ -2,18 +2,21 @@ import type { BusEvent } from '../../cluster/bus/api.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { readField } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 import { busRootOf, findTenant, toOwnName } from '../../core/tenant-names.js';
 import { segmentToText, topicSegment } from '../../core/topic.js';
 import type { HostNode } from '../../host/host-node.js';
 import { findName } from '../devices/api/device-names.js';
-import { dialects } from './firmware-dialects.js';
+import { dialects, findText } from './firmware-dialects.js';
 import type { NotedProgress, Sign } from './machine/device-signs.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 
-/** The last things that the events of a device have said. */
+/** The last things that a device has said. */
 export interface Heard {
   readonly version?: string | undefined;
   readonly progress?: NotedProgress | undefined;
+  /** The last report of a wanted version that has arrived at this node. */
+  readonly reported?: { readonly version: string; readonly atMs: number } | undefined;
 }
 
 /** An event of a device about its firmware. */
@@ -31,7 +34,10 @@ interface Source {
 
 const [devicesMax, tenantDevicesMax] = [20_000, 2000];
 
-/** Every node notes the firmware events of all devices. So the next leader knows what devices have said while nobody led. */
+/**
+ * Every node notes the firmware events of all devices, so the next leader knows what they have said while nobody led. It also notes the new version in
+ * the reports of its own devices, because the directory can lose latest values with a node.
+ */
 export class HeardSigns {
   readonly #node: HostNode;
   readonly #sources = new Map<string, Source>();
@@ -48,7 +54,7 @@ export class HeardSigns {
 
   /** Notes the events of a product until all its listeners have gone. */
   listen(settings: RolloutSettings, listener: (event: SignEvent) => void = () => undefined): Unlisten {
-    const key = `${settings.protocol} ${settings.product}`;
+    const key = JSON.stringify([settings.protocol, settings.product, settings.property, settings.version]);
     const source = this.#sources.get(key) ?? this.#open(settings);
     const unlisten = source.listeners.add(listener);
     this.#sources.set(key, source);
@@ -61,40 +67,45 @@ export class HeardSigns {
     };
   }
 
-  #open({ product, protocol }: RolloutSettings): Source {
-    const { events } = dialects[protocol];
+  #open({ product, protocol, property, version }: RolloutSettings): Source {
+    const { bus, parts } = this.#node;
     const listeners = new Listeners<SignEvent>();
-    const tenant = findTenant(product);
-    // The devices of an edge with a prefix have it before their topics and their ids.
-    const roots = tenant === undefined ? ['', '/{edge}'] : [busRootOf(tenant)];
-    const subscriptions = Object.entries(events).map(([name, read]) => {
-      const topic = `/device/${topicSegment(toOwnName(product))}/{id}/message/event/${name}`;
-      const onEvent = ({ captures: { edge, id = '' }, value }: BusEvent): void => {
-        const device = findName({
-          product,
-          id: edge === undefined ? segmentToText(id) : `${edge}/${segmentToText(id)}`,
-        });
+    const subscriptions = Object.entries(dialects[protocol].events).map(([name, read]) =>
+      bus.subscribe(toPatterns(product, `event/${name}`), (event) => {
+        const device = findDevice(product, event);
         if (device === undefined) return;
-        const data = readField(value, 'data');
+        const data = readField(event.value, 'data');
         const sign = read(data);
-        this.#note(device, sign);
+        const progress = sign.progress && { ...sign.progress, atMs: parts.clock.wallMs() };
+        // A part of a long text would keep all of it alive.
+        this.#note(device, structuredClone(withoutUndefined({ version: sign.version, progress })));
         listeners.tell({ device, name, data, sign });
-      };
-      return this.#node.bus.subscribe(
-        roots.map((root) => root + topic),
-        onEvent,
-      );
-    });
+      }),
+    );
+    const onReport = (event: BusEvent): void => {
+      if (findText(readField(readField(event.value, 'properties'), property)) !== version) return;
+      const device = findDevice(product, event);
+      if (device !== undefined) this.#note(device, { reported: { version, atMs: parts.clock.wallMs() } });
+    };
+    subscriptions.push(bus.subscribe(toPatterns(product, 'property/report'), onReport, { broker: false }));
     return { listeners, stop: () => subscriptions.forEach((subscription) => subscription.stop()) };
   }
 
-  #note(device: string, { version, progress }: Sign): void {
+  #note(device: string, news: Heard): void {
     const tenant = findTenant(device);
     const heard = this.#heard.get(tenant) ?? new BoundedMap(tenant === undefined ? devicesMax : tenantDevicesMax);
-    const before = heard.get(device);
-    const noted = progress && { ...progress, atMs: this.#node.parts.clock.wallMs() };
-    // A part of a long text would keep all of it alive.
-    heard.set(device, structuredClone({ version: version ?? before?.version, progress: noted ?? before?.progress }));
+    heard.set(device, { ...heard.get(device), ...news });
     this.#heard.set(tenant, heard);
   }
+}
+
+/** The devices of an edge with a prefix have it before their topics and their ids. */
+function toPatterns(product: string, message: string): readonly string[] {
+  const tenant = findTenant(product);
+  const roots = tenant === undefined ? ['', '/{edge}'] : [busRootOf(tenant)];
+  return roots.map((root) => `${root}/device/${topicSegment(toOwnName(product))}/{id}/message/${message}`);
+}
+
+function findDevice(product: string, { captures: { edge, id = '' } }: BusEvent): string | undefined {
+  return findName({ product, id: edge === undefined ? segmentToText(id) : `${edge}/${segmentToText(id)}` });
 }

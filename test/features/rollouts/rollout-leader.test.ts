@@ -159,6 +159,24 @@ describe('features/rollouts/rollout-leader', function leader() {
     assert.notEqual((await site.status()).node, node);
   });
 
+  it('finds a version that was reported while nobody led, although the directory has lost it @slow', async () => {
+    const site = await RolloutSite.start(['a', 'b']);
+    const { plant } = site;
+    const device = site.device('a', 'hangs').connect();
+    await site.apply();
+    for (const name of ['a', 'b']) {
+      plant.registry.cutOff(name);
+      plant.node(name).devices.read = async () => ({ properties: {}, timesMs: {} });
+    }
+    await plant.pass(12_000);
+    device.version = '2';
+    device.connect('b');
+    await plant.pass(1000);
+    plant.registry.reconnect('a');
+    await plant.pass(15_000);
+    assert.deepEqual(await site.show(), ['done', 'a done']);
+  });
+
   it('names each mistake of a document @slow', async () => {
     const site = await RolloutSite.start();
     for (const [fields, message] of [
