@@ -1,0 +1,141 @@
+import type { Clock } from '../../../core/clock.js';
+import { textToBytes } from '../../../core/text.js';
+import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
+import { type ClientMessage, serverCodeToText } from '../../../io/mqtt/machine/client/client-packets.js';
+import { noProperties, type PublishPacket } from '../../../io/mqtt/machine/packets.js';
+import type { Connection } from '../../../io/transport/connections.js';
+
+/** How a device logs in, and what it subscribes to first. */
+export interface LinkLogin {
+  readonly name: string;
+  readonly password: string | undefined;
+  readonly filters: readonly string[];
+}
+
+/** What happens on a link. After `onLost` or `end`, only `onClosed` follows. */
+export interface LinkOwner {
+  onReady(): void;
+  onMessage(topic: string, payload: Uint8Array): void;
+  onConfirmed(mark: object): void;
+  onDropped(why: string): void;
+  onLost(why: string, isLoginRefused: boolean): void;
+  onClosed(): void;
+}
+
+const limits = { answerMs: 30_000, inFlightMax: 100, packetBytesMax: 2 * 1024 * 1024 };
+/** More messages for a slow broker are dropped. */
+const waitingMax = 100;
+const bufferedBytesMax = 256 * 1024;
+const filterFlags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+const loginRefusals = [0x86, 0x87].map((code) => `connection: ${serverCodeToText(code)}`);
+
+type Mark = object | undefined;
+
+/** One MQTT 5 connection of a simulated device. */
+export class DeviceLink implements ClientOwner<Mark> {
+  readonly #clock: Clock;
+  readonly #connection: Connection;
+  readonly #client: ClientConnection<Mark>;
+  readonly #filters: readonly string[];
+  readonly #owner: LinkOwner;
+  readonly #waiting: (readonly [ClientMessage, Mark])[] = [];
+  #state: 'connecting' | 'ready' | 'ended' = 'connecting';
+  /** A broker may send a kept command before it confirms the filter. */
+  #early: (readonly [string, Uint8Array])[] | undefined;
+
+  constructor(clock: Clock, connection: Connection, { name, password, filters }: LinkLogin, owner: LinkOwner) {
+    this.#clock = clock;
+    this.#connection = connection;
+    this.#filters = filters;
+    this.#owner = owner;
+    const session = { level: 5, clientId: name, cleanStart: true, keepAlive: 60, will: undefined } as const;
+    const [user, bytes] = password === undefined ? [] : [name, textToBytes(password)];
+    const login = { ...session, user, password: bytes, properties: noProperties };
+    this.#client = new ClientConnection(clock, connection, { ...limits, login }, this);
+  }
+
+  start(): void {
+    this.#client.start();
+  }
+
+  subscribe(filters: readonly string[]): void {
+    this.#client.machine.subscribe(
+      this.#clock.now(),
+      filters.map((filter) => ({ filter, ...filterFlags })),
+    );
+  }
+
+  /** It is sent by `proceed`. */
+  publish(topic: string, json: string, qos: 0 | 1, mark: Mark): void {
+    if (this.#waiting.length >= waitingMax) this.#owner.onDropped('the broker is too slow');
+    else this.#waiting.push([{ topic, payload: textToBytes(json), qos, retain: false }, mark]);
+  }
+
+  /** Says good-bye. */
+  end(): void {
+    if (this.#state === 'ended') return;
+    const wasReady = this.#state === 'ready';
+    this.proceed();
+    this.#state = 'ended';
+    this.#client.machine.disconnect();
+    if (wasReady) this.#client.end();
+    else this.#client.destroy();
+  }
+
+  connected(): void {
+    this.subscribe(this.#filters);
+  }
+
+  subscribed(_packetId: number, codes: readonly number[]): void {
+    const refusal = codes.find((code) => code >= 0x80);
+    const why = refusal === undefined ? undefined : `the broker refuses a filter: ${serverCodeToText(refusal)}`;
+    if (this.#state !== 'connecting') return why === undefined ? undefined : this.#owner.onDropped(why);
+    if (why !== undefined) return this.failed('refused', why);
+    this.#state = 'ready';
+    this.#owner.onReady();
+    for (const [topic, payload] of this.#early?.splice(0) ?? []) this.#owner.onMessage(topic, payload);
+    return undefined;
+  }
+
+  message(packet: PublishPacket): void {
+    this.#client.machine.acknowledge(packet);
+    if (this.#state === 'ready') this.#owner.onMessage(packet.topic, packet.payload);
+    else if ((this.#early ??= []).length < waitingMax) this.#early.push([packet.topic, new Uint8Array(packet.payload)]);
+  }
+
+  skipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void {
+    this.#client.machine.acknowledge(packet);
+    this.#owner.onDropped('a message to the device is too large');
+  }
+
+  published(mark: Mark, code: number): void {
+    if (code >= 0x80) this.#owner.onDropped(`the broker refuses a message: ${serverCodeToText(code)}`);
+    else if (mark !== undefined) this.#owner.onConfirmed(mark);
+  }
+
+  failed(_kind: string, reason: string): void {
+    if (this.#state === 'ended') return;
+    this.#state = 'ended';
+    this.#client.destroy();
+    this.#owner.onLost(
+      reason,
+      loginRefusals.some((text) => reason.endsWith(text)),
+    );
+  }
+
+  proceed(): void {
+    if (this.#state === 'ended') return;
+    const { machine } = this.#client;
+    while (machine.room > 0 && this.#connection.bufferedBytes < bufferedBytesMax) {
+      const next = this.#waiting.shift();
+      if (next === undefined) break;
+      machine.publish(this.#clock.now(), next[0], next[1]);
+    }
+    this.#client.flush();
+  }
+
+  onClosed(): void {
+    this.failed('closed', 'the broker has closed the connection');
+    this.#owner.onClosed();
+  }
+}

@@ -1,0 +1,51 @@
+/** What the devices of a simulation are doing, and have done since the start. */
+export interface SimulationStats {
+  readonly devices: number;
+  readonly online: number;
+  /** Logins that led to `online`. */
+  readonly connects: number;
+  /** Connections that failed or were lost. */
+  readonly problems: number;
+  readonly provisioned: number;
+  readonly reports: number;
+  readonly events: number;
+  /** Commands that were carried out, without `write` and `firmware`. */
+  readonly commands: number;
+  readonly writes: number;
+  /** Commands and writes that got an error as reply. */
+  readonly refusals: number;
+  /** Messages that the broker has refused, or that found no room because it was slow. */
+  readonly dropped: number;
+  /** Devices that download or install now, and the most that did so at one time. */
+  readonly updating: number;
+  readonly updatingMax: number;
+  readonly updated: number;
+  readonly updatesFailed: number;
+  readonly repeatedOrders: number;
+  readonly downloadedBytes: number;
+  /** The reason of the last problem, dropped message or failed update. */
+  readonly lastProblem?: string;
+}
+
+/** One simulated device, as it is now. */
+export interface SimulatedDevice {
+  readonly isOnline: boolean;
+  /** It belongs to the share that fails. */
+  readonly isFailing: boolean;
+  readonly values: Readonly<Record<string, unknown>>;
+}
+
+/** Running simulated devices. They keep the process alive until `stop`. */
+export interface DeviceSimulation {
+  readonly ids: readonly string[];
+  stats(): SimulationStats;
+  find(id: string): SimulatedDevice | undefined;
+  /** Resolves when all devices are online. Rejects with `deadline-exceeded` and the last problem, or with the error that has stopped the devices. */
+  online(options?: {
+    /** @defaultValue one minute more than `rate` needs */ readonly timeoutMs?: number;
+  }): Promise<void>;
+  /** Resolves after `stop`. Rejects if the devices stop by themselves: the process has no more files or ports, or your code has thrown. */
+  ended(): Promise<void>;
+  /** Disconnects all devices. Idempotent. */
+  stop(): Promise<void>;
+}

@@ -1,0 +1,95 @@
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { every } from '../../../core/time/every.js';
+import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import type { ConnectTls } from '../../../io/tls/tls-options.js';
+
+/** One request for the rest of a file. */
+export interface Download {
+  readonly url: string;
+  readonly offset: number;
+  onBytes(offset: number, bytes: Uint8Array): void;
+  /** The last call, unless the download was cancelled. */
+  onEnd(error?: unknown): void;
+}
+
+/** A download ends if a whole period of this length passes without a byte. */
+const silentMs = 30_000;
+
+/** The downloads of all devices. Each takes an open file, so those above a limit wait. */
+export class HttpDownloads {
+  readonly #clock: Clock;
+  readonly #tls: ConnectTls;
+  readonly #runningMax: number;
+  readonly #client = new HttpClient({ answerBytesMax: 0 });
+  readonly #waiting = new Set<Download>();
+  readonly #running = new Map<Download, AbortController>();
+
+  constructor(clock: Clock, tls: ConnectTls, runningMax: number) {
+    this.#clock = clock;
+    this.#tls = tls;
+    this.#runningMax = runningMax;
+  }
+
+  add(download: Download): void {
+    this.#waiting.add(download);
+    this.#proceed();
+  }
+
+  cancel(download: Download): void {
+    this.#waiting.delete(download);
+    this.#running.get(download)?.abort();
+    if (this.#running.delete(download)) this.#proceed();
+  }
+
+  stop(): void {
+    this.#waiting.clear();
+    for (const download of this.#running.keys()) this.cancel(download);
+    this.#client.close();
+  }
+
+  #proceed(): void {
+    for (const download of this.#waiting) {
+      if (this.#running.size >= this.#runningMax) return;
+      const abort = new AbortController();
+      this.#waiting.delete(download);
+      this.#running.set(download, abort);
+      const end = (error?: unknown): void => {
+        if (!this.#running.has(download)) return;
+        const cause: unknown = abort.signal.aborted ? abort.signal.reason : error;
+        this.cancel(download);
+        download.onEnd(cause);
+      };
+      void this.#read(download, abort).then(end, end);
+    }
+  }
+
+  async #read(download: Download, abort: AbortController): Promise<void> {
+    const { url, offset } = download;
+    let [at, checkedAt] = [offset, offset];
+    const endWatch = every(this.#clock, silentMs, () => {
+      if (at === checkedAt) abort.abort(new ClusterError('deadline-exceeded', `no byte for ${silentMs / 1000} s`));
+      checkedAt = at;
+    });
+    try {
+      const headers = { 'accept-encoding': 'identity', ...(offset > 0 && { range: `bytes=${offset}-` }) };
+      const request = { ...urlToRequest(url, headers, this.#tls), method: 'GET', signal: abort.signal };
+      const response = await this.#client.stream(request);
+      const { statusCode = 0 } = response;
+      if (statusCode !== 200 && statusCode !== 206) {
+        response.destroy();
+        throw new ClusterError('rejected', `the server answers with status ${statusCode}`);
+      }
+      // A server without ranges sends the whole file.
+      if (statusCode === 200) at = 0;
+      const pieces: AsyncIterable<Uint8Array> = response;
+      for await (const bytes of pieces) {
+        if (abort.signal.aborted) return;
+        download.onBytes(at, bytes);
+        at += bytes.length;
+      }
+    } finally {
+      endWatch();
+    }
+  }
+}

@@ -1,0 +1,310 @@
+import { readField } from '../../../../core/errors.js';
+import { toJson } from '../../../../core/plain-json.js';
+import { drawUnit, type Random } from '../../../../core/random.js';
+import { bytesToText } from '../../../../core/text.js';
+import { retryDelayMs } from '../../../../core/time/backoff.js';
+import type { FirmwareOrder } from '../../api/device-services.js';
+import type { DeviceBehavior, DevicePlan, Moment, SimulatedEvent, SimulatedFailure } from './device-plan.js';
+import { DeviceUpdate, findOrder, type UpdateEffects, type UpdateProgress } from './device-update.js';
+import { DeviceValues, type Outcome } from './device-values.js';
+
+/** What makes one device differ from the others. */
+export interface DeviceTraits {
+  readonly id: string;
+  readonly password: string | undefined;
+  readonly fails: readonly SimulatedFailure[];
+  readonly random: Random;
+  readonly behavior?: DeviceBehavior | undefined;
+}
+
+/** What the driver does for a device. No effect calls the machine before it returns. */
+export interface DeviceEffects extends Pick<UpdateEffects, 'fetch' | 'endFetch'> {
+  /** Connects, logs in and subscribes. It leads to `connected` or `lost`. */
+  connect(password: string | undefined, filters: readonly string[]): void;
+  /** Ends the connection after its last messages. No `lost` follows. */
+  disconnect(): void;
+  subscribe(filter: string): void;
+  /** When the broker has acknowledged a message with a `mark`, the driver calls `confirmed`. */
+  publish(topic: string, json: string, qos: 0 | 1, mark?: object): void;
+  tell(event: SimulatedEvent): void;
+}
+
+const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
+/** The pauses begin again only after a connection that has lasted this long. So two clients with one name do not push each other out all the time. */
+const steadyMs = 10_000;
+const provisionAnswerMs = 30_000;
+const restartMs = 200;
+const failureText = 'simulated failure';
+
+/** One simulated device that speaks the JSON protocol. The driver calls `tick` at `nextMs`. */
+export class DeviceMachine {
+  /** `product/id`. */
+  readonly name: string;
+  readonly values: DeviceValues;
+  readonly #plan: DevicePlan;
+  readonly #traits: DeviceTraits;
+  /** Times have numbers of their own, so that a lost connection does not change the values. */
+  readonly #random: Random;
+  readonly #effects: DeviceEffects;
+  #state: 'waiting' | 'connecting' | 'provisioning' | 'online' = 'waiting';
+  #password: string | undefined;
+  #usesSecret: boolean;
+  #failures = 0;
+  #onlineSinceMs = Infinity;
+  /** The end of the pause, the deadline of provisioning, or the next report. */
+  #dueMs: number;
+  #eventMs = Infinity;
+  #hearsParts = false;
+  #update: DeviceUpdate | undefined;
+  /** The last progress, until the broker has acknowledged it. */
+  #unconfirmed: UpdateProgress | undefined;
+  #failure: UpdateProgress | undefined;
+
+  constructor(plan: DevicePlan, traits: DeviceTraits, at: Moment, effects: DeviceEffects) {
+    this.name = `${plan.product.name}/${traits.id}`;
+    this.values = new DeviceValues(plan, traits.random.fork('values'), at, traits.behavior);
+    this.#plan = plan;
+    this.#traits = traits;
+    this.#random = traits.random;
+    this.#effects = effects;
+    this.#password = traits.password;
+    this.#usesSecret = traits.password === undefined && plan.productSecret !== undefined;
+    this.#dueMs = at.nowMs;
+  }
+
+  get isOnline(): boolean {
+    return this.#state === 'online';
+  }
+
+  /** The driver gives it the bytes of a download by HTTP. */
+  get update(): DeviceUpdate | undefined {
+    return this.#update;
+  }
+
+  get nextMs(): number {
+    return Math.min(this.#dueMs, this.#eventMs, this.#update?.nextMs ?? Infinity);
+  }
+
+  tick(at: Moment): void {
+    const { nowMs } = at;
+    this.#update?.tick(nowMs);
+    if (nowMs >= this.#eventMs) this.#sendEvent(at);
+    if (nowMs < this.#dueMs) return;
+    if (this.#state === 'waiting') this.#connect();
+    else if (this.#state === 'provisioning') this.#giveUp(nowMs, 'provisioning got no answer');
+    else {
+      const { everyMs } = this.#plan;
+      // Reports that a busy process has missed are not made up for.
+      this.#dueMs += everyMs * (Math.floor((nowMs - this.#dueMs) / everyMs) + 1);
+      this.#report(at, false);
+    }
+  }
+
+  /** The broker has accepted the login and the filters. */
+  connected(at: Moment): void {
+    const { nowMs } = at;
+    if (this.#usesSecret) {
+      this.#state = 'provisioning';
+      this.#dueMs = nowMs + provisionAnswerMs;
+      return this.#say('ask/provision', { id: 'provision' });
+    }
+    const { everyMs, eventEveryMs, product } = this.#plan;
+    this.#state = 'online';
+    this.#onlineSinceMs = nowMs;
+    // Devices that connect together do not report together.
+    this.#dueMs = nowMs + everyMs * (1 - drawUnit(this.#random));
+    if (product.events !== undefined) this.#eventMs = nowMs + eventEveryMs * (1 - drawUnit(this.#random));
+    this.#effects.tell({ kind: 'online' });
+    this.#report(at, true);
+    if (this.#unconfirmed !== undefined) this.#sendProgress(this.#unconfirmed);
+    return this.#update?.resume(nowMs);
+  }
+
+  /** The connection has failed or ended. */
+  lost(nowMs: number, why: string, isLoginRefused = false): void {
+    if (nowMs - this.#onlineSinceMs >= steadyMs) this.#failures = 0;
+    // The cluster may have forgotten the device. If it has not, it refuses the secret, and the password is tried again.
+    if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
+      this.#usesSecret = !this.#usesSecret;
+    }
+    this.#effects.tell({ kind: 'problem', why });
+    this.#wait(nowMs + retryDelayMs(backoff, this.#failures, this.#random));
+    this.#failures += 1;
+  }
+
+  confirmed(mark: object): void {
+    if (mark === this.#unconfirmed) this.#unconfirmed = undefined;
+  }
+
+  /** A message from the broker. The payload is valid only during the call. */
+  receive(at: Moment, topic: string, payload: Uint8Array): void {
+    if (!topic.startsWith(`${this.name}/`)) return;
+    const [kind, name = '', offset] = topic.slice(this.name.length + 1).split('/');
+    if (kind === 'answer' && name === 'file' && offset !== undefined) {
+      if (/^\d+$/.test(offset)) this.#update?.receive(at.nowMs, Number(offset), payload);
+      return;
+    }
+    const body = findJson(payload);
+    const id = readField(body, 'id');
+    if (kind === 'command' && typeof id === 'string') this.#obey(at, id, name, readField(body, 'input'));
+    else if (kind === 'answer' && name === 'file') this.#update?.interrupt(at.nowMs, answerToError(body));
+    else if (kind === 'answer' && name === 'provision') this.#onProvision(at.nowMs, body);
+  }
+
+  #connect(): void {
+    this.#state = 'connecting';
+    this.#dueMs = Infinity;
+    if (this.#usesSecret) this.#effects.connect(this.#plan.productSecret, [`${this.name}/answer/provision`]);
+    else this.#effects.connect(this.#password, [`${this.name}/command/+`]);
+  }
+
+  #wait(untilMs: number): void {
+    if (this.#state === 'online') this.#effects.tell({ kind: 'offline' });
+    this.#state = 'waiting';
+    this.#dueMs = untilMs;
+    this.#eventMs = Infinity;
+    this.#onlineSinceMs = Infinity;
+    this.#hearsParts = false;
+  }
+
+  #giveUp(nowMs: number, why: string): void {
+    this.#effects.disconnect();
+    this.#usesSecret = this.#password === undefined;
+    this.lost(nowMs, why);
+  }
+
+  #restart(nowMs: number): void {
+    if (this.#state !== 'online') return;
+    this.#effects.disconnect();
+    this.#wait(nowMs + restartMs);
+  }
+
+  #onProvision(nowMs: number, body: unknown): void {
+    if (this.#state !== 'provisioning') return;
+    const password = readField(readField(body, 'output'), 'password');
+    if (typeof password !== 'string') return this.#giveUp(nowMs, `provisioning failed: ${answerToError(body)}`);
+    this.#password = password;
+    this.#usesSecret = false;
+    this.#failures = 0;
+    this.#effects.tell({ kind: 'provisioned', password });
+    this.#effects.disconnect();
+    return this.#wait(nowMs);
+  }
+
+  #obey(at: Moment, id: string, name: string, input: unknown): void {
+    const order = name === 'firmware' ? findOrder(input) : undefined;
+    if (order !== undefined) {
+      this.#say('reply', { id });
+      return this.#takeOrder(at, order);
+    }
+    const outcome = this.#run(name, input, at.wallMs);
+    this.#say('reply', { id, ...outcome });
+    if ('error' in outcome) return this.#effects.tell({ kind: 'refusal' });
+    this.#effects.tell({ kind: name === 'write' ? 'write' : 'command' });
+    const mayHaveChanged = name === 'write' || (name !== 'read' && this.#traits.behavior?.command !== undefined);
+    return mayHaveChanged ? this.#report(at, true) : undefined;
+  }
+
+  #run(name: string, input: unknown, wallMs: number): Outcome {
+    if (this.#traits.fails.includes(name === 'write' ? name : 'command')) return { error: failureText };
+    if (name === 'write') return this.values.write(input);
+    if (name === 'read') return this.values.read(input);
+    if (name === 'firmware' && this.#plan.product.commands?.[name] === undefined) {
+      return { error: 'an order has id, version, size and sha256' };
+    }
+    return this.values.run(name, input, wallMs);
+  }
+
+  #takeOrder(at: Moment, order: FirmwareOrder): void {
+    const [effects, known] = [this.#effects, this.#update];
+    const isRepeated = known?.order.id === order.id;
+    effects.tell({ kind: 'order', id: order.id, isRepeated });
+    if (isRepeated && !known.isEnded) known.order = order;
+    else if (isRepeated && this.#failure !== undefined) this.#sendProgress(this.#failure);
+    else {
+      if (known?.isEnded === false) {
+        known.end();
+        this.#unconfirmed = undefined;
+        effects.tell({ kind: 'replaced', id: known.order.id });
+      }
+      if (order.version === this.values.version) this.#report(at, true);
+      else this.#startUpdate(at.nowMs, order);
+    }
+  }
+
+  #startUpdate(nowMs: number, order: FirmwareOrder): void {
+    const effects = this.#effects;
+    const device = { plan: this.#plan, random: this.#random, isFailing: this.#traits.fails.includes('update') };
+    this.#failure = undefined;
+    this.#update = new DeviceUpdate(order, device, {
+      fetch: (url, offset) => effects.fetch(url, offset),
+      endFetch: () => effects.endFetch(),
+      askPart: (part) => this.#askPart(part),
+      progress: (progress) => {
+        this.#sendProgress(progress);
+        if (progress.state !== 'failed') return;
+        this.#failure = progress;
+        effects.tell({ kind: 'update-failed', id: order.id, why: progress.error });
+      },
+      installed: (atMs) => {
+        this.values.version = order.version;
+        this.#unconfirmed = undefined;
+        effects.tell({ kind: 'updated', id: order.id });
+        this.#restart(atMs);
+      },
+    });
+    effects.tell({ kind: 'updating', id: order.id });
+    this.#update.start(nowMs);
+  }
+
+  #askPart(part: object): boolean {
+    if (this.#state !== 'online') return false;
+    // Only now, because a gateway of an earlier release refuses this filter.
+    if (!this.#hearsParts) this.#effects.subscribe(`${this.name}/answer/#`);
+    this.#hearsParts = true;
+    this.#say('ask/file', part);
+    return true;
+  }
+
+  #sendProgress(progress: UpdateProgress): void {
+    this.#unconfirmed = progress;
+    if (this.#state === 'online') this.#effects.publish(`${this.name}/event/firmware`, toJson(progress), 1, progress);
+  }
+
+  #sendEvent({ nowMs, wallMs }: Moment): void {
+    this.#eventMs = nowMs + this.#plan.eventEveryMs;
+    const event = this.values.findEvent(wallMs);
+    if (event === undefined) return;
+    const json = event.data === undefined ? '' : toJson(event.data);
+    this.#effects.publish(`${this.name}/event/${event.name}`, json, this.#plan.qos);
+    this.#effects.tell({ kind: 'event' });
+  }
+
+  /** The cluster waits for a full report, so that one is acknowledged. */
+  #report(at: Moment, isFull: boolean): void {
+    const json = JSON.stringify(this.values.measure(at, isFull));
+    this.#effects.publish(`${this.name}/report`, json, isFull ? 1 : this.#plan.qos);
+    this.#effects.tell(reported);
+  }
+
+  #say(what: string, body: object): void {
+    this.#effects.publish(`${this.name}/${what}`, JSON.stringify(body), 1);
+  }
+}
+
+const reported: SimulatedEvent = { kind: 'report' };
+
+function findJson(payload: Uint8Array): unknown {
+  try {
+    return JSON.parse(bytesToText(payload));
+  } catch {
+    // Without an id there is nothing to reply to.
+    return undefined;
+  }
+}
+
+function answerToError(body: unknown): string {
+  const error = readField(body, 'error') ?? 'the answer cannot be read';
+  const text = readField(error, 'message') ?? error;
+  return (typeof text === 'string' ? text : toJson(text)).slice(0, 200);
+}

@@ -1,0 +1,56 @@
+import type { ProductModel } from '../../api/product.js';
+
+/** What a device of the failing share fails at: `update` does not install, `write` and `command` get an error as reply. */
+export type SimulatedFailure = 'update' | 'write' | 'command';
+
+/** Code of a program for one simulated device. */
+export interface DeviceBehavior {
+  /** Called before each report, with the time since the last call. The result replaces the values with these names. If it throws, all devices stop. */
+  measure?(elapsedMs: number): Readonly<Record<string, unknown>>;
+  /** Gets each command except `read`, `write` and `firmware`. It returns the output, or throws to refuse. The device then reports. */
+  command?(name: string, input: unknown): unknown;
+}
+
+/** Something that a simulated device did. */
+export type SimulatedEvent =
+  | { readonly kind: 'online' | 'offline' | 'report' | 'event' | 'command' | 'write' | 'refusal' }
+  | { readonly kind: 'provisioned'; readonly password: string }
+  /** `isRepeated`: the device has had an order with this id before. */
+  | { readonly kind: 'order'; readonly id: string; readonly isRepeated: boolean }
+  /** Each update that has begun ends once. `replaced`: another order has come. */
+  | { readonly kind: 'updating' | 'updated' | 'replaced'; readonly id: string }
+  | { readonly kind: 'update-failed'; readonly id: string; readonly why: string }
+  /** It could not connect, or has lost its connection. */
+  | { readonly kind: 'problem'; readonly why: string };
+
+/** A SHA-256 of bytes that come in pieces. */
+export interface RunningHash {
+  update(bytes: Uint8Array): unknown;
+  digest(encoding: 'hex'): string;
+}
+
+/** What all devices of a simulation share. */
+export interface DevicePlan {
+  readonly product: ProductModel;
+  readonly productSecret?: string | undefined;
+  readonly everyMs: number;
+  readonly eventEveryMs: number;
+  readonly qos: 0 | 1;
+  readonly firmware: string;
+  readonly firmwareProperty: string;
+  readonly download: 'auto' | 'mqtt' | 'skip';
+  readonly partBytes: number;
+  readonly installMs: number;
+  readonly createHash: () => RunningHash;
+}
+
+/** A time on both clocks. */
+export interface Moment {
+  readonly nowMs: number;
+  readonly wallMs: number;
+}
+
+/** Says whether a name can be one level of a topic in the JSON protocol. */
+export function isTopicLevel(name: string): boolean {
+  return /^[^/+#\p{Cc}\p{Cs}]+$/u.test(name) && name.length <= 64;
+}

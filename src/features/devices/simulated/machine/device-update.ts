@@ -1,0 +1,156 @@
+import { readField } from '../../../../core/errors.js';
+import type { Random } from '../../../../core/random.js';
+import { retryDelayMs } from '../../../../core/time/backoff.js';
+import type { FirmwareOrder } from '../../api/device-services.js';
+import type { DevicePlan, RunningHash } from './device-plan.js';
+
+/** The data of the event `firmware`. */
+export type UpdateProgress =
+  | { readonly id: string; readonly state: 'downloading' | 'installing'; readonly percent?: number }
+  | { readonly id: string; readonly state: 'failed'; readonly error: string };
+
+/** What an update needs of its device. */
+export interface UpdateEffects {
+  progress(progress: UpdateProgress): void;
+  /** Asks for a part by MQTT. Returns false if the device is not online. */
+  askPart(part: { readonly ticket: string; readonly offset: number; readonly length: number }): boolean;
+  /** Begins a download by HTTP, in place of the one before. It leads to calls of `receive`, and to `interrupt` unless all bytes come. */
+  fetch(url: string, offset: number): void;
+  endFetch(): void;
+  installed(nowMs: number): void;
+}
+
+/** Failures of a download in a row, without a new byte between them. */
+const attemptsMax = 8;
+const backoff = { backoffMs: 1000, backoffMaxMs: 30_000 };
+const partAnswerMs = 15_000;
+const percentStep = 25;
+
+/** The order in the input of the command `firmware`, if it is one. */
+export function findOrder(input: unknown): FirmwareOrder | undefined {
+  const [id, title, version, size, sha256, url, ticket] = orderFields.map((name) => readField(input, name));
+  if (typeof id !== 'string' || typeof version !== 'string' || typeof sha256 !== 'string') return undefined;
+  if (typeof size !== 'number' || !Number.isSafeInteger(size) || size < 0) return undefined;
+  const texts = { title: typeof title === 'string' ? title : '', ticket: typeof ticket === 'string' ? ticket : '' };
+  return { id, version, size, sha256, ...texts, ...(typeof url === 'string' && { url }) };
+}
+
+const orderFields = ['id', 'title', 'version', 'size', 'sha256', 'url', 'ticket'];
+
+/** One update of a simulated device: it downloads, checks and installs. The driver calls `tick` at `nextMs`. */
+export class DeviceUpdate {
+  /** A repeated order may bring a newer address and ticket. */
+  order: FirmwareOrder;
+  nextMs = Infinity;
+  readonly #plan: DevicePlan;
+  readonly #random: Random;
+  readonly #isFailing: boolean;
+  readonly #effects: UpdateEffects;
+  #state: 'downloading' | 'pausing' | 'installing' | 'ended' = 'downloading';
+  #hash: RunningHash | undefined;
+  #received = 0;
+  #percent = 0;
+  #failures = 0;
+
+  constructor(
+    order: FirmwareOrder,
+    device: { readonly plan: DevicePlan; readonly random: Random; readonly isFailing: boolean },
+    effects: UpdateEffects,
+  ) {
+    this.order = order;
+    this.#plan = device.plan;
+    this.#random = device.random;
+    this.#isFailing = device.isFailing;
+    this.#effects = effects;
+  }
+
+  get isEnded(): boolean {
+    return this.#state === 'ended';
+  }
+
+  start(nowMs: number): void {
+    this.#effects.progress({ id: this.order.id, state: 'downloading', percent: 0 });
+    if (this.#plan.download === 'skip') return this.#install(nowMs);
+    this.#hash = this.#plan.createHash();
+    return this.order.size === 0 ? this.#check(nowMs) : this.#ask(nowMs);
+  }
+
+  /** Bytes of the file. Those that it has already are skipped. */
+  receive(nowMs: number, offset: number, bytes: Uint8Array): void {
+    const { id, size } = this.order;
+    const end = offset + bytes.length;
+    if (this.#hash === undefined || offset > this.#received || end <= this.#received) return;
+    if (end > size) return this.#fail(`the file has more than ${size} bytes`);
+    this.#hash.update(bytes.subarray(this.#received - offset));
+    this.#received = end;
+    this.#failures = 0;
+    if (end === size) return this.#check(nowMs);
+    const percent = Math.floor((100 * end) / size / percentStep) * percentStep;
+    if (percent > this.#percent) this.#effects.progress({ id, state: 'downloading', percent });
+    this.#percent = percent;
+    return this.#url === undefined ? this.#ask(nowMs) : undefined;
+  }
+
+  /** The download has failed. It goes on after a pause, from where it was. */
+  interrupt(nowMs: number, why: string): void {
+    if (this.#state !== 'downloading') return;
+    this.#failures += 1;
+    if (this.#failures >= attemptsMax) return this.#fail(`the download failed: ${why}`);
+    this.#state = 'pausing';
+    this.nextMs = nowMs + retryDelayMs(backoff, this.#failures - 1, this.#random);
+  }
+
+  /** The device has a new connection, and the old one may have lost a part. */
+  resume(nowMs: number): void {
+    if (this.#state === 'downloading' && this.#url === undefined) this.#ask(nowMs);
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.nextMs) return;
+    if (this.#state === 'pausing') return this.#ask(nowMs);
+    if (this.#state === 'downloading') return this.interrupt(nowMs, `no part within ${partAnswerMs / 1000} s`);
+    if (this.#isFailing) return this.#fail('simulated failure');
+    this.end();
+    return this.#effects.installed(nowMs);
+  }
+
+  end(): void {
+    this.#state = 'ended';
+    this.nextMs = Infinity;
+    this.#hash = undefined;
+    this.#effects.endFetch();
+  }
+
+  get #url(): string | undefined {
+    return this.#plan.download === 'auto' ? this.order.url : undefined;
+  }
+
+  #ask(nowMs: number): void {
+    const { ticket, size } = this.order;
+    const [url, offset] = [this.#url, this.#received];
+    this.#state = 'downloading';
+    this.nextMs = Infinity;
+    if (url !== undefined) this.#effects.fetch(url, offset);
+    else if (this.#effects.askPart({ ticket, offset, length: Math.min(this.#plan.partBytes, size - offset) })) {
+      this.nextMs = nowMs + partAnswerMs;
+    }
+  }
+
+  #check(nowMs: number): void {
+    const found = this.#hash?.digest('hex');
+    this.#hash = undefined;
+    if (found === this.order.sha256.toLowerCase()) this.#install(nowMs);
+    else this.#fail('the file has another SHA-256 than the order');
+  }
+
+  #install(nowMs: number): void {
+    this.#state = 'installing';
+    this.nextMs = nowMs + this.#plan.installMs;
+    this.#effects.progress({ id: this.order.id, state: 'installing' });
+  }
+
+  #fail(error: string): void {
+    this.end();
+    this.#effects.progress({ id: this.order.id, state: 'failed', error });
+  }
+}

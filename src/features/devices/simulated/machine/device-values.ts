@@ -1,0 +1,142 @@
+import { ClusterError, errorText, withoutCode } from '../../../../core/errors.js';
+import { findRandom, type Random } from '../../../../core/random.js';
+import type { ValueModel } from '../../api/product.js';
+import { type DeviceBehavior, type DevicePlan, isTopicLevel, type Moment } from './device-plan.js';
+import { acceptsPlain, drawValue, driftValue } from './plausible-values.js';
+
+/** The reply to a command, without its id. */
+export type Outcome = { readonly output?: unknown } | { readonly error: string };
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** A product without properties is not checked, and its devices report this. */
+const usualProperties: Readonly<Record<string, ValueModel>> = { temperature: { type: 'number' } };
+
+/** Without a model, commands could write any number of names. */
+const valuesMax = 1000;
+
+/** The properties of one simulated device, and its answers to commands. */
+export class DeviceValues {
+  readonly #plan: DevicePlan;
+  readonly #random: Random;
+  readonly #behavior: DeviceBehavior | undefined;
+  readonly #values = new Map<string, unknown>();
+  /** These do not drift: they were written, or the program measures them. */
+  #fixed: Set<string> | undefined;
+  #measuredMs: number;
+
+  constructor(plan: DevicePlan, random: Random, { nowMs, wallMs }: Moment, behavior?: DeviceBehavior) {
+    this.#plan = plan;
+    this.#random = random;
+    this.#behavior = behavior;
+    this.#measuredMs = nowMs;
+    for (const [name, model] of Object.entries(this.#models)) {
+      const value = drawValue(name, model, { random, wallMs });
+      if (value !== undefined) this.#values.set(name, value);
+    }
+    const model = this.#findModel(plan.firmwareProperty);
+    if (model === undefined || acceptsPlain(model, plan.firmware)) this.version = plan.firmware;
+  }
+
+  get all(): Fields {
+    return Object.fromEntries(this.#values);
+  }
+
+  get version(): unknown {
+    return this.#values.get(this.#plan.firmwareProperty);
+  }
+
+  set version(version: unknown) {
+    this.#values.set(this.#plan.firmwareProperty, version);
+  }
+
+  /** The next report. Only a full one has a version that the model does not list. Throws `handler-failed`. */
+  measure({ nowMs, wallMs }: Moment, isFull: boolean): Fields {
+    const { firmwareProperty } = this.#plan;
+    const source = { random: this.#random, wallMs };
+    this.#fix(this.#askProgram(nowMs));
+    const report: [string, unknown][] = [];
+    for (const [name, value] of this.#values) {
+      const model = this.#findModel(name);
+      const isVersion = name === firmwareProperty;
+      if (isVersion && model === undefined && !isFull) continue;
+      const stays = model === undefined || isVersion || this.#fixed?.has(name) === true;
+      const next = stays ? value : driftValue(name, model, value, source);
+      this.#values.set(name, next);
+      report.push([name, next]);
+    }
+    return Object.fromEntries(report);
+  }
+
+  /** One of the events of the model. */
+  findEvent(wallMs: number): { readonly name: string; readonly data: unknown } | undefined {
+    const random = this.#random;
+    const events = Object.entries(this.#plan.product.events ?? {});
+    const found = findRandom(
+      random,
+      events.filter(([name]) => name !== 'firmware' && isTopicLevel(name)),
+    );
+    if (found === undefined) return undefined;
+    const [name, { data }] = found;
+    return { name, data: data && drawValue(name, data, { random, wallMs }) };
+  }
+
+  read(input: unknown): Outcome {
+    const names = [input ?? [...this.#values.keys()]].flat().filter((name) => typeof name === 'string');
+    const known = names.filter((name) => this.#values.has(name));
+    return { output: Object.fromEntries(known.map((name) => [name, this.#values.get(name)])) };
+  }
+
+  write(input: unknown): Outcome {
+    if (typeof input !== 'object' || input === null || Array.isArray(input)) {
+      return { error: 'the input of write is an object' };
+    }
+    const added = Object.keys(input).filter((name) => !this.#values.has(name)).length;
+    if (added > 0 && this.#values.size + added > valuesMax) return { error: `it holds at most ${valuesMax} values` };
+    this.#fix(input);
+    return { output: input };
+  }
+
+  /** Any other command. */
+  run(name: string, input: unknown, wallMs: number): Outcome {
+    if (this.#behavior?.command !== undefined) {
+      try {
+        return { output: this.#behavior.command(name, input) };
+      } catch (error) {
+        return { error: withoutCode(errorText(error)) || 'refused' };
+      }
+    }
+    const { commands } = this.#plan.product;
+    if (commands === undefined) return { output: input };
+    if (!Object.hasOwn(commands, name)) return { error: `it has no command ${name}` };
+    const model = commands[name]?.output;
+    return { output: model && drawValue(name, model, { random: this.#random, wallMs }) };
+  }
+
+  get #models(): Readonly<Record<string, ValueModel>> {
+    return this.#plan.product.properties ?? (this.#behavior?.measure === undefined ? usualProperties : {});
+  }
+
+  #findModel(name: string): ValueModel | undefined {
+    const models = this.#models;
+    return Object.hasOwn(models, name) ? models[name] : undefined;
+  }
+
+  #askProgram(nowMs: number): Fields | undefined {
+    const elapsedMs = nowMs - this.#measuredMs;
+    this.#measuredMs = nowMs;
+    try {
+      return this.#behavior?.measure?.(elapsedMs);
+    } catch (cause) {
+      throw new ClusterError('handler-failed', `measure of a simulated device failed: ${errorText(cause)}`, { cause });
+    }
+  }
+
+  #fix(values: object | undefined): void {
+    if (values === undefined) return;
+    for (const [name, value] of Object.entries(values)) {
+      this.#values.set(name, value);
+      (this.#fixed ??= new Set()).add(name);
+    }
+  }
+}

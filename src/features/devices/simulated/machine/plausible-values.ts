@@ -1,0 +1,154 @@
+import { drawUnit, findRandom, type Random } from '../../../../core/random.js';
+import type { ValueModel } from '../../api/product.js';
+
+/** What values are made from. */
+export interface ValueSource {
+  readonly random: Random;
+  readonly wallMs: number;
+}
+
+interface Band {
+  readonly low: number;
+  readonly high: number;
+  /** It is a counter, which never falls. */
+  readonly grows: boolean;
+}
+
+/** Usual values, by a word in the name or by the unit. The first row that fits counts. */
+const usualBands: readonly (readonly [name: RegExp, unit: RegExp, low: number, high: number, grows?: true])[] = [
+  [/energy|total|count$|counter|uptime/i, /^k?Wh$/i, 100, 10_000, true],
+  [/humid/i, /^%RH$/i, 35, 65],
+  [/^$/, /^(°F|\[degF\]|degreeFahrenheit)$/, 64, 79],
+  [/temp/i, /^(Cel|°C|℃|celsiusDegrees|degreeCelsius)$/, 18, 26],
+  [/batt/i, /^$/, 60, 100],
+  [/volt/i, /^V$/, 225, 235],
+  [/current/i, /^A$/, 1, 10],
+  [/power/i, /^W$/, 200, 2000],
+  [/freq/i, /^Hz$/, 49.9, 50.1],
+  [/^$/, /^bar$/, 1, 3],
+  [/pressure/i, /^hPa$/, 990, 1030],
+  [/rssi/i, /^dBm$/, -90, -50],
+  [/co2/i, /^ppm$/, 420, 1000],
+  [/^lat(itude)?$/i, /^$/, 48, 48.1],
+  [/^(lon|lng|longitude)$/i, /^$/, 11.5, 11.6],
+];
+
+/** A switch or a choice changes in one of this many reports. */
+const reportsPerChange = 20;
+/** A number moves by at most this part of its band in one report. */
+const stepShare = 0.03;
+/** A model can nest lists deeply. Below this depth a list has one item, so that the value stays small. */
+const wideDepthMax = 2;
+/** Without it, the width of a band could be infinite. */
+const numberMax = 1e300;
+
+const bands = new WeakMap<ValueModel, Map<string, Band>>();
+
+/** A value that the model accepts. It is `undefined` if the model accepts none. */
+export function drawValue(name: string, model: ValueModel, source: ValueSource, depth = 0): unknown {
+  const { type, oneOf, items, lengthMax = Infinity } = model;
+  const { random } = source;
+  if (oneOf !== undefined) {
+    return findRandom(
+      random,
+      oneOf.filter((choice) => acceptsPlain(model, choice)),
+    );
+  }
+  if (type === 'boolean') return random.below(2) === 1;
+  if (type === 'time') return source.wallMs;
+  if (type === 'text') return `${name}-${random.below(1000)}`.slice(0, lengthMax);
+  if (type === 'object') return drawObject(model, source, depth);
+  if (type === 'list') {
+    const length = Math.min(lengthMax, depth < wideDepthMax ? 3 : 1);
+    const drawn = Array.from({ length }, () => drawValue(name, items ?? anyNumber, source, depth + 1));
+    return drawn.filter((item) => item !== undefined);
+  }
+  const band = bandOf(name, model);
+  return findNumber(band.low + (band.high - band.low) * drawUnit(random), band, model);
+}
+
+/** The value of the next report. Numbers move a little, and switches seldom. Texts and what only commands set stay. */
+export function driftValue(name: string, model: ValueModel, value: unknown, source: ValueSource): unknown {
+  const { type } = model;
+  const { random } = source;
+  if (model.write === true) return value;
+  if (model.oneOf !== undefined || type === 'boolean') {
+    return random.below(reportsPerChange) === 0 ? drawValue(name, model, source) : value;
+  }
+  if (type === 'time') return source.wallMs;
+  if (typeof value === 'number') {
+    const band = bandOf(name, model);
+    const stepMax = Math.max((band.high - band.low) * stepShare, type === 'integer' ? 1 : 0);
+    if (band.grows) return findNumber(value + Math.min(stepMax, 1) * drawUnit(random), band, model);
+    const moved = value + stepMax * (2 * drawUnit(random) - 1);
+    return findNumber(Math.min(band.high, Math.max(band.low, moved)), band, model);
+  }
+  if (Array.isArray(value)) return value.map((item) => driftValue(name, model.items ?? anyNumber, item, source));
+  if (typeof value !== 'object' || value === null) return value;
+  const known = new Map(fieldsOf(model));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, part]) => [key, driftValue(key, known.get(key) ?? anyNumber, part, source)]),
+  );
+}
+
+/** Says whether the model accepts a text, a number or a switch as it is. */
+export function acceptsPlain(model: ValueModel, value: string | number | boolean): boolean {
+  const { type, min = -Infinity, max = Infinity, lengthMax = Infinity, oneOf } = model;
+  if (oneOf?.includes(value) === false) return false;
+  if (type === 'any') return true;
+  if (typeof value === 'string') return type === 'text' && value.length <= lengthMax;
+  if (typeof value === 'boolean') return type === 'boolean';
+  return (type === 'number' || (type === 'integer' && Number.isInteger(value))) && value >= min && value <= max;
+}
+
+const anyNumber: ValueModel = { type: 'number' };
+
+function fieldsOf({ fields, items }: ValueModel): readonly (readonly [string, ValueModel])[] {
+  if (fields !== undefined) return Object.entries(fields);
+  return items === undefined ? [] : [['first', items]];
+}
+
+function drawObject(model: ValueModel, source: ValueSource, depth: number): unknown {
+  const drawn: [string, unknown][] = [];
+  for (const [name, field] of fieldsOf(model)) {
+    const value = drawValue(name, field, source, depth + 1);
+    if (value !== undefined) drawn.push([name, value]);
+    else if (field.required === true) return undefined;
+  }
+  return Object.fromEntries(drawn);
+}
+
+/** The nearest number that the model accepts, with as few digits as a sensor would send. */
+function findNumber(
+  wanted: number,
+  { low, high, grows }: Band,
+  { type, min = -Infinity, max = Infinity }: ValueModel,
+): number | undefined {
+  const isWhole = type === 'integer';
+  const [least, most] = isWhole ? [Math.ceil(min), Math.floor(max)] : [min, max];
+  if (least > most) return undefined;
+  const needed = Math.max(grows ? 2 : 0, Math.min(12, 2 - Math.floor(Math.log10(high - low))));
+  const rounded = Number(wanted.toFixed(isWhole ? 0 : needed));
+  // The sum turns -0 into 0.
+  return Math.min(most, Math.max(least, rounded)) + 0;
+}
+
+function bandOf(name: string, model: ValueModel): Band {
+  let byName = bands.get(model);
+  if (byName === undefined) bands.set(model, (byName = new Map<string, Band>()));
+  let band = byName.get(name);
+  if (band === undefined) byName.set(name, (band = chooseBand(name, model)));
+  return band;
+}
+
+function chooseBand(name: string, { unit, min = -Infinity, max = Infinity }: ValueModel): Band {
+  const usual =
+    usualBands.find(([, units]) => unit !== undefined && unit !== '' && units.test(unit)) ??
+    usualBands.find(([names]) => names.test(name));
+  const [, , low = 0, high = 100, grows = false] = usual ?? [];
+  const isClosed = Number.isFinite(min) && Number.isFinite(max);
+  if (low >= min && high <= max && (usual !== undefined || !isClosed)) return { low, high, grows };
+  const [least, most] = [Math.max(min, -numberMax), Math.min(max, numberMax)];
+  if (isClosed) return { low: least + (most - least) / 4, high: most - (most - least) / 4, grows };
+  return Number.isFinite(min) ? { low: least, high: least + 100, grows } : { low: most - 100, high: most, grows };
+}

@@ -1,0 +1,185 @@
+import { ClusterError, readField } from '../../../core/errors.js';
+import { Listeners } from '../../../core/listeners.js';
+import { Pending } from '../../../core/pending.js';
+import { SeededRandom, shuffle } from '../../../core/random.js';
+import { type Listen, waitUntil } from '../../../core/time/waiting.js';
+import { findSystemCode } from '../../../io/transport/transport-errors.js';
+import { DeviceDriver, type DriverContext, type SimulationDeps } from './device-driver.js';
+import type { DeviceSimulation, SimulatedDevice, SimulationStats } from './device-simulation.js';
+import { DialQueue } from './dial-queue.js';
+import type { SimulatedEvent } from './machine/device-plan.js';
+import type { SimulationSettings } from './options.js';
+
+/** What to do at the limit of open files. */
+export const filesAdvice = 'raise the limit with ulimit -n, or divide the devices among several processes';
+
+const exhausted: Readonly<Record<string, string>> = {
+  EMFILE: `this process may open no more files: ${filesAdvice}`,
+  ENFILE: 'this machine may open no more files: raise its limit, or use several machines',
+  EADDRNOTAVAIL:
+    'this machine has no free port for the broker: give more addresses of brokers, or use several machines',
+};
+
+type Counts = { -readonly [Name in Exclude<keyof SimulationStats, 'lastProblem'>]: number };
+
+const countOf: Readonly<Partial<Record<SimulatedEvent['kind'], keyof Counts>>> = {
+  online: 'connects',
+  problem: 'problems',
+  provisioned: 'provisioned',
+  report: 'reports',
+  event: 'events',
+  command: 'commands',
+  write: 'writes',
+  refusal: 'refusals',
+  updated: 'updated',
+  'update-failed': 'updatesFailed',
+};
+
+/** Longer than a dial, and than the wait of a closed connection for the other side. */
+const stopMs = 20_000;
+/** Every system has more ports than this for outgoing connections. */
+const portsLeast = 10_000;
+
+/** The devices of `simulateDevices`. */
+export class RunningSimulation implements DeviceSimulation {
+  readonly ids: readonly string[];
+  readonly #context: DriverContext;
+  readonly #settings: SimulationSettings;
+  readonly #drivers = new Map<string, DeviceDriver>();
+  readonly #changes = new Listeners<void>();
+  readonly #listen: Listen = (wake) => this.#changes.add(wake);
+  readonly #stopped = new Pending();
+  readonly #counts: Counts;
+  #lastProblem: string | undefined;
+  #connections = 0;
+  #isStopping = false;
+  #fault: ClusterError | undefined;
+
+  constructor(deps: SimulationDeps, ids: readonly string[], settings: SimulationSettings) {
+    const { seed, failing, fails, password, behavior, rate } = settings;
+    this.ids = ids;
+    this.#settings = settings;
+    this.#counts = { devices: ids.length, ...noCounts };
+    this.#context = {
+      ...deps,
+      queue: new DialQueue(deps.clock, rate),
+      onEvent: (id, event) => this.#count(id, event),
+      onDropped: (why) => {
+        this.#counts.dropped += 1;
+        this.#lastProblem = why;
+      },
+      onDownloaded: (bytes) => void (this.#counts.downloadedBytes += bytes),
+      onNetworkError: (error) => this.#checkExhausted(error),
+      onFault: (error) => this.#fail(ClusterError.from(error, 'handler-failed')),
+      onConnections: (change) => {
+        this.#connections += change;
+        if (this.#connections === 0) this.#changes.tell();
+      },
+    };
+    const random = new SeededRandom(seed);
+    const shuffled = [...ids];
+    shuffle(random, shuffled);
+    const chosen = new Set(shuffled.slice(0, Math.round(ids.length * failing)));
+    for (const [index, id] of ids.entries()) {
+      const traits = {
+        id,
+        password: typeof password === 'function' ? password(id) : password,
+        fails: chosen.has(id) ? fails : [],
+        random: random.fork(id),
+        behavior: behavior?.(id),
+      };
+      this.#drivers.set(id, new DeviceDriver(this.#context, traits, index));
+    }
+    // Only now, because the code of the program above may throw.
+    for (const driver of this.#drivers.values()) driver.tick();
+  }
+
+  stats(): SimulationStats {
+    return { ...this.#counts, ...(this.#lastProblem !== undefined && { lastProblem: this.#lastProblem }) };
+  }
+
+  find(id: string): SimulatedDevice | undefined {
+    const driver = this.#drivers.get(id);
+    if (driver === undefined) return undefined;
+    const { machine, traits } = driver;
+    const isOnline = machine.isOnline && !this.#isStopping;
+    return { isOnline, isFailing: traits.fails.length > 0, values: machine.values.all };
+  }
+
+  async online({ timeoutMs }: { readonly timeoutMs?: number } = {}): Promise<void> {
+    const counts = this.#counts;
+    // A device that is provisioned connects twice.
+    const waitMs = timeoutMs ?? 60_000 + Math.ceil((2000 * counts.devices) / this.#settings.rate);
+    const isOver = (): boolean => counts.online === counts.devices || this.#isStopping;
+    const isInTime = await waitUntil(this.#context.clock, waitMs, isOver, this.#listen);
+    if (this.#isStopping) throw this.#fault ?? new ClusterError('stopped', 'the simulation has stopped');
+    if (isInTime) return;
+    const text = `${counts.online} of ${counts.devices} simulated devices are online after ${waitMs} ms`;
+    throw new ClusterError('deadline-exceeded', [text, this.#lastProblem ?? []].flat().join(': '));
+  }
+
+  async ended(): Promise<void> {
+    await this.#stopped.promise;
+    if (this.#fault !== undefined) throw this.#fault;
+  }
+
+  stop(): Promise<void> {
+    if (this.#isStopping) return this.#stopped.promise;
+    const { clock, queue, downloads } = this.#context;
+    this.#isStopping = true;
+    queue.stop();
+    downloads.stop();
+    for (const driver of this.#drivers.values()) driver.stop();
+    this.#counts.online = 0;
+    this.#changes.tell();
+    void waitUntil(clock, stopMs, () => this.#connections === 0, this.#listen).then(() => this.#stopped.resolve());
+    return this.#stopped.promise;
+  }
+
+  #count(id: string, event: SimulatedEvent): void {
+    const counts = this.#counts;
+    const { kind } = event;
+    const name = countOf[kind];
+    if (name !== undefined) counts[name] += 1;
+    if (kind === 'online') counts.online += 1;
+    else if (kind === 'offline') counts.online -= 1;
+    else if (kind === 'updating') counts.updatingMax = Math.max(counts.updatingMax, (counts.updating += 1));
+    else if (kind === 'updated' || kind === 'update-failed' || kind === 'replaced') counts.updating -= 1;
+    else if (kind === 'order' && event.isRepeated) counts.repeatedOrders += 1;
+    if ('why' in event) this.#lastProblem = event.why;
+    if (kind === 'online' && counts.online === counts.devices) this.#changes.tell();
+    this.#settings.onEvent?.(id, event);
+  }
+
+  #checkExhausted(cause: unknown): void {
+    const code = findSystemCode(readField(cause, 'cause') ?? cause) ?? '';
+    const text = exhausted[code];
+    // An address that this machine cannot use at all gives the same code as the last port.
+    if (text === undefined || (code === 'EADDRNOTAVAIL' && this.#connections < portsLeast)) return;
+    this.#fail(new ClusterError('overloaded', `${this.#counts.online} devices are online, and ${text}`, { cause }));
+  }
+
+  #fail(error: ClusterError): void {
+    if (!this.#isStopping) this.#fault = error;
+    void this.stop();
+  }
+}
+
+const noCounts = {
+  online: 0,
+  connects: 0,
+  problems: 0,
+  provisioned: 0,
+  reports: 0,
+  events: 0,
+  commands: 0,
+  writes: 0,
+  refusals: 0,
+  dropped: 0,
+  updating: 0,
+  updatingMax: 0,
+  updated: 0,
+  updatesFailed: 0,
+  repeatedOrders: 0,
+  downloadedBytes: 0,
+};

@@ -1,0 +1,83 @@
+import { createHash } from 'node:crypto';
+import { read } from '../../../config/read.js';
+import { findAddress } from '../../../core/address.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { optionError } from '../../../core/option-checks.js';
+import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
+import { readCertificates } from '../../../io/tls/certificates.js';
+import { type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';
+import type { Connection, Connections } from '../../../io/transport/connections.js';
+import { readFilesMax } from '../../../io/transport/file-reserve.js';
+import { TcpConnections } from '../../../io/transport/tcp-connections.js';
+import { createTlsDialer } from '../../../io/transport/tls-connections.js';
+import type { ProductModel } from '../api/product.js';
+import type { DeviceSimulation } from './device-simulation.js';
+import { HttpDownloads } from './http-downloads.js';
+import { isTopicLevel } from './machine/device-plan.js';
+import { simulationFields, type SimulationOptions, type SimulationSettings } from './options.js';
+import { filesAdvice, RunningSimulation } from './running-simulation.js';
+
+/** Open files of Node.js itself, and a few downloads. */
+const filesReserve = 64;
+const downloadsMax = 200;
+const dialMs = 10_000;
+const levelRule = 'with 1 to 64 characters, and without / + #';
+
+/** `simulateDevices`. */
+export async function startSimulation(options: SimulationOptions): Promise<DeviceSimulation> {
+  const settings = read(simulationFields, options, { of: 'simulateDevices' });
+  const product = typeof settings.product === 'string' ? await readOneProduct(settings.product) : settings.product;
+  if (!isTopicLevel(product.name)) throw optionError('product', `give a name ${levelRule}`, product.name);
+  const ids = listIds(settings);
+  const filesMax = readFilesMax() ?? Infinity;
+  const filesLeft = filesMax - filesReserve - ids.length;
+  if (filesLeft < 0) {
+    const needs = `${ids.length} devices need ${ids.length + filesReserve} open files, and this process may have ${filesMax}`;
+    throw new ClusterError('invalid-options', `${needs}: ${filesAdvice}`);
+  }
+  const clock = holdProcess(new NodeClock());
+  const tls = toConnectTls({ ...settings.tls, ...(await readCertificates(settings.tls ?? {})) });
+  const plan = { ...settings, product, createHash: () => createHash('sha256') };
+  const dials = createDials(clock, settings.brokers, tls);
+  const downloads = new HttpDownloads(clock, tls, Math.min(downloadsMax, filesLeft + 8));
+  return new RunningSimulation({ clock, plan, dials, downloads }, ids, settings);
+}
+
+/** The product of a file. Rejects with `invalid-options` unless it has exactly one. */
+export async function readOneProduct(file: string): Promise<ProductModel> {
+  const models = await (await import('../products/product-files.js')).readProductFiles([file]);
+  const [model, other] = models;
+  if (model !== undefined && other === undefined) return model;
+  throw new ClusterError('invalid-options', `${file} has ${models.length} products: give a file with one`);
+}
+
+function listIds({ devices, count = devices?.length ?? 10, prefix, first }: SimulationSettings): readonly string[] {
+  if (devices !== undefined && count > devices.length) {
+    throw optionError('count', `give at most the number of listed devices, ${devices.length}`, count);
+  }
+  const ids = devices?.slice(0, count) ?? Array.from({ length: count }, (_, index) => `${prefix}${first + index}`);
+  const option = devices === undefined ? 'prefix' : 'devices';
+  const seen = new Set<string>();
+  for (const id of ids) {
+    if (!isTopicLevel(id)) throw optionError(option, `give ids ${levelRule}`, id);
+    if (seen.has(id)) throw optionError(option, 'give each id once', id);
+    seen.add(id);
+  }
+  return ids;
+}
+
+function createDials(clock: Clock, urls: readonly string[], tls: ConnectTls): readonly (() => Promise<Connection>)[] {
+  const plain = new TcpConnections({ clock });
+  let secure: Pick<Connections, 'dial'> | undefined;
+  return urls.map((url) => {
+    const [, scheme, host = ''] = /^(?:(mqtts?):\/\/)?([^@/]+)\/?$/.exec(url) ?? [];
+    const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
+    // The text may have a password, so the message does not show it.
+    if (address === undefined) {
+      throw new ClusterError('invalid-options', 'give each broker as mqtt://HOST:PORT or mqtts://HOST:PORT');
+    }
+    const dialer = scheme === 'mqtts' ? (secure ??= createTlsDialer(clock, tls)) : plain;
+    return () => dialer.dial(address, { timeoutMs: dialMs });
+  });
+}
