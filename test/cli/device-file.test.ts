@@ -6,6 +6,7 @@ import * as fc from 'fast-check';
 import { type DeviceRow, readDeviceFile } from '../../src/features/devices/commands/read-device-file.js';
 import { importDevices } from '../../src/features/devices/commands/import-devices.js';
 import type { Work } from '../../src/host/commands/command.js';
+import { KeptTerminal } from './cli-fixture.js';
 
 async function read(text: string | Buffer, given?: Parameters<typeof readDeviceFile>[1]): Promise<DeviceRow[]> {
   const rows = [];
@@ -18,7 +19,8 @@ describe('a file of devices', () => {
     const folder = mkdtempSync(join(tmpdir(), 'devices-'));
     const path = join(folder, 'devices.csv');
     const notes: string[] = [];
-    const work = { terminal: { note: (text: string) => notes.push(text) }, print: () => undefined } as unknown as Work;
+    const terminal = { clock: new KeptTerminal().clock, note: (text: string) => notes.push(text) };
+    const work = { terminal, print: () => undefined } as unknown as Work;
     writeFileSync(path, 'product,id\nboiler,1\nBOILER,2\nBOILER,3\n');
     await importDevices(work, path, {}, async () => 'added').finally(() => rmSync(folder, { recursive: true }));
     assert.deepEqual(notes.slice(1), [`${path}:3: BOILER is another product than boiler: case matters`]);

@@ -1,8 +1,11 @@
 import { readFile } from 'node:fs/promises';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../core/errors.js';
+import { escapeControls } from '../../../core/log-text.js';
 import type { Work } from '../../../host/commands/command.js';
-import type { DeviceEntry } from '../api.js';
-import { type DeviceRow, readDeviceFile } from './read-device-file.js';
+import type { DeviceEntry, DevicePutTrial } from '../api.js';
+import { fullText } from '../directory/registrations.js';
+import { createProgress } from './note-progress.js';
+import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile } from './read-device-file.js';
 
 /** Flags of `scalebus device import`. */
 export interface ImportFlags {
@@ -10,51 +13,108 @@ export interface ImportFlags {
   readonly delimiter?: string;
 }
 
-const rowsAtOnce = 128;
+type Result = DevicePutTrial['result'];
+type Counts = Record<Result | 'bad', number>;
+type Put<Answer> = (row: { device: string; entry: DeviceEntry }) => Promise<Answer>;
+type Settled<Answer> = { readonly line: number; readonly device?: string } & (
+  | { readonly answer: Answer }
+  | { readonly error: ClusterError }
+);
 
-/** Imports the good rows of a file, and names each bad one. Rejects if there was a bad one. */
-export async function importDevices(
-  work: Work,
-  path: string,
-  flags: ImportFlags,
-  store: (row: { device: string; entry: DeviceEntry }) => Promise<'added' | 'changed' | 'unchanged'>,
-): Promise<void> {
-  const { terminal } = work;
-  const { columns, rows } = await readFile(path)
-    .then((bytes) => readDeviceFile(bytes, flags))
+const rowsAtOnce = 128;
+/** Errors that concern only their row. */
+const rowFaults: ReadonlySet<ErrorCode> = new Set(['invalid-value', 'too-large']);
+/** Refusals that end an import. A dry run names them all. */
+const refusals: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'overloaded']);
+
+/** Reads a file of devices. Rejects with `invalid-value`, and names the file. */
+export function openDeviceFile(path: string, options: DeviceFileOptions): Promise<DeviceFile> {
+  return readFile(path)
+    .then((bytes) => readDeviceFile(bytes, options))
     .catch((error: unknown) => {
       throw new ClusterError('invalid-value', `${path}: ${withoutCode(errorText(error))}`);
     });
-  const meanings = columns
-    .filter(({ title }) => title !== '')
-    .map(({ title, field }) => (title === field ? title : `${title} (${field})`));
-  terminal.note(`columns: ${meanings.join(', ')}`);
-  const counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
-  const noteProduct = watchProducts((line, text) => terminal.note(`${path}:${line}: ${text}`));
-  const put = async (row: DeviceRow): Promise<void> => {
-    try {
-      if ('fault' in row) throw new ClusterError('invalid-value', row.fault);
-      noteProduct(row);
-      const result = await store({ device: row.device, entry: row.entry });
-      counts[result] += 1;
-    } catch (cause) {
-      const { code, message } = ClusterError.from(cause, 'internal');
-      const text = `${path}:${row.line}: ${withoutCode(message)}`;
-      if (code !== 'invalid-value' && code !== 'too-large') {
-        throw new ClusterError(code, `${text}; import the file again`, { cause });
+}
+
+/** Imports the good rows of a file, and names each bad one. Rejects if there was a bad one. */
+export async function importDevices(work: Work, path: string, flags: ImportFlags, store: Put<Result>): Promise<void> {
+  const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
+  for await (const row of putRows(work, path, flags, store)) {
+    if ('answer' in row) counts[row.answer] += 1;
+    else {
+      const text = `${path}:${row.line}: ${withoutCode(row.error.message)}`;
+      if (!rowFaults.has(row.error.code)) {
+        throw new ClusterError(row.error.code, `${text}; import the file again`, { cause: row.error });
       }
       counts.bad += 1;
-      terminal.note(text);
+      work.terminal.note(text);
+    }
+  }
+  const sums = Object.entries(counts).map(([what, count]) => `${count} ${what}`);
+  work.print(counts, sums.join(', '));
+  if (counts.bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
+}
+
+/** Prints each row that an import would add, change or refuse. Rejects if it would refuse one. */
+export async function tryImport(work: Work, path: string, flags: ImportFlags, ask: Put<DevicePutTrial>): Promise<void> {
+  const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
+  const refuse = ({ line, device }: Settled<unknown>, why: string): void => {
+    counts.bad += 1;
+    work.print({ line, device, result: 'refused', why }, escapeControls(`refuse  ${path}:${line}: ${why}`));
+  };
+  let addedWithinLimit = 0;
+  for await (const row of putRows(work, path, flags, ask)) {
+    if ('error' in row) {
+      const { code, message } = row.error;
+      if (!rowFaults.has(code) && !refusals.has(code)) throw row.error;
+      refuse(row, withoutCode(message) + (refusals.has(code) ? '; this would end the import' : ''));
+    } else if (addedWithinLimit >= (row.answer.room ?? Infinity)) {
+      refuse(row, `the device is not added: ${fullText}; this would end the import`);
+    } else {
+      const { line, device = '', answer } = row;
+      const { result, changes } = answer;
+      counts[result] += 1;
+      if (answer.room !== undefined) addedWithinLimit += 1;
+      const text = result === 'added' ? `add     ${device}` : `change  ${device}: ${changes.join(', ')}`;
+      if (result !== 'unchanged') work.print({ line, device, result, changes }, escapeControls(text));
+    }
+  }
+  const sums = `${counts.added} to add, ${counts.changed} to change, ${counts.unchanged} unchanged, ${counts.bad} to refuse`;
+  work.print({ ...counts, dryRun: true }, `${sums}; nothing was changed`);
+  if (counts.bad > 0) throw new ClusterError('invalid-value', 'the import would refuse rows');
+}
+
+/** Sends many rows at once, and gives their answers in the order of the file. */
+async function* putRows<Answer>(
+  { terminal }: Work,
+  path: string,
+  flags: ImportFlags,
+  put: Put<Answer>,
+): AsyncGenerator<Settled<Answer>> {
+  const { columns, rows } = await openDeviceFile(path, flags);
+  const meanings = columns
+    .filter(({ title }) => title !== '')
+    .map(({ title, field }) => (title === field || field === 'rest' ? title : `${title} (${field})`));
+  if (meanings.length > 0) terminal.note(`columns: ${meanings.join(', ')}`);
+  const noteProduct = watchProducts((line, text) => terminal.note(`${path}:${line}: ${text}`));
+  const noteProgress = createProgress(terminal);
+  const settle = async (row: DeviceRow): Promise<Settled<Answer>> => {
+    if ('fault' in row) return { line: row.line, error: new ClusterError('invalid-value', row.fault) };
+    const { line, device, entry } = row;
+    noteProduct(row);
+    try {
+      return { line, device, answer: await put({ device, entry }) };
+    } catch (cause) {
+      return { line, device, error: ClusterError.from(cause, 'internal') };
     }
   };
   const batch: DeviceRow[] = [];
   for await (const row of rows) {
-    if (batch.push(row) === rowsAtOnce) await Promise.all(batch.splice(0).map(put));
+    if (batch.push(row) < rowsAtOnce) continue;
+    yield* await Promise.all(batch.splice(0).map(settle));
+    noteProgress(`${path}: at line ${row.line}`);
   }
-  await Promise.all(batch.map(put));
-  const sums = Object.entries(counts).map(([what, count]) => `${count} ${what}`);
-  work.print(counts, sums.join(', '));
-  if (counts.bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
+  yield* await Promise.all(batch.map(settle));
 }
 
 /** Says once for each spelling that it is another product, because people expect `BOILER` to mean `boiler`. */

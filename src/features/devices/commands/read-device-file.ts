@@ -3,13 +3,15 @@ import { Parser } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
-import { withoutUndefined } from '../../../core/option-checks.js';
+import { describeGiven, withoutUndefined } from '../../../core/option-checks.js';
 import { textToBytes } from '../../../core/text.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';
 import type { DeviceEntry } from '../api.js';
+import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
+import { readJsonRow, readJsonText } from './device-json.js';
 
 /** A row of a device file, or what is wrong with it. `line` is where it begins. */
 export type DeviceRow = { readonly line: number } & (
@@ -19,14 +21,18 @@ export type DeviceRow = { readonly line: number } & (
 
 /** A file whose header was understood. */
 export interface DeviceFile {
+  /** JSON lines have none. */
   readonly columns: readonly Column[];
   /** They are read when they are asked for, once. */
   readonly rows: AsyncIterable<DeviceRow>;
 }
 
-interface FileOptions {
+/** How a file is read. */
+export interface DeviceFileOptions {
   readonly product?: string | undefined;
   readonly delimiter?: string | undefined;
+  /** In JSON lines, a device may come again with other values. */
+  readonly takesRepeats?: boolean;
 }
 
 interface Header {
@@ -41,18 +47,45 @@ const chunkBytes = 16_384;
 const hashRange = 2 ** 28;
 const leniently = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
 
-/** Reads a CSV file of devices. All cells stay text. Throws `invalid-value` if the file as a whole cannot be read. */
-export function readDeviceFile(bytes: Uint8Array, given: FileOptions = {}): DeviceFile {
+/** Reads devices as CSV or as JSON lines. Cells stay text, unless their title says JSON. Throws `invalid-value` if the file as a whole cannot be read. */
+export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {}): DeviceFile {
   if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) {
     throw invalid('this is a workbook or an archive: save it as CSV');
   }
   const file = decodeTextFile(bytes);
   if (file.kind !== 'text') throw invalid(`line ${file.line}: found ${file.found}; expected ${file.expected}`);
   const text = file.text.replaceAll(/\r\n?/g, '\n');
+  if (/^\s*\[\s*\{/.test(text))
+    throw invalid("this is a JSON list: put each device on a line of its own, as jq -c '.[]' does");
+  if (/^\s*\{\s*"/.test(text)) return { columns: [], rows: readJsonLines(text, given) };
   const lines = text.split('\n', titleLinesMax);
   const header = checkHeader(findHeader(lines, given));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
   return { columns: header.columns, rows: readRows(textToBytes(text.slice(start)), header, given.product) };
+}
+
+async function* readJsonLines(
+  text: string,
+  { product, takesRepeats = false }: DeviceFileOptions,
+): AsyncGenerator<DeviceRow> {
+  const seen = new Map<string, number>();
+  const findRow = (json: string, line: number): DeviceRow | undefined => {
+    try {
+      const { device: given, entry } = readJsonRow(json, 'the line');
+      const isId = typeof given === 'string' && !given.includes('/');
+      const device = isId ? readName(product, given) : toName(given);
+      checkEntry(device, entry);
+      return takesRepeats || isFirst(seen, device, entry, line) ? { line, device, entry } : undefined;
+    } catch (error) {
+      return { line, fault: withoutCode(errorText(error)) };
+    }
+  };
+  let line = 0;
+  for (const [json] of text.matchAll(/[^\n]*\n?/g)) {
+    line += 1;
+    const row = json.trim() === '' ? undefined : findRow(json, line);
+    if (row !== undefined) yield row;
+  }
 }
 
 async function* readRows(
@@ -105,7 +138,7 @@ function isFirst(seen: Map<string, number>, device: string, entry: DeviceEntry, 
 }
 
 /** The first line that names a column for the id. A single word such as `Device` is a title, if a fuller header follows. */
-function findHeader(lines: readonly string[], given: FileOptions): Header {
+function findHeader(lines: readonly string[], given: DeviceFileOptions): Header {
   const headers = lines.flatMap((text, index) => findHeaderIn(text, index, given) ?? []);
   const header = headers.find(({ columns }) => columns.filter(({ title }) => title !== '').length > 1) ?? headers[0];
   if (header !== undefined) return header;
@@ -113,7 +146,11 @@ function findHeader(lines: readonly string[], given: FileOptions): Header {
 }
 
 /** The delimiter is the one that gives most columns. */
-function findHeaderIn(text: string, index: number, { delimiter: given, product }: FileOptions): Header | undefined {
+function findHeaderIn(
+  text: string,
+  index: number,
+  { delimiter: given, product }: DeviceFileOptions,
+): Header | undefined {
   // After the first line, `sn:123` is an id and no header.
   const signs = index === 0 ? /[^\p{L}\p{N}"_. ()*#-]/gu : /[^\p{L}\p{N}"_. ()*#:/-]/gu;
   const delimiters =
@@ -161,27 +198,41 @@ function readRow(
     columns.flatMap(({ field, key, secondKey, title }, index) => {
       const cell = cells[index] ?? '';
       if (field !== wanted || title === '' || cell === '') return [];
-      return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, cell] as const);
+      // No export has secrets, so an apostrophe belongs to the secret.
+      const text = field === 'secret' ? cell : unprotectCell(cell);
+      return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, text] as const);
     });
   const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
-  const device = readName(one('product') ?? defaultProduct, one('id'));
+  const { device: named, entry: more } = readJsonRow(one('rest') ?? '{}', `the cell ${restTitle}`);
+  const isNamedThere = named !== undefined && one('id') === undefined;
+  const device = isNamedThere ? toName(named) : readName(one('product') ?? defaultProduct, one('id'));
   const parent = one('parent');
   if (isRounded(parent)) throw roundedError(`the parent to ${parent}`);
   for (const [name, secret] of pairs('secret')) checkSecret(name, secret);
   const enabled = readFlag(one('enabled'));
-  const entry = withoutUndefined({
+  const settings = pairs('setting').map(([name, text]) => {
+    const column = columns.find(({ field, key }) => field === 'setting' && key === name);
+    return [name, column?.isJson === true ? readJsonCell(column.title, text) : text] as const;
+  });
+  const own = withoutUndefined({
     parent: parent === undefined || parent.includes('/') ? parent : `${device.slice(0, device.indexOf('/'))}/${parent}`,
-    labels: Object.fromEntries([...readLabels(one('labels')), ...pairs('label')]),
-    settings: Object.fromEntries(pairs('setting')),
-    secrets: Object.fromEntries(pairs('secret')),
+    labels: { ...more.labels, ...Object.fromEntries([...readLabels(one('labels')), ...pairs('label')]) },
+    settings: { ...more.settings, ...Object.fromEntries(settings) },
+    secrets: { ...more.secrets, ...Object.fromEntries(pairs('secret')) },
     disabled: enabled === undefined ? readFlag(one('disabled')) : !enabled,
   });
+  const entry = { ...more, ...own };
   checkEntry(device, entry);
   return { device, entry };
 }
 
-function isRounded(cell = ''): boolean {
-  return /^\d([.,]\d+)?E\+\d+$/i.test(cell);
+function readJsonCell(title: string, cell: string): unknown {
+  // JSON has a small e there.
+  if (isRounded(cell) && cell.includes('E')) throw roundedError(`${title} to ${cell}`);
+  // A spreadsheet saves true as TRUE.
+  if (/^(?:true|false)$/i.test(cell)) return cell.toLowerCase() === 'true';
+  const found = describeGiven(cell);
+  return readJsonText(cell, `${title} is ${found}: give JSON, such as 21.5 with a point, true, or a "text" in quotes`);
 }
 
 function roundedError(what: string): ClusterError {

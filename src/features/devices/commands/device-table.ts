@@ -1,0 +1,99 @@
+import { escapeControls } from '../../../core/log-text.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { isLongInteger } from '../../../core/parse-json.js';
+import type { ExportedDevice } from '../api.js';
+import { nameToRef } from '../directory/device-name.js';
+import { isRounded, jsonMark, protectCell, restTitle } from './device-cells.js';
+import { findColumns } from './device-columns.js';
+
+/** Columns of labels, and of settings. Further names go into the last column. */
+const namesMax = 200;
+
+type Fields<Value> = Readonly<Record<string, Value>>;
+
+/** Writes devices as CSV that `readDeviceFile` reads back without a change. Give it each device with `add` before the first line. */
+export class DeviceTable {
+  readonly #labels = new Set<string>();
+  /** True for a column of JSON. */
+  readonly #settings = new Map<string, boolean>();
+
+  add({ entry: { labels = {}, settings = {} } }: ExportedDevice): void {
+    for (const name of Object.keys(labels)) {
+      if (!this.#labels.has(name) && this.#labels.size < namesMax && isTitle('label', name)) this.#labels.add(name);
+    }
+    for (const [name, value] of Object.entries(settings)) {
+      const isJson = this.#settings.get(name);
+      if (isJson === undefined && (this.#settings.size >= namesMax || !isTitle('setting', name))) continue;
+      this.#settings.set(name, isJson === true || typeof value !== 'string');
+    }
+  }
+
+  header(): string {
+    const labels = Array.from(this.#labels, (name) => `label.${name}`);
+    const settings = Array.from(this.#settings, ([name, isJson]) => `setting.${name}${isJson ? jsonMark : ''}`);
+    return toLine(['product', 'id', 'parent', 'disabled', ...labels, ...settings, restTitle]);
+  }
+
+  /** The device may have changed since `add`. */
+  line({ device, entry: { parent, disabled, labels = {}, settings = {} } }: ExportedDevice): string {
+    const { product, id } = nameToRef(device);
+    const isPlainName =
+      isPlain(product) && isPlain(id) && !product.startsWith('# ') && !id.startsWith(`${product}/`) && !isRounded(id);
+    const [ownLabels, moreLabels] = split(labels, (name, value) => this.#labels.has(name) && isPlain(value));
+    const [ownSettings, moreSettings] = split(settings, (name, value) => {
+      const isJson = this.#settings.get(name);
+      return isJson === true || (isJson === false && isPlain(value));
+    });
+    const more = { parent: isPlain(parent) ? undefined : parent, labels: moreLabels, settings: moreSettings };
+    const entry = Object.values(more).some((part) => part !== undefined) ? more : undefined;
+    const rest = withoutUndefined({ device: isPlainName ? undefined : device, entry });
+    return toLine([
+      ...(isPlainName ? [product, id] : ['', '']),
+      isPlain(parent) ? parent : '',
+      disabled === true ? 'true' : '',
+      ...Array.from(this.#labels, (name) => ownLabels.get(name) ?? ''),
+      ...Array.from(this.#settings, ([name, isJson]) => {
+        const value = ownSettings.get(name);
+        if (value === undefined) return '';
+        return isJson || typeof value !== 'string' ? toJsonLine(value) : value;
+      }),
+      Object.keys(rest).length === 0 ? '' : toJsonLine(rest),
+    ]);
+  }
+}
+
+/** JSON that a terminal leaves as it is. A large number gets an exponent, because the import reads a long row of digits as a text. */
+export function toJsonLine(value: unknown): string {
+  return escapeControls(JSON.stringify(value)).replaceAll(/"(?:[^"\\]|\\.)*"|[\d.e+-]+/g, (word) =>
+    isLongInteger(word) ? Number(word).toExponential() : word,
+  );
+}
+
+/** Says whether a cell keeps the text. */
+function isPlain(value: unknown): value is string {
+  return (
+    typeof value === 'string' && value === value.trim() && !/[\p{Cc}\p{Cs}\p{Bidi_Control}\u2028\u2029]/u.test(value)
+  );
+}
+
+function isTitle(field: 'label' | 'setting', name: string): boolean {
+  const [column] = findColumns([`${field}.${name}`]);
+  return /^[\p{L}\p{N}_. -]+$/u.test(name) && isPlain(name) && column?.field === field && column.key === name;
+}
+
+function split<Value>(
+  fields: Fields<Value>,
+  hasCell: (name: string, value: Value) => boolean,
+): [ReadonlyMap<string, Value>, Fields<Value> | undefined] {
+  const own = new Map(Object.entries(fields).filter(([name, value]) => hasCell(name, value)));
+  const more = Object.entries(fields).filter(([name]) => !own.has(name));
+  return [own, more.length === 0 ? undefined : Object.fromEntries(more)];
+}
+
+/** In many countries a spreadsheet divides cells at semicolons, so those get quotes too. */
+function toLine(texts: readonly string[]): string {
+  return texts
+    .map(protectCell)
+    .map((cell) => (/[",;]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell))
+    .join(',');
+}

@@ -1,0 +1,62 @@
+import { createWriteStream } from 'node:fs';
+import { rename, rm } from 'node:fs/promises';
+import { pipeline } from 'node:stream/promises';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import type { Work } from '../../../host/commands/command.js';
+import type { ExportedDevice } from '../api.js';
+import { DeviceTable, toJsonLine } from './device-table.js';
+import { createProgress } from './note-progress.js';
+
+/** Flags of `scalebus device export`. */
+export interface ExportFlags {
+  readonly format?: 'csv' | 'jsonl' | undefined;
+  readonly out?: string | undefined;
+}
+
+type ReadDevices = () => AsyncIterable<ExportedDevice>;
+
+/** Writes the devices to a file or to the terminal. CSV reads them twice, first for its columns. */
+export async function exportDevices(work: Work, { format: given, out }: ExportFlags, read: ReadDevices): Promise<void> {
+  const isJson = out === undefined ? work.json : /\.(?:jsonl?|ndjson)$/i.test(out);
+  const format = given ?? (isJson ? 'jsonl' : 'csv');
+  const noteProgress = createProgress(work.terminal);
+  let count = 0;
+  async function* toLines(): AsyncGenerator<string> {
+    const table = format === 'csv' ? new DeviceTable() : undefined;
+    if (table !== undefined) {
+      let seen = 0;
+      for await (const device of read()) {
+        table.add(device);
+        noteProgress(`finding the columns: ${(seen += 1)} devices so far`);
+      }
+      // Without this mark, Excel reads a file in an older encoding.
+      yield `${out === undefined ? '' : '\uFEFF'}${table.header()}`;
+    }
+    for await (const device of read()) {
+      yield table === undefined ? toJsonLine(device) : table.line(device);
+      noteProgress(`${(count += 1)} devices so far`);
+    }
+  }
+  if (out === undefined) {
+    for await (const line of toLines()) work.terminal.line(line);
+    if (count === 0) work.hint('no device with an entry matches');
+    return;
+  }
+  await writeLines(out, toLines());
+  work.print({ devices: count, file: out }, `${count} devices are in ${out}, without their secrets`);
+}
+
+/** The file is complete, or stays as it was. */
+async function writeLines(path: string, lines: AsyncIterable<string>): Promise<void> {
+  const partial = `${path}.${process.pid}.partial`;
+  try {
+    await pipeline(async function* withEnds() {
+      for await (const line of lines) yield `${line}\n`;
+    }, createWriteStream(partial));
+    await rename(partial, path);
+  } catch (cause) {
+    await rm(partial, { force: true });
+    if (cause instanceof ClusterError) throw cause;
+    throw new ClusterError('disk-failed', `cannot write ${path}: ${errorText(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,129 @@
+import { call, type MethodDefinition } from '../../../cluster/rpc/contract.js';
+import { choice, fields, path } from '../../../config/kinds.js';
+import { readField } from '../../../core/errors.js';
+import { defineCommand } from '../../../host/commands/command.js';
+import { anyText, flag, optional, required, toggle, unchecked } from '../../../host/operations/inputs.js';
+import type { OperationRequest } from '../../../host/operations/operation-request.js';
+import { defineOperation } from '../../../host/operations/operation.js';
+import { page } from '../../../host/operations/paging.js';
+import { unchanged } from '../../../host/operations/tenant-call.js';
+import { type BuiltInService, defineWire, idempotent, type Wire } from '../../../host/operations/wire.js';
+import type {
+  DeviceEntry,
+  DeviceInfo,
+  DevicePage,
+  DevicePutTrial,
+  DeviceQuery,
+  DeviceState,
+  ExportedDevices,
+} from '../api.js';
+import { inScope, type Scoped, toFilter } from '../caller-scope.js';
+import { exportEntries, pageToExport } from '../export-entries.js';
+import { filter, labels, product } from '../operation-inputs.js';
+import { toClusterEntry } from '../tenant-calls.js';
+
+type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
+type Put = Scoped<{ readonly device: string; readonly entry?: DeviceEntry }>;
+
+/** The methods of the directory that import and export use. */
+export interface TransferWires {
+  readonly get: Call<Scoped<{ readonly device: string }>, DeviceInfo>;
+  readonly list: Call<Scoped<DeviceQuery> | undefined, DevicePage>;
+  readonly put: Call<Put, DevicePutTrial['result']>;
+}
+
+/** Import, its dry run, and export. */
+// oxlint-disable-next-line typescript/explicit-module-boundary-types -- the contract follows from these types
+export function createTransferOperations(service: BuiltInService<'scalebus.devices'>, wires: TransferWires) {
+  // A method of its own, because a node that ignored a switch of `put` would make the change.
+  const tryPut = defineWire(service, 'tryPut', call<Put, DevicePutTrial>(idempotent));
+  const tryInScope = async (input: Put, { ask, caller }: OperationRequest): Promise<DevicePutTrial> => {
+    const parent = readField(input.entry, 'parent');
+    if (caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
+      await ask(wires.get, inScope({ device: parent }, caller));
+    }
+    return ask(tryPut, inScope(input, caller));
+  };
+  return [
+    defineOperation({
+      right: ['manage', 'devices'],
+      summary: 'say what put would do with a device, and change nothing',
+      input: fields({ device: required('product/id'), entry: optional('as for put', unchecked<DeviceEntry>()) }),
+      wire: tryPut,
+      tenants: { input: toClusterEntry, output: unchanged },
+      http: 'POST /api/devices/try-put',
+      // The answer shows whether a secret is right.
+      audit: ['device'],
+      recorded: { isFrequent: true },
+      answer: tryInScope,
+      relay: tryInScope,
+      commands: ['device import'],
+      differs: 'one device in each request, as with `--dry-run`',
+    }),
+    defineCommand({
+      usage: 'device import <file>',
+      summary: 'add or change the devices of a CSV file, or of JSON lines',
+      flags: importFlags,
+      run: async (work, { file, dryRun, ...format }) => {
+        await work.require(service);
+        const { importDevices, tryImport } = await import('./import-devices.js');
+        if (dryRun) await tryImport(work, file, format, (row) => work.ask(tryPut, row));
+        else await importDevices(work, file, format, (row) => work.ask(wires.put, row));
+      },
+    }),
+    ...createExport(wires),
+  ];
+}
+
+const importFlags = fields({
+  product: flag('--product <NAME>', 'the product of rows that name none'),
+  delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+  dryRun: flag('--dry-run', 'say what would be added, changed or refused, and change nothing', toggle),
+});
+
+function createExport({ list }: TransferWires) {
+  return [
+    defineOperation({
+      right: ['view', 'devices'],
+      summary: 'give the entries of devices as put takes them, without secrets',
+      input: fields({
+        ...filter,
+        state: optional('online, offline, silent or unknown', unchecked<DeviceState>(anyText)),
+        search: optional('a part of the name'),
+        ...page,
+      }),
+      tenants: 'by-view',
+      http: 'GET /api/devices/export',
+      hasStrictQuery: true,
+      answer: async (input, { ask, caller }): Promise<ExportedDevices> =>
+        pageToExport(await ask(list, toFilter(input, caller))),
+      commands: ['device export'],
+      differs: 'JSON in pages',
+    }),
+    defineCommand({
+      usage: 'device export',
+      summary: 'write the entries of devices for device import, without secrets',
+      flags: fields({
+        product,
+        labels,
+        parent: flag('--parent <DEVICE>', 'only devices behind this one'),
+        state: flag(
+          '--state <STATE>',
+          'only devices in this state',
+          choice(['online', 'offline', 'silent', 'unknown']),
+        ),
+        search: flag('--search <TEXT>', 'only devices with this text in their name'),
+        format: flag(
+          '--format <FORMAT>',
+          'csv, unless --json or the name of --out says jsonl',
+          choice(['csv', 'jsonl']),
+        ),
+        out: flag('--out <FILE>', 'write this file in place of the standard output', path()),
+      }),
+      run: async (work, { format, out, ...chosen }) => {
+        const { exportDevices } = await import('./export-devices.js');
+        await exportDevices(work, { format, out }, () => exportEntries((query) => work.ask(list, query), chosen));
+      },
+    }),
+  ];
+}

@@ -1,0 +1,24 @@
+import { withoutUndefined } from '../../core/option-checks.js';
+import { eachPage } from '../../host/operations/paging.js';
+import type { DeviceExportFilter, DevicePage, DeviceQuery, ExportedDevice, ExportedDevices } from './api.js';
+
+/** The entries of a page. A device that was only seen has none, and an import would give it one. */
+export function pageToExport({ devices, next }: DevicePage): ExportedDevices {
+  const exported = devices
+    .filter(({ registered }) => registered)
+    .map(({ device, parent, labels, settings, disabled }) => ({
+      device,
+      entry: withoutUndefined({ parent, labels, settings, disabled }),
+    }));
+  return withoutUndefined({ devices: exported, next });
+}
+
+/** `devices.export`. */
+export async function* exportEntries(
+  list: (query: DeviceQuery) => Promise<DevicePage>,
+  filter: DeviceExportFilter = {},
+): AsyncGenerator<ExportedDevice> {
+  for await (const page of eachPage((after) => list({ ...filter, limit: 1000, after }))) {
+    yield* pageToExport(page).devices;
+  }
+}

@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { createProgram } from '../../../src/cli/commands.js';
+import { tryImport } from '../../../src/features/devices/commands/import-devices.js';
+import type { Work } from '../../../src/host/commands/command.js';
+import type { ClusterNode } from '../../../src/index.js';
+import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { findAllBlocks } from '../../docs/snippets.js';
+import { collect } from '../../features/devices/directory/fleet-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { RealBrokers } from '../real-brokers.js';
+
+const blocks = findAllBlocks('docs/guide/device-files.md').map(({ text }) => text);
+const [csv = '', dryRun = '', plan = '', exports = '', table = '', jsonLine = ''] = blocks;
+
+describe('import and export of devices', function () {
+  this.timeout(120_000);
+  const brokers = new RealBrokers();
+
+  async function type(node: ClusterNode, line: string): Promise<{ code: number; out: string; notes: string }> {
+    const terminal = new KeptTerminal();
+    const words = line.replace('npx scalebus ', '').split(' ');
+    const args = words.map((word) => (/\.(csv|jsonl)$/.test(word) ? brokers.file(word) : word));
+    const code = await createProgram(terminal).run([...args, '--node', node.address, '--timeout', '60000']);
+    return { code, out: terminal.lines.join('\n'), notes: terminal.notes.join('\n') };
+  }
+
+  it('work as the guide says, and a dry run changes nothing', async () => {
+    const { node } = await brokers.start({ devices: true });
+    brokers.file('devices.csv', csv);
+    await node.devices.put('boiler/b2', { settings: { limit: '85.5' }, secrets: { password: 'old' } });
+    const before = await node.devices.list();
+    assert.equal((await type(node, dryRun)).out, plan);
+    assert.deepEqual(await node.devices.list(), before);
+    assert.equal((await node.devices.tryPut('boiler/b2', { secrets: { password: 'old' } })).result, 'unchanged');
+    assert.match((await type(node, 'device import devices.csv')).out, /^1 added, 1 changed/);
+    assert.match((await type(node, dryRun)).out, /^0 to add, 0 to change, 2 unchanged/);
+    const [first = '', second = ''] = exports.split('\n');
+    assert.equal((await type(node, first)).out, table);
+    assert.match((await type(node, second)).out, /^2 devices are in/);
+    assert.equal(readFileSync(brokers.file('devices.jsonl'), 'utf8').split('\n')[0], jsonLine);
+  });
+
+  it('carry more than a page of entries to another cluster, without secrets and strangers', async () => {
+    const { node, url } = await brokers.start({ devices: true });
+    await (await brokers.connect(url)).publishAsync('p/stranger/report', '{}', { qos: 1 });
+    await eventually('the stranger', async () => (await node.devices.count()).online === 1);
+    await Promise.all(
+      Array.from({ length: 1100 }, (_, at) => node.devices.put(`p/${at}`, { settings: { at: -at - 1 } })),
+    );
+    const entry = {
+      parent: 'p/1',
+      disabled: true,
+      labels: { note: '=1+1', odd: ' a\r\n' },
+      settings: { at: '5', on: [true] },
+    };
+    await node.devices.put('炉/-7', { ...entry, secrets: { password: 'hidden' } });
+    const all = await collect(node.devices.export());
+    assert.deepEqual([all.length, all.at(-1)], [1101, { device: '炉/-7', entry }]);
+    for (const name of ['all.csv', 'all.jsonl']) {
+      await type(node, `device export --out ${name}`);
+      assert.doesNotMatch(readFileSync(brokers.file(name), 'utf8'), /hidden|password|stranger/);
+      assert.match((await type(node, `device import ${name}`)).out, /^0 added, 0 changed, 1101 unchanged/);
+      const { node: other } = await brokers.start({ devices: true });
+      await type(other, `device import ${name}`);
+      assert.deepEqual(await collect(other.devices.export()), all);
+    }
+  });
+
+  it('name what an import would refuse, and leave no file after a failed export', async () => {
+    const { node } = await brokers.start({ devices: true });
+    await node.devices.put('p/full', { labels: { a: 'x'.repeat(16_000) } });
+    const path = brokers.file('bad.csv', `id,b\np/full,${'x'.repeat(1000)}\n,x\np/new,x`);
+    const { code, out } = await type(node, 'device import bad.csv --dry-run');
+    assert.match(
+      out,
+      /^refuse .*:2: .*at most 16384 bytes.*\nrefuse .*:3: the id is empty\nadd +p\/new\n1 to add.* 2 to refuse/,
+    );
+    assert.equal(code, 2);
+    assert.match((await type(node, 'device import bad.csv')).out, /^1 added, 0 changed, 0 unchanged, 2 bad/);
+    const labels = Array.from({ length: 101 }, (_, at) => `--label l${at}=x`).join(' ');
+    assert.equal((await type(node, `device export --out no.csv ${labels}`)).code, 2);
+    assert.deepEqual(readdirSync(dirname(path)), ['bad.csv']);
+  });
+
+  it('count the room of a tenant across the rows of a dry run', async () => {
+    const lines: unknown[] = [];
+    const work = { terminal: new KeptTerminal(), print: (_value: unknown, line: string) => lines.push(line) };
+    const path = brokers.file('three.csv', 'id\np/a\np/b\np/c');
+    await assert.rejects(
+      tryImport(work as unknown as Work, path, {}, async () => ({ result: 'added', changes: [], room: 2 })),
+    );
+    assert.match(lines.join('\n'), /^add +p\/a\nadd +p\/b\nrefuse .*:4: .*registeredDevicesMax/);
+  });
+});
