@@ -1,0 +1,159 @@
+import { closeSync, existsSync, fstatSync, openSync, statSync, writeSync } from 'node:fs';
+import type { Resolved } from '../../../config/field.js';
+import { onAbort } from '../../../core/abort-listener.js';
+import { after } from '../../../core/clock.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
+import { escapeControls } from '../../../core/log-text.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
+import { every } from '../../../core/time/every.js';
+import type { NodeWork, Work } from '../../../host/commands/command.js';
+import { NodeClock } from '../../../io/nodejs/node-clock.js';
+import type { ProductModel } from '../api/product.js';
+import { nameToRef, refToName } from '../directory/device-name.js';
+import { listNames } from '../models/value-check.js';
+import { productsWire } from '../operations.js';
+import type { DeviceSimulation, SimulationStats } from '../simulated/device-simulation.js';
+import type { SimulatedEvent } from '../simulated/machine/device-plan.js';
+import type { simulationFlags } from '../simulated/options.js';
+import { readOneProduct, startSimulation } from '../simulated/start-simulation.js';
+import { openDeviceFile } from './import-devices.js';
+
+/** The argument and the flags of `scalebus simulate`. */
+export interface SimulateInput extends Resolved<typeof simulationFlags> {
+  readonly product: string;
+  readonly forMs?: number;
+  readonly devices?: string;
+  readonly passwords?: string;
+  readonly ca?: string;
+}
+
+type Passwords = ReadonlyMap<string, string | undefined>;
+
+/** `scalebus simulate`. It fails if no device has ever been online. */
+export async function runSimulation(work: NodeWork, input: SimulateInput): Promise<void> {
+  const { product: given, forMs, devices, passwords, ca, ...flags } = input;
+  const product = await findProduct(work, given);
+  const listed = devices === undefined ? undefined : await readPasswords(devices, product.name);
+  if (listed?.size === 0) throw new ClusterError('invalid-options', `${devices} has no device of ${product.name}`);
+  const file = passwords === undefined ? undefined : openPasswordFile(passwords);
+  try {
+    const isUsed = passwords !== undefined && file !== undefined && fstatSync(file).size > 0;
+    const kept = isUsed ? await readPasswords(passwords, product.name) : undefined;
+    const shared = work.variable('SCALEBUS_DEVICE_PASSWORD');
+    const keep = (id: string, event: SimulatedEvent): void => {
+      if (file === undefined || event.kind !== 'provisioned') return;
+      const entry = { secrets: { password: event.password } };
+      // At once, because the cluster gives a password only once.
+      writeSync(file, `${JSON.stringify({ device: refToName({ product: product.name, id }), entry })}\n`);
+    };
+    const simulation = await startSimulation({
+      ...flags,
+      product,
+      devices: listed && [...listed.keys()],
+      password: (id) => kept?.get(id) ?? listed?.get(id) ?? shared,
+      productSecret: work.variable('SCALEBUS_PRODUCT_SECRET'),
+      tls: withoutUndefined({ ca }),
+      onEvent: keep,
+    });
+    await watch(work, simulation, forMs);
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+}
+
+async function findProduct(work: NodeWork, given: string): Promise<ProductModel> {
+  if (/[/\\]|\.(?:ya?ml|json)$/i.test(given) || (existsSync(given) && statSync(given).isFile())) {
+    return readOneProduct(given);
+  }
+  const models = new Map<string, ProductModel>();
+  await work.connect(async ({ ask }) => {
+    for (const model of await ask(productsWire, undefined)) models.set(model.name, model);
+  });
+  const model = models.get(given);
+  if (model !== undefined) return model;
+  const known = listNames(Object.fromEntries(models));
+  throw new ClusterError('not-found', `the cluster has no product ${given}; ${known}. Apply it, or give its file`);
+}
+
+function openPasswordFile(path: string): number {
+  try {
+    return openSync(path, 'a', 0o600);
+  } catch (cause) {
+    throw new ClusterError('invalid-options', `--passwords: ${errorText(cause)}`, { cause });
+  }
+}
+
+/** By id. A later row replaces an earlier one. */
+async function readPasswords(path: string, product: string): Promise<Passwords> {
+  const found = new Map<string, string | undefined>();
+  for await (const row of (await openDeviceFile(path, { product, takesRepeats: true })).rows) {
+    if ('fault' in row) throw new ClusterError('invalid-value', `${path}:${row.line}: ${row.fault}`);
+    const ref = nameToRef(row.device);
+    if (ref.product === product) found.set(ref.id, row.entry.secrets?.['password']);
+  }
+  return found;
+}
+
+async function watch(work: Work, simulation: DeviceSimulation, forMs = Infinity): Promise<void> {
+  const { terminal } = work;
+  const clock = new NodeClock();
+  const startedMs = clock.now();
+  const isLive = process.stdout.isTTY && !work.json;
+  let last = { atMs: startedMs, stats: simulation.stats() };
+  const showStatus = (): void => {
+    const now = { atMs: clock.now(), stats: simulation.stats() };
+    const perSecond = (1000 * (now.stats.reports - last.stats.reports)) / (now.atMs - last.atMs);
+    const line = statsToStatus(now.stats, perSecond, countTrouble(now.stats) > countTrouble(last.stats));
+    last = now;
+    if (isLive) void terminal.show([line]);
+    else terminal.note(line);
+  };
+  let online: number | undefined;
+  const stop = (): void => {
+    online ??= simulation.stats().online;
+    void simulation.stop();
+  };
+  const ends = [
+    every(clock, isLive ? 1000 : 5000, showStatus),
+    clock.setTimer(after(startedMs, forMs), stop),
+    onAbort(terminal.signal, stop),
+  ];
+  try {
+    await simulation.ended();
+  } finally {
+    for (const end of ends) end();
+    const summary = { ...simulation.stats(), online: online ?? 0, tookMs: Math.round(clock.now() - startedMs) };
+    work.print(summary, summaryToLines(summary));
+  }
+  const { connects, lastProblem = 'the time was too short' } = simulation.stats();
+  if (connects === 0) throw new ClusterError('unavailable', `no device came online: ${lastProblem}`);
+}
+
+function countTrouble({ problems, dropped, updatesFailed }: SimulationStats): number {
+  return problems + dropped + updatesFailed;
+}
+
+function statsToStatus(stats: SimulationStats, perSecond: number, hasNewProblem: boolean): string {
+  const { online, devices, updating, updated, updatesFailed, lastProblem } = stats;
+  const parts = [
+    `${online}/${devices} online`,
+    `${perSecond.toFixed(perSecond < 10 ? 1 : 0)} reports/s`,
+    `${stats.commands} commands`,
+    `${stats.writes} writes`,
+    ...(stats.updatingMax === 0 ? [] : [`${updating} updating, ${updated} updated, ${updatesFailed} failed`]),
+  ];
+  const showsProblem = lastProblem !== undefined && (hasNewProblem || online < devices);
+  return escapeControls(parts.join(', ') + (showsProblem ? `; ${lastProblem}` : ''));
+}
+
+function summaryToLines(stats: SimulationStats & { readonly tookMs: number }): readonly string[] {
+  const { lastProblem } = stats;
+  return [
+    `devices: ${stats.online} of ${stats.devices} online after ${(stats.tookMs / 1000).toFixed(1)} s, ${stats.provisioned} provisioned`,
+    `connections: ${stats.connects} made, ${stats.problems} failed or lost`,
+    `sent: ${stats.reports} reports, ${stats.events} events; ${stats.dropped} messages dropped`,
+    `received: ${stats.commands} commands, ${stats.writes} writes; ${stats.refusals} refused`,
+    `updates: ${stats.updated} installed, ${stats.updatesFailed} failed, at most ${stats.updatingMax} at a time; ${(stats.downloadedBytes / 1e6).toFixed(1)} MB downloaded`,
+    ...(lastProblem === undefined ? [] : [`last problem: ${escapeControls(lastProblem)}`]),
+  ];
+}

@@ -1,0 +1,229 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync, statSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { createProgram } from '../../../src/cli/commands.js';
+import { readField } from '../../../src/core/errors.js';
+import {
+  createMqttBroker,
+  type DeviceSimulation,
+  loadProducts,
+  simulateDevices,
+  type SimulationOptions,
+} from '../../../src/index.js';
+import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { lineToPattern } from '../../docs/run-snippets.js';
+import { findAllBlocks } from '../../docs/snippets.js';
+import { builtCommand, builtEntryUrl } from '../built-package.js';
+import { eventually } from '../process-fixture.js';
+import { RealBrokers } from '../real-brokers.js';
+
+const [model = '', typed = '', printed = ''] = findAllBlocks('docs/guide/simulate.md').map(({ text }) => text);
+const file = randomBytes(100_000);
+const sha256 = createHash('sha256').update(file).digest('hex');
+const order = { id: 'o1', title: 'f', version: '2.0', size: file.length, sha256, ticket: 't' };
+
+describe('simulated devices', function () {
+  this.timeout(120_000);
+  const brokers = new RealBrokers();
+
+  async function simulate(options: SimulationOptions): Promise<DeviceSimulation> {
+    const simulation = await simulateDevices(options);
+    brokers.onEnd(() => simulation.stop());
+    return simulation;
+  }
+
+  /** Runs the command until the condition holds, and interrupts it. */
+  async function run(words: readonly string[], env: object, holds: () => boolean | Promise<boolean>) {
+    const terminal = new KeptTerminal();
+    Object.assign(terminal.env, env);
+    let isOver = false;
+    const exit = createProgram(terminal)
+      .run(['simulate', ...words, '--json'])
+      .finally(() => (isOver = true));
+    await eventually('the devices', () => isOver || holds(), 60_000).finally(() => terminal.abort.abort());
+    return { code: await exit, summary: terminal.json[0], notes: terminal.notes.join('\n') };
+  }
+
+  it('log in, pass the check of their model, and obey, except for the share that fails', async () => {
+    const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] });
+    const product = brokers.file('boiler.yaml', `${model}\nifInvalid: refuse`);
+    await loadProducts(node, [product]);
+    for (let at = 1; at <= 20; at += 1)
+      await node.devices.put(`boiler/sim-${at}`, { secrets: { password: `of sim-${at}` } });
+    const options = { product, brokers: url, count: 20, every: '50ms', qos: 1, failing: 0.2 } as const;
+    const simulation = await simulate({ ...options, password: (id) => `of ${id}` });
+    await simulation.online();
+    await eventually('the directory', async () => (await node.devices.count()).online === 20);
+    const refused: string[] = [];
+    for await (const { device, status } of node.devices.commandAll({}, 'write', { target: 41 })) {
+      if (status === 'failed') refused.push(device.replace('boiler/', ''));
+    }
+    assert.equal(refused.length, 4);
+    assert.deepEqual(new Set(refused), new Set(simulation.ids.filter((id) => simulation.find(id)?.isFailing === true)));
+    const good = `boiler/${simulation.ids.find((id) => !refused.includes(id))}`;
+    await eventually('the value', async () => (await node.devices.read(good)).properties['target'] === 41);
+    await eventually('reports', () => simulation.stats().reports > 200);
+    const { dropped, writes, refusals, problems } = simulation.stats();
+    assert.deepEqual({ dropped, writes, refusals, problems }, { dropped: 0, writes: 16, refusals: 4, problems: 0 });
+    await simulation.stop();
+    await eventually('the good-bye', async () => (await node.devices.get(good)).reason === 'left');
+  });
+
+  it('return when their broker does, and say why they are not online', async () => {
+    const { node, broker, url } = await brokers.start({ devices: true });
+    const simulation = await simulate({ product: { name: 'p' }, brokers: url, count: 3 });
+    await simulation.online();
+    await broker.stop();
+    await eventually('a failed dial', () => /no program listens/.test(simulation.stats().lastProblem ?? ''));
+    await assert.rejects(
+      simulation.online({ timeoutMs: 1 }),
+      /0 of 3 simulated devices are online.*no program listens/,
+    );
+    await createMqttBroker(node, { listen: new URL(url).host, slots: 4, devices: true }).start();
+    await simulation.online();
+    assert.equal(simulation.stats().connects, 6);
+  });
+
+  it('download by HTTP, go on with a range after a break, and refuse a wrong file', async () => {
+    const ranges: unknown[] = [];
+    const server = createServer(({ url, headers: { range } }, response) => {
+      const offset = Number(/\d+/.exec(range ?? '')?.[0] ?? 0);
+      if (url === '/wrong') return void response.end(Buffer.alloc(file.length));
+      ranges.push(range);
+      response.writeHead(offset === 0 ? 200 : 206);
+      return void response.end(offset === 0 ? file.subarray(0, 30_000) : file.subarray(offset));
+    }).listen(0, '127.0.0.1');
+    brokers.onEnd(() => server.close());
+    await once(server, 'listening');
+    const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const { node, url } = await brokers.start({ devices: true });
+    const simulation = await simulate({ product: { name: 'p' }, brokers: url, count: 2, installMs: 0 });
+    await simulation.online();
+    await node.devices.command('p/sim-1', 'firmware', { ...order, url: `${address}/right` });
+    await node.devices.command('p/sim-2', 'firmware', { ...order, url: `${address}/wrong` });
+    await eventually('the version', async () => (await node.devices.read('p/sim-1')).properties['firmware'] === '2.0');
+    assert.deepEqual(ranges, [undefined, 'bytes=30000-']);
+    const { updated, updatesFailed, updating, downloadedBytes, lastProblem } = simulation.stats();
+    assert.deepEqual([updated, updatesFailed, updating, downloadedBytes], [1, 1, 0, 2 * file.length]);
+    assert.match(lastProblem ?? '', /another SHA-256/);
+  });
+
+  it('stop with the error of the program, and refuse wrong options', async () => {
+    const { url } = await brokers.start();
+    const product = { name: 'p' };
+    const simulation = await simulate({
+      product,
+      brokers: url,
+      behavior: () => ({ measure: () => assert.fail('mine') }),
+    });
+    await assert.rejects(simulation.ended(), { code: 'handler-failed', message: /mine/ });
+    for (const [wrong, message] of [
+      [{ failing: 20 }, /failing/],
+      [{ prefix: 'a/' }, /prefix: give ids/],
+      [{ devices: ['a', 'a'] }, /each id once/],
+      [{ brokers: 'mqtt://user:hidden@host' }, /give each broker as mqtt:..HOST:PORT or mqtts:..HOST:PORT$/],
+    ] as const) {
+      await assert.rejects(simulate({ product, brokers: url, ...wrong }), { code: 'invalid-options', message });
+    }
+  });
+
+  it('run as the guide says, also with a product of the cluster and a file of passwords', async () => {
+    const open = await brokers.start({ devices: true });
+    const product = brokers.file('boiler.yaml', model);
+    const terminal = new KeptTerminal();
+    const words = typed.replace('boiler.yaml', product).replace('--for 3s', `--broker ${open.url}`).split(' ');
+    const exit = createProgram(terminal).run(words.slice(2));
+    await eventually('all report', async () => 'mode' in (await open.node.devices.read('boiler/sim-100')).properties);
+    await eventually('all are online', async () => (await open.node.devices.count()).online === 100);
+    terminal.abort.abort();
+    assert.equal(await exit, 0);
+    for (const line of printed.split('\n')) assert.match(`${terminal.lines.join('\n')}\n`, lineToPattern(line));
+
+    const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] });
+    await loadProducts(node, [product]);
+    await node.devices.put('boiler/007', { secrets: { password: 'own' } });
+    const flags = ['--node', node.address, '--broker', url, '--devices', brokers.file('d.csv', 'id,password\n007,own')];
+    const good = await run(
+      ['boiler', ...flags],
+      {},
+      async () => 'mode' in (await node.devices.read('boiler/007')).properties,
+    );
+    assert.deepEqual([good.code, readField(good.summary, 'online')], [0, 1]);
+    const unknown = await run(['pump', ...flags], {}, () => false);
+    assert.match(unknown.notes, /has no product pump; it has boiler/);
+    const refused = await run([product, '--broker', url, '--count', '1', '--for', '1s'], {}, () => false);
+    assert.deepEqual([refused.code, /no device came online/.test(refused.notes)], [5, true]);
+  });
+
+  it('are provisioned once, keep their passwords for the next run, and download in parts', async () => {
+    const { url } = await brokers.start();
+    const cluster = await brokers.connect(url);
+    const heard: string[] = [];
+    cluster.on('message', (topic, payload) => {
+      const answer = topic.replace('ask', 'answer');
+      const { id, offset, length } = JSON.parse(payload.toString()) as { id: string; offset: number; length: number };
+      heard.push(`${topic} ${payload.toString()}`);
+      if (topic.endsWith('provision')) cluster.publish(answer, JSON.stringify({ id, output: { password: 'own' } }));
+      if (topic.endsWith('file')) cluster.publish(`${answer}/${offset}`, file.subarray(offset, offset + length));
+      if (payload.includes('"1.0.0"'))
+        cluster.publish('boiler/sim-1/command/firmware', JSON.stringify({ id: 'c', input: order }));
+    });
+    await cluster.subscribeAsync(['+/+/ask/+', '+/+/report']);
+    const passwords = brokers.file('passwords.jsonl');
+    const words = [
+      brokers.file('boiler.yaml', model),
+      '--broker',
+      url,
+      '--count',
+      '1',
+      '--install',
+      '0',
+      '--passwords',
+      passwords,
+    ];
+    for (const provisioned of [1, 0]) {
+      heard.length = 0;
+      const { summary } = await run(words, { SCALEBUS_PRODUCT_SECRET: 'secret' }, () => heard.join().includes('"2.0"'));
+      assert.deepEqual(
+        ['provisioned', 'updated', 'downloadedBytes'].map((name) => readField(summary, name)),
+        [provisioned, 1, file.length],
+      );
+    }
+    assert.equal(readFileSync(passwords, 'utf8'), '{"device":"boiler/sim-1","entry":{"secrets":{"password":"own"}}}\n');
+    if (process.platform !== 'win32') assert.equal(statSync(passwords).mode & 0o777, 0o600);
+  });
+
+  it('name the limit of open files, before the start and when it is reached later', function limit() {
+    if (process.platform !== 'linux') this.skip();
+    const limited = (...words: string[]): string =>
+      spawnSync('bash', ['-c', 'ulimit -n 200 && exec "$@"', '-', process.execPath, ...words], { encoding: 'utf8' })
+        .stderr;
+    assert.match(
+      limited(
+        builtCommand(),
+        'simulate',
+        brokers.file('boiler.yaml', model),
+        '--count',
+        '1000',
+        '--broker',
+        '127.0.0.1:1',
+      ),
+      /1000 devices need 1064 open files, and this process may have 200: raise the limit with ulimit -n/,
+    );
+    const program = `
+      import { openSync } from 'node:fs';
+      import { createServer } from 'node:net';
+      import { simulateDevices } from '${builtEntryUrl()}';
+      const server = createServer().listen(0, '127.0.0.1').unref();
+      await new Promise((resolve) => server.on('listening', resolve));
+      const simulation = await simulateDevices({ product: { name: 'p' }, brokers: '127.0.0.1:' + server.address().port, count: 100 });
+      try { for (;;) openSync('/dev/null'); } catch {}
+      await simulation.ended().catch((error) => console.error(error.message));
+      process.exit();`;
+    assert.match(limited(brokers.file('limit.mjs', program)), /may open no more files: raise the limit with ulimit -n/);
+  });
+});
