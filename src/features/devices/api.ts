@@ -15,6 +15,10 @@ export interface Devices extends SecretRotations {
   watch(options?: DeviceFilter & { readonly signal?: AbortSignal }): AsyncIterable<DeviceStatus>;
   /** Adds a device to the directory, or changes the given fields of its entry. */
   put(device: DeviceName, entry?: DeviceEntry): Promise<'added' | 'changed' | 'unchanged'>;
+  /** Says what `put` would do, or rejects as it would. It changes nothing. */
+  tryPut(device: DeviceName, entry?: DeviceEntry): Promise<DevicePutTrial>;
+  /** The entries of all devices that match, as `put` takes them, sorted by name. It has no secrets, and no devices without an entry. */
+  export(filter?: DeviceExportFilter): AsyncIterable<ExportedDevice>;
   /** Forgets a device and disconnects it. With `history`, it also deletes all that `node.history` has of it. Returns false if it was not known. */
   remove(device: DeviceName, options?: { readonly history?: boolean }): Promise<boolean>;
   /** Disconnects a device. Returns false if it was not online. */
@@ -155,6 +159,31 @@ export interface DeviceQuery extends DeviceFilter {
 export interface DevicePage {
   readonly devices: readonly DeviceInfo[];
   readonly next?: string;
+}
+
+/** A device and its entry without secrets, as `put` takes them. */
+export interface ExportedDevice {
+  /** `product/id`. */
+  readonly device: string;
+  readonly entry: Omit<DeviceEntry, 'secrets'>;
+}
+
+/** Selects the devices of an export. */
+export type DeviceExportFilter = Omit<DeviceQuery, 'limit' | 'after'>;
+
+/** A page of an export. It may be empty. The last one has no `next`. */
+export interface ExportedDevices {
+  readonly devices: readonly ExportedDevice[];
+  readonly next?: string;
+}
+
+/** What `put` would do. */
+export interface DevicePutTrial {
+  readonly result: 'added' | 'changed' | 'unchanged';
+  /** The fields that would get another value, such as `labels.site` or `secrets.password`. */
+  readonly changes: readonly string[];
+  /** For a new device of a tenant with a `registeredDevicesMax`: how many devices still fit, this one included. */
+  readonly room?: number;
 }
 
 /** How a command is sent. */

@@ -54,6 +54,7 @@ export function devicesHandlers(
     },
     result: async (input, { signal }) => devices.result(await allowed(input), input.id, { signal }),
     put: async (input) => devices.put(await allowed(input), input.entry),
+    tryPut: async (input) => devices.tryPut(await allowed(input), input.entry),
     remove: async (input) => remove(await allowed(input), { history: input.history ?? false }),
     kick: async (input) => devices.kick(await allowed(input)),
     products: () =>

@@ -34,7 +34,7 @@ function createApi(host: FeatureHost): Devices {
   return {
     ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'read']),
     ...callLater(load, ['history', 'log', 'rotate', 'rotateProduct']),
-    ...callLater(load, ['want', 'unwant', 'wanted']),
+    ...callLater(load, ['want', 'unwant', 'wanted', 'tryPut']),
     put: async (device, entry) => {
       const directory = await load();
       const put = (): ReturnType<Devices['put']> => directory.put(device, entry);
@@ -43,6 +43,7 @@ function createApi(host: FeatureHost): Devices {
     remove: (device, options) => removeDevice(host, device, options),
     authenticate: async (attempt) => (await load()).authenticate(attempt),
     watch: (options) => iterateLater(async () => (await load()).watch(options)),
+    export: (filter) => iterateLater(async () => (await load()).export(filter)),
     commandAll: (...given) => iterateLater(async () => (await load()).commandAll(...given)),
   };
 }

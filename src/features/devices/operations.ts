@@ -32,6 +32,7 @@ import type { ProductModel } from './api/product.js';
 import { infoToLines, outcomeToText, productToLine, statusToLine } from './commands/device-lines.js';
 import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
+import { createTransferOperations } from './commands/transfer-operations.js';
 import { askForCommand, callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
 import { secretOperations } from './provisioning/secret-operations.js';
 import { commandFields, count, filter, findForFilter, labels, product, service, wanted } from './operation-inputs.js';
@@ -87,6 +88,9 @@ const remove = {
   ...defineWire(service, 'remove', call<AboutDevice<{ history?: boolean }>, boolean>()),
   findAble: findHistoryRemovers,
 };
+
+/** Gives the products of a node. */
+export const productsWire = defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent));
 
 const view = { right: ['view', 'devices'] } as const;
 const manage = { right: ['manage', 'devices'] } as const;
@@ -338,19 +342,7 @@ export const operations = [
     commands: ['device import'],
     differs: 'one device in each request',
   }),
-  defineCommand({
-    usage: 'device import <file>',
-    summary: 'add or change the devices of a CSV file',
-    flags: fields({
-      product: flag('--product <NAME>', 'the product of rows that name none'),
-      delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
-    }),
-    run: async (work, { file, ...format }) => {
-      await work.require(service);
-      const { importDevices } = await import('./commands/import-devices.js');
-      await importDevices(work, file, format, (row) => work.ask(put, row));
-    },
-  }),
+  ...createTransferOperations(service, { get, list, put }),
   defineOperation({
     ...changeOne,
     summary: 'disconnect a device',
@@ -380,7 +372,7 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'list the products, with their models',
-    wire: defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent)),
+    wire: productsWire,
     http: 'GET /api/products',
     tenants: productsOfTenant,
     cli: {

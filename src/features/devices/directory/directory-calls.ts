@@ -1,7 +1,7 @@
 import type { SortedPage } from '../../../core/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { SecretChange } from '../machine/secret-notes.js';
-import type { DeviceEntry, DeviceInfo, DeviceState, DeviceWanted } from '../api.js';
+import type { DeviceEntry, DeviceInfo, DevicePutTrial, DeviceState, DeviceWanted } from '../api.js';
 import type { Wish, WishChange } from '../wanted/machine/wish.js';
 import type { Activity } from './activity.js';
 import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
@@ -49,6 +49,7 @@ export interface OwnerCalls {
   readonly want: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly secret: [SecretChange, { readonly refusal?: string }];
+  readonly tryPut: [DeviceEntry, DevicePutTrial];
   readonly remove: [undefined, boolean];
   /** The device has said that it is offline, at a node that does not have it. */
   readonly leave: [undefined, void];

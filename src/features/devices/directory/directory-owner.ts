@@ -10,6 +10,7 @@ import { CommandSender } from './command-sender.js';
 import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
 import { type DeviceRecord, type DirectoryWire, mapValues, noRecord } from './device-record.js';
 import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls.js';
+import { listEntryChanges } from './entry-changes.js';
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { roleName } from './idle-records.js';
@@ -68,6 +69,7 @@ export class DirectoryOwner implements Owners {
     want: async ({ key }, change) => this.#wanted.open().then(() => this.changeWish(key, change)),
     put: ({ key }, input) => this.#put(key, input),
     secret: ({ key }, change) => this.#secrets.change(key, change),
+    tryPut: async ({ key }, change) => this.#tryPut(key, change),
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: async ({ key, body }, command) => {
@@ -210,6 +212,15 @@ export class DirectoryOwner implements Owners {
     this.#context.count('registered');
     this.#records.announce(name, 'registered', { bySelf });
     return 'added';
+  }
+
+  #tryPut(name: string, change: OwnerCalls['tryPut'][0]): OwnerCalls['tryPut'][1] {
+    const stored = this.#records.read(name).entry;
+    const isAboutSecrets = Object.keys(change.secrets ?? {}).length > 0;
+    const present = isAboutSecrets && stored ? openEntry(this.#context.dataKeys, name, stored) : stored;
+    const entry = changeEntry(present, change);
+    if (entry === present) return { result: 'unchanged', changes: [] };
+    return { result: present === undefined ? 'added' : 'changed', changes: listEntryChanges(present, entry) };
   }
 
   /** An empty record stays for a while, so that an older one from another half of the cluster does not bring the device back. */

@@ -20,21 +20,25 @@ import type {
   DeviceCommandOptions,
   DeviceCommandResult,
   DeviceEntry,
+  DeviceExportFilter,
   DeviceHistoryOptions,
   DeviceInfo,
   DeviceLogEntry,
   DeviceName,
   DevicePage,
   DevicePoint,
+  DevicePutTrial,
   Devices,
   DeviceState,
   DeviceValues,
   DeviceVerdict,
   DeviceWanted,
+  ExportedDevice,
   WantedValues,
   WantOptions,
 } from '../api.js';
 import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
+import { exportEntries } from '../export-entries.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
@@ -188,6 +192,19 @@ export class NodeDevices implements Devices {
     if (result !== 'full') return result;
     this.#context.count('refused');
     throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
+  }
+
+  async tryPut(device: DeviceName, entry: DeviceEntry = {}): Promise<DevicePutTrial> {
+    const name = toName(device);
+    checkEntry(name, entry);
+    const trial = await this.#owner.call(name, 'tryPut', entry);
+    const room = trial.result === 'added' ? await this.#registrations.findRoom(name) : undefined;
+    if (room === undefined || room > 0) return room === undefined ? trial : { ...trial, room };
+    throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
+  }
+
+  export(filter?: DeviceExportFilter): AsyncIterable<ExportedDevice> {
+    return exportEntries((query) => this.list(query), filter);
   }
 
   async remove(device: DeviceName): Promise<boolean> {

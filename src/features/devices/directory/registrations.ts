@@ -57,6 +57,16 @@ export class Registrations {
     }
   }
 
+  /** How many more devices the tenant of this one may have; `undefined` without a limit. */
+  async findRoom(name: string): Promise<number | undefined> {
+    const tenant = findTenant(name);
+    const most = tenant === undefined ? undefined : this.#findMax(tenant);
+    if (tenant === undefined || most === undefined) return undefined;
+    this.#requireAllRecords();
+    const tally = await this.#count(tenant);
+    return most - (await tally.counted) - tally.added;
+  }
+
   /** Its room is free at once. */
   onRemoved(name: string): void {
     const tally = this.#tallies.get(findTenant(name) ?? '');
