@@ -1,19 +1,18 @@
 /** A simulated boiler, for the alarm of the demo. */
-import { type DeviceLink, openLink } from './device-links.js';
+import { type DeviceSimulation, simulateDevices } from 'scalebus';
 
 /** Starts a boiler that is too hot for the first 45 seconds of each minute. */
-export function startBoiler(url: string): Pick<DeviceLink, 'stop'> {
-  const link = openLink(url, 'boiler/b1', () => undefined);
-  let second = 0;
-  const timer = setInterval(() => {
-    const temperature = second < 45 ? 88 : 70;
-    second = (second + 1) % 60;
-    if (link.isConnected()) link.send('boiler/b1/report', JSON.stringify({ temperature }));
-  }, 1000);
-  return {
-    stop: () => {
-      clearInterval(timer);
-      return link.stop();
-    },
+export function startBoiler(url: string): Promise<DeviceSimulation> {
+  let runningMs = 0;
+  const measure = (elapsedMs: number): { temperature: number } => {
+    runningMs += elapsedMs;
+    return { temperature: runningMs % 60_000 < 45_000 ? 88 : 70 };
   };
+  return simulateDevices({
+    product: { name: 'boiler' },
+    brokers: url,
+    devices: ['b1'],
+    every: '1s',
+    behavior: () => ({ measure }),
+  });
 }

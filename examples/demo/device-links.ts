@@ -1,8 +1,7 @@
-/** How a simulated room reaches the gateway: by MQTT, by lines on TCP, or by HTTP. The topics and the JSON are the same. */
+/** How a simulated room reaches the gateway: by lines on TCP, or by HTTP. The topics and the JSON are those of MQTT. */
 import { connect, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
-import mqtt from 'mqtt';
 
 /** The way of one device to the gateway. It connects again by itself. */
 export interface DeviceLink {
@@ -17,28 +16,7 @@ const retryMs = 500;
 
 /** `device` is `product/id`. */
 export function openLink(url: string, device: string, onCommand: OnCommand): DeviceLink {
-  if (url.startsWith('mqtt:')) return openMqtt(url, device, onCommand);
   return url.startsWith('tcp:') ? openTcp(new URL(url), onCommand) : openHttp(url, device, onCommand);
-}
-
-function openMqtt(url: string, device: string, onCommand: OnCommand): DeviceLink {
-  const client = mqtt.connect(url, {
-    protocolVersion: 5,
-    clientId: device.replace('/', '-'),
-    reconnectPeriod: retryMs,
-    // Old reports are useless when the gateway comes back.
-    queueQoSZero: false,
-    will: { topic: `${device}/event/vanished`, payload: Buffer.from('{}'), qos: 0, retain: false },
-  });
-  client.on('connect', () => void client.subscribe(`${device}/command/+`, { qos: 1 }));
-  client.on('message', (topic, payload) => onCommand(topic, payload.toString()));
-  // MQTT.js connects again by itself.
-  client.on('error', () => undefined);
-  return {
-    isConnected: () => client.connected,
-    send: (topic, json) => void client.publish(topic, json, { qos: topic.endsWith('/reply') ? 1 : 0 }),
-    stop: () => client.endAsync(),
-  };
 }
 
 function openTcp({ hostname, port }: URL, onCommand: OnCommand): DeviceLink {

@@ -1,7 +1,8 @@
 /**
- * Simulated rooms. Each is a real client that reports temperature and humidity and obeys the command `fan`. This file does not use
- * scalebus: any device can take its place.
+ * Simulated rooms. Each is a real client that reports temperature and humidity and obeys the command `fan`. `simulateDevices` runs those on MQTT.
+ * Those on TCP and HTTP use nothing of scalebus: any device can take their place.
  */
+import { type DeviceBehavior, simulateDevices } from 'scalebus';
 import { type DeviceLink, openLink } from './device-links.js';
 
 /** Options of `startFleet`. */
@@ -23,28 +24,69 @@ export interface Fleet {
 }
 
 /** Starts the rooms. They connect again when the gateway was away. */
-export function startFleet(options: FleetOptions): Fleet {
-  const { urls, count, reportEveryMs = 1000 } = options;
-  const rooms = Array.from({ length: count }, (_, index) => {
-    // The rooms report one after the other, not all at once.
-    return new RoomDevice(`r${index + 1}`, {
-      url: urls[index % urls.length] ?? '',
-      reportEveryMs,
-      offsetMs: (reportEveryMs * index) / count,
-    });
+export async function startFleet({ urls, count, reportEveryMs = 1000 }: FleetOptions): Promise<Fleet> {
+  const ids = Array.from({ length: count }, (_, index) => `r${index + 1}`);
+  const groups = await Promise.all(
+    urls.slice(0, count).map(async (url, turn): Promise<readonly Fleet[]> => {
+      const own = ids.filter((_, index) => index % urls.length === turn);
+      if (url.startsWith('mqtt:')) return [await simulateRooms(url, own, reportEveryMs)];
+      return own.map((id) => new PlainRoom(id, url, reportEveryMs));
+    }),
+  );
+  const parts = groups.flat();
+  const sum = (name: 'connected' | 'reports' | 'commands'): number => parts.reduce((all, part) => all + part[name], 0);
+  return {
+    get connected() {
+      return sum('connected');
+    },
+    get reports() {
+      return sum('reports');
+    },
+    get commands() {
+      return sum('commands');
+    },
+    stop: async () => {
+      await Promise.all(parts.map((part) => part.stop()));
+    },
+  };
+}
+
+async function simulateRooms(brokers: string, devices: readonly string[], everyMs: number): Promise<Fleet> {
+  const simulation = await simulateDevices({
+    product: { name: 'room' },
+    brokers,
+    devices,
+    everyMs,
+    behavior: createRoom,
   });
   return {
     get connected() {
-      return rooms.filter((room) => room.connected).length;
+      return simulation.stats().online;
     },
     get reports() {
-      return rooms.reduce((sum, room) => sum + room.reports, 0);
+      return simulation.stats().reports;
     },
     get commands() {
-      return rooms.reduce((sum, room) => sum + room.commands, 0);
+      return simulation.stats().commands + simulation.stats().refusals;
     },
-    stop: async () => {
-      await Promise.all(rooms.map((room) => room.stop()));
+    stop: () => simulation.stop(),
+  };
+}
+
+/** What a room does, on any transport. */
+function createRoom(): Required<DeviceBehavior> {
+  const air = new RoomAir(20 + Math.random() * 7.5, 35 + Math.random() * 25);
+  return {
+    measure: (elapsedMs) => {
+      air.pass(elapsedMs, Math.random() + Math.random() - 1);
+      return { temperature: round(air.temperature), humidity: round(air.humidityPercent), fan: air.fan };
+    },
+    command: (name, input) => {
+      const on = typeof input === 'object' && input !== null && 'on' in input ? input.on : undefined;
+      if (name !== 'fan' || typeof on !== 'boolean')
+        throw new Error('a room knows the command fan, with on: true or false');
+      air.fan = on;
+      return { on };
     },
   };
 }
@@ -86,28 +128,27 @@ function saturation(temperature: number): number {
   return 6.112 * Math.exp((17.62 * temperature) / (243.12 + temperature));
 }
 
-class RoomDevice {
+/** A room on TCP or HTTP. */
+class PlainRoom implements Fleet {
   readonly #id: string;
   readonly #link: DeviceLink;
-  readonly #air = new RoomAir(20 + Math.random() * 7.5, 35 + Math.random() * 25);
+  readonly #room = createRoom();
   readonly #reportEveryMs: number;
   #timer: NodeJS.Timeout;
-  #passedAtMs = Date.now();
+  #measuredAtMs = Date.now();
   reports = 0;
   commands = 0;
 
-  constructor(
-    id: string,
-    options: { readonly url: string; readonly reportEveryMs: number; readonly offsetMs: number },
-  ) {
+  constructor(id: string, url: string, reportEveryMs: number) {
     this.#id = id;
-    this.#reportEveryMs = options.reportEveryMs;
-    this.#link = openLink(options.url, `room/${id}`, (topic, json) => this.#onCommand(topic, json));
-    this.#timer = setTimeout(() => this.#tick(), options.offsetMs);
+    this.#reportEveryMs = reportEveryMs;
+    this.#link = openLink(url, `room/${id}`, (topic, json) => this.#onCommand(topic, json));
+    // The rooms do not report all at once.
+    this.#timer = setTimeout(() => this.#tick(), reportEveryMs * Math.random());
   }
 
-  get connected(): boolean {
-    return this.#link.isConnected();
+  get connected(): number {
+    return this.#link.isConnected() ? 1 : 0;
   }
 
   async stop(): Promise<void> {
@@ -122,39 +163,27 @@ class RoomDevice {
 
   #report(): void {
     const nowMs = Date.now();
-    this.#air.pass(nowMs - this.#passedAtMs, Math.random() + Math.random() - 1);
-    this.#passedAtMs = nowMs;
+    const values = this.#room.measure(nowMs - this.#measuredAtMs);
+    this.#measuredAtMs = nowMs;
     if (!this.#link.isConnected()) return;
-    const { temperature, humidityPercent, fan } = this.#air;
-    this.#say('report', { temperature: round(temperature), humidity: round(humidityPercent), fan });
+    this.#say('report', values);
     this.reports += 1;
   }
 
   #onCommand(topic: string, json: string): void {
-    const command: unknown = JSON.parse(json);
-    const { id, on } = readCommand(command);
-    if (id === undefined) return;
+    const { id, input } = JSON.parse(json) as { readonly id: string; readonly input?: unknown };
     this.commands += 1;
-    if (topic !== `room/${this.#id}/command/fan` || on === undefined) {
-      this.#say('reply', { id, error: 'a room knows the command fan, with on: true or false' });
-      return;
+    try {
+      this.#say('reply', { id, output: this.#room.command(topic.slice(topic.lastIndexOf('/') + 1), input) });
+      this.#report();
+    } catch (error) {
+      this.#say('reply', { id, error: error instanceof Error ? error.message : String(error) });
     }
-    this.#air.fan = on;
-    this.#say('reply', { id, output: { on } });
-    this.#report();
   }
 
   #say(what: 'report' | 'reply', body: object): void {
     this.#link.send(`room/${this.#id}/${what}`, JSON.stringify(body));
   }
-}
-
-/** Reads the parts of a command that a room needs. */
-function readCommand(command: unknown): { readonly id: string | undefined; readonly on: boolean | undefined } {
-  if (typeof command !== 'object' || command === null || !('id' in command)) return { id: undefined, on: undefined };
-  const input = 'input' in command ? command.input : undefined;
-  const on = typeof input === 'object' && input !== null && 'on' in input ? input.on : undefined;
-  return { id: String(command.id), on: typeof on === 'boolean' ? on : undefined };
 }
 
 function round(value: number): number {

@@ -2,7 +2,7 @@
  * `npm start`: three node processes, twenty devices, rules, and a live view of what the observer sees. A process that dies starts again
  * under its name. `--once` ends when enough events have crossed the cluster, and prints a summary as JSON.
  *
- * To use a copy of this folder elsewhere, install scalebus as the README says, and `npm install mqtt tsx log-update picocolors`.
+ * To use a copy of this folder elsewhere, install scalebus as the README says, and `npm install tsx log-update picocolors`.
  */
 import { createLogUpdate } from 'log-update';
 import { startBoiler } from './boiler.js';
@@ -21,7 +21,7 @@ const notes: string[] = [];
 let view: View | undefined;
 let viewAtMs = startedMs;
 let fleet: Fleet | undefined;
-let boiler: ReturnType<typeof startBoiler> | undefined;
+let devices: Promise<readonly Pick<Fleet, 'stop'>[]> | undefined;
 let ending: Promise<void> | undefined;
 
 const children = startChildren({
@@ -30,8 +30,7 @@ const children = startChildren({
     if (once) process.stderr.write(`${note}\n`);
   },
   onListening: (urls) => {
-    fleet ??= startFleet({ urls, count: 20 });
-    boiler ??= startBoiler(urls[0] ?? '');
+    devices ??= startDevices(urls);
   },
   onView: (latest) => {
     view = latest;
@@ -47,6 +46,11 @@ const deadline = once
 process.on('SIGINT', () => end(0));
 process.on('SIGTERM', () => end(0));
 
+async function startDevices(urls: readonly string[]): Promise<readonly Pick<Fleet, 'stop'>[]> {
+  fleet = await startFleet({ urls, count: 20 });
+  return [fleet, await startBoiler(urls[0] ?? '')];
+}
+
 function checkGoal(): void {
   const seen = view?.seen;
   if (seen === undefined) return;
@@ -61,7 +65,7 @@ async function stop(code: number, reason: string | undefined): Promise<void> {
   clearTimeout(deadline);
   clearInterval(drawing);
   const last = view;
-  await Promise.all([fleet?.stop(), boiler?.stop()]);
+  await Promise.all(((await devices) ?? []).map((part) => part.stop()));
   await children.stop();
   screen.done();
   if (once) console.log(JSON.stringify(summarize(last, code, reason), undefined, 2));

@@ -118,7 +118,7 @@ describe('MQTT over TCP', function overTcp() {
 
   it('serves the rooms of the demo, which react to fan commands', async () => {
     const open = await openGateway();
-    const fleet = startFleet({ urls: [open.url], count: 5, reportEveryMs: 100 });
+    const fleet = await startFleet({ urls: [open.url], count: 5, reportEveryMs: 100 });
     await open.until(() => open.gateway.counters.devices === 5 && fleet.reports >= 10);
     const answer = await open.bus.request('/device/room/r3/command/fan', { on: true }, { timeoutMs: 5000 });
     assert.deepEqual(answer.value, { on: true });
