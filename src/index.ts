@@ -148,6 +148,15 @@ export { startListener } from './features/devices/listeners/start-listener.js';
 export type { DeviceListener } from './features/devices/listeners/running-listener.js';
 export type { DeviceListenerOptions } from './features/devices/listeners/options.js';
 export type { ModbusRegister } from './features/devices/network/modbus/register-table.js';
+export { simulateDevices } from './features/devices/simulated/simulate-devices.js';
+export type { SimulationOptions } from './features/devices/simulated/options.js';
+export type {
+  DeviceSimulation,
+  SimulatedDevice,
+  SimulationStats,
+} from './features/devices/simulated/device-simulation.js';
+export type { DeviceBehavior, SimulatedEvent } from './features/devices/simulated/machine/device-plan.js';
+export type { DeviceExportFilter, DevicePutTrial, ExportedDevice } from './features/devices/api.js';
 export { defineDeviceProtocol } from './features/devices/gateway/define-device-protocol.js';
 export type {
   CommandFrame,

@@ -1,4 +1,5 @@
 import { fields, list } from '../config/kinds.js';
+import { simulateCommand } from '../features/devices/commands/simulate-command.js';
 import { createTryCommand } from '../features/rules/commands/try-command.js';
 import { defineCommand, defineLocalCommand } from '../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
@@ -36,6 +37,7 @@ export const ownCommands: readonly Entry[] = [
       if (!(await examine(flags, terminal, flags.json))) throw new CommandFailure(exitCodes.failed);
     },
   }),
+  simulateCommand,
   ...fileCommands,
   ...importCommands,
   ...loginCommands,

@@ -23,6 +23,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.files/finish", {"action":"files/finish","subject":["name"]}],
   ["scalebus.files/remove", {"action":"files/remove","subject":["name"]}],
   ["scalebus.files/sign", {"action":"files/sign","subject":["name"]}],
+  ["scalebus.devices/tryPut", {"action":"devices/try-put","subject":["device"],"isFrequent":true}],
   ["scalebus.history/compact", {"action":"readings/compact","subject":[]}],
   ["scalebus.history/remove", {"action":"readings/remove","subject":["device"]}],
   ["scalebus.history/write", {"action":"readings/write","subject":["source",["dryRun","checked","stored"]],"isFrequent":true}],

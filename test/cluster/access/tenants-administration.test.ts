@@ -30,7 +30,7 @@ const openOperations = `
   streams streams/{stream} streams/{stream}/events streams/{stream}/append streams/{stream}/remove streams/{stream}/reset
   clients clients/kick clients/end-session retained retained/remove
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
-  devices/put devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
+  devices/put devices/try-put devices/export devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
   rollouts rollouts/status rollouts/devices rollouts/live rollouts/pause rollouts/resume rollouts/cancel rollouts/retry
   rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear

@@ -222,12 +222,19 @@ describe('the share of a tenant', () => {
     const put = async (id: string, user = 'admin@small'): Promise<number> =>
       (await site.relay(user, 'devices/put', { device: `p/${id}`, entry: { labels: { by: user } } })).status;
     assert.deepEqual([await put('a', 'admin@acme'), await put('a')], [200, 200]);
+    const tryPut = (id: string): ReturnType<typeof site.relay> =>
+      site.relay('admin@small', 'devices/try-put', { device: `p/${id}` });
+    assert.deepEqual(JSON.parse((await tryPut('b')).text), { result: 'added', changes: [], room: 1 });
+    assert.deepEqual(JSON.parse(await site.read('admin@small', 'devices/export')), {
+      devices: [{ device: 'p/a', entry: { labels: { by: 'admin@small' } } }],
+    });
     const together = ['b', 'c', 'd'].map((id) => node.devices.put(`tenant--small.p/${id}`));
     const results = await plant.settle(Promise.allSettled(together));
     assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
     await plant.pass(20_000);
     await assert.rejects(plant.settle(node.devices.put('tenant--small.p/e')), /registeredDevicesMax/);
     assert.deepEqual([await put('a'), await put('e', 'admin@acme'), await put('e')], [200, 200, 429]);
+    assert.deepEqual([(await tryPut('a')).status, (await tryPut('e')).status], [200, 429]);
     const directory = await plant.settle(loadDevices(node));
     const logIn = (): Promise<string> =>
       plant.settle(directory.login({ device: { product: 'tenant--small.open', id: 'x' } }));

@@ -57,6 +57,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   'view devices': [
     'GET /api/devices',
     'GET /api/devices/count',
+    'GET /api/devices/export',
     'GET /api/devices/live',
     'GET /api/devices/get',
     'GET /api/devices/read',
@@ -80,6 +81,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/devices/command',
     'POST /api/devices/command-all',
     'POST /api/devices/put',
+    'POST /api/devices/try-put',
     'POST /api/devices/kick',
     'POST /api/devices/remove',
     'POST /api/devices/rotate',

@@ -167,6 +167,18 @@ describe('the addresses of the console', function routes() {
     assert.deepEqual((await ben.text('devices')).match(/pump\/\w+/g), ['pump/north']);
     assert.deepEqual((await anna.text('devices?label=site=south')).match(/pump\/\w+/g), ['pump/south']);
     assert.equal(await ben.status('devices/put', { device: 'pump/north', entry: { parent: 'pump/south' } }), 403);
+    assert.deepEqual(JSON.parse(await ben.text('devices/export')), {
+      devices: [{ device: 'pump/north', entry: { labels: { site: 'north' } } }],
+    });
+    assert.equal(await ben.status('devices/try-put', { device: 'pump/south' }), 403);
+    assert.equal(await ben.status('devices/try-put', { device: 'pump/north', entry: { parent: 'pump/south' } }), 403);
+    assert.deepEqual(
+      JSON.parse(await ben.text('devices/try-put', { device: 'pump/north', entry: { disabled: true } })),
+      {
+        result: 'changed',
+        changes: ['disabled'],
+      },
+    );
     const all = await ben.text('devices/command-all', { product: '*', name: 'stop' });
     assert.deepEqual(all.match(/"device":"[^"]*/g), ['"device":"pump/north']);
     assert.equal(await ben.status('devices/history?device=pump/north&stream=other'), 403);
