@@ -83,8 +83,9 @@ function createRoom(): Required<DeviceBehavior> {
     },
     command: (name, input) => {
       const on = typeof input === 'object' && input !== null && 'on' in input ? input.on : undefined;
-      if (name !== 'fan' || typeof on !== 'boolean')
+      if (name !== 'fan' || typeof on !== 'boolean') {
         throw new Error('a room knows the command fan, with on: true or false');
+      }
       air.fan = on;
       return { on };
     },

@@ -52,8 +52,9 @@ describe('simulated devices', function () {
     const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] });
     const product = brokers.file('boiler.yaml', `${model}\nifInvalid: refuse`);
     await loadProducts(node, [product]);
-    for (let at = 1; at <= 20; at += 1)
+    for (let at = 1; at <= 20; at += 1) {
       await node.devices.put(`boiler/sim-${at}`, { secrets: { password: `of sim-${at}` } });
+    }
     const options = { product, brokers: url, count: 20, every: '50ms', qos: 1, failing: 0.2 } as const;
     const simulation = await simulate({ ...options, password: (id) => `of ${id}` });
     await simulation.online();
@@ -169,8 +170,9 @@ describe('simulated devices', function () {
       heard.push(`${topic} ${payload.toString()}`);
       if (topic.endsWith('provision')) cluster.publish(answer, JSON.stringify({ id, output: { password: 'own' } }));
       if (topic.endsWith('file')) cluster.publish(`${answer}/${offset}`, file.subarray(offset, offset + length));
-      if (payload.includes('"1.0.0"'))
+      if (payload.includes('"1.0.0"')) {
         cluster.publish('boiler/sim-1/command/firmware', JSON.stringify({ id: 'c', input: order }));
+      }
     });
     await cluster.subscribeAsync(['+/+/ask/+', '+/+/report']);
     const passwords = brokers.file('passwords.jsonl');

@@ -4,6 +4,11 @@ export const restTitle = 'more (json)';
 /** The end of the title of a setting whose cells are JSON. */
 export const jsonMark = ' (json)';
 
+/** A title without that end, in any spelling. It is `undefined` for other titles. */
+export function findJsonName(title: string): string | undefined {
+  return /^(.*\S)\s*[(（]json[)）]$/i.exec(title)?.[1];
+}
+
 /** A spreadsheet takes a cell that begins with `=`, `+`, `-` or `@` for a formula, unless an apostrophe stands before it. */
 export function protectCell(text: string): string {
   return /^'*[=+@-]/.test(text) ? `'${text}` : text;

@@ -1,4 +1,4 @@
-import { jsonMark, restTitle } from './device-cells.js';
+import { findJsonName } from './device-cells.js';
 
 /** What a column of a device file means. `key` is the name of a label, setting or secret. */
 export interface Column {
@@ -79,13 +79,12 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
     const word = words[index] ?? '';
     const field = fields.get(word);
     if (field !== undefined) return { title, field, key: '' };
-    if (title.toLowerCase() === restTitle) return { title, field: 'rest', key: '' };
+    if (findJsonName(title)?.toLowerCase() === 'more') return { title, field: 'rest', key: '' };
     const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];
     const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
     if (named === 'secret' && key.toLowerCase() === 'password') return { title, field: named, key: 'password' };
-    if (named === 'setting' && key.toLowerCase().endsWith(jsonMark)) {
-      return { title, field: named, key: key.slice(0, -jsonMark.length), isJson: true };
-    }
+    const jsonKey = named === 'setting' ? findJsonName(key) : undefined;
+    if (jsonKey !== undefined) return { title, field: 'setting', key: jsonKey, isJson: true };
     if (named !== undefined) return { title, field: named, key };
     // ThingsBoard's files have this title. Its devices log in with the token alone, and others with a password.
     if (word === 'accesstoken') return { title, field: 'secret', key: 'password', secondKey: 'accessToken' };

@@ -45,6 +45,8 @@ interface Header {
 const titleLinesMax = 20;
 const chunkBytes = 16_384;
 const hashRange = 2 ** 28;
+/** An empty line or a comment among JSON lines. */
+const noJsonRow = /^\s*(?:$|#|\/\/)/;
 const leniently = { relax_column_count: true, relax_quotes: true, record_delimiter: '\n' } as const;
 
 /** Reads devices as CSV or as JSON lines. Cells stay text, unless their title says JSON. Throws `invalid-value` if the file as a whole cannot be read. */
@@ -55,10 +57,12 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   const file = decodeTextFile(bytes);
   if (file.kind !== 'text') throw invalid(`line ${file.line}: found ${file.found}; expected ${file.expected}`);
   const text = file.text.replaceAll(/\r\n?/g, '\n');
-  if (/^\s*\[\s*\{/.test(text))
+  if (/^\s*\[\s*\{/.test(text)) {
     throw invalid("this is a JSON list: put each device on a line of its own, as jq -c '.[]' does");
-  if (/^\s*\{\s*"/.test(text)) return { columns: [], rows: readJsonLines(text, given) };
+  }
   const lines = text.split('\n', titleLinesMax);
+  const isJson = /^\s*\{\s*"/.test(lines.find((line) => !noJsonRow.test(line)) ?? '');
+  if (isJson) return { columns: [], rows: readJsonLines(text, given) };
   const header = checkHeader(findHeader(lines, given));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
   return { columns: header.columns, rows: readRows(textToBytes(text.slice(start)), header, given.product) };
@@ -83,7 +87,7 @@ async function* readJsonLines(
   let line = 0;
   for (const [json] of text.matchAll(/[^\n]*\n?/g)) {
     line += 1;
-    const row = json.trim() === '' ? undefined : findRow(json, line);
+    const row = noJsonRow.test(json) ? undefined : findRow(json, line);
     if (row !== undefined) yield row;
   }
 }

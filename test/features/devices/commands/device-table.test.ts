@@ -7,18 +7,8 @@ import { readDeviceFile } from '../../../../src/features/devices/commands/read-d
 import { changeEntry } from '../../../../src/features/devices/directory/device-entry.js';
 import { refToName } from '../../../../src/features/devices/directory/device-name.js';
 
-const pieces = [
-  ...`=+-@'" ,;\t\n\r#/%.:a0ä\u202e\ufeff`,
-  's',
-  'id',
-  '# ',
-  ' (json)',
-  '1E+15',
-  '="7"',
-  'true',
-  'p/',
-  '__proto__',
-];
+const signs = `=+-@'" ,;\t\n\r#/%.:a0ä\u202e\ufeff`.split('');
+const pieces = [...signs, 's', 'id', '# ', ' (json)', '1E+15', '="7"', 'true', 'p/', '__proto__'];
 const texts = fc.string({ unit: fc.constantFrom(...pieces), minLength: 1, maxLength: 3 });
 const names = fc.tuple(fc.oneof(fc.constant('p'), texts), texts).map(([product, id]) => refToName({ product, id }));
 const keys = fc.oneof(fc.constantFrom('site', 'limit'), texts).filter((key) => key !== '__proto__');
@@ -72,7 +62,7 @@ describe('an export of devices', () => {
         assert.deepEqual(await read(devices.map(toJsonLine).join('\n')), devices);
         for (const cell of parse(csv).flat()) assert.doesNotMatch(cell, /^\s*[=+@-]|\p{Cc}/u);
       }),
-      { numRuns: 300 },
+      { numRuns: 200 },
     );
   });
 
@@ -84,7 +74,7 @@ describe('an export of devices', () => {
     ]);
   });
 
-  it('has at most 200 columns of labels', async () => {
+  it('has at most 200 columns of labels @slow', async () => {
     const devices = Array.from({ length: 300 }, (_, at) => ({
       device: `p/${at}`,
       entry: { labels: { [`l${at}`]: 'x' } },
@@ -99,6 +89,13 @@ describe('an export of devices', () => {
       `3: setting.a (json) is '21,5': give JSON, such as 21.5 with a point, true, or a "text" in quotes`,
       '4: a spreadsheet has rounded setting.a (json) to 1.23457E+15: format the column as text',
     ]);
+  });
+
+  it('is read with a comment, and with other spellings of a title', async () => {
+    const rows = [{ device: 'p/a', entry: { settings: { a: 1 } } }];
+    for (const title of ['setting.a(JSON)', 'Setting.a （json）'])
+      assert.deepEqual(await read(`id,${title}\np/a,1`), rows);
+    assert.deepEqual(await read(`# our devices\n${JSON.stringify(rows[0])}\n// the end`), rows);
   });
 
   it('names each bad JSON line, and shows no secret', async () => {

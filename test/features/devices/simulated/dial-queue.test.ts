@@ -14,9 +14,9 @@ describe('the queue of simulated devices that want to connect', () => {
     clock.run(1000);
     assert.ok(dialed.length >= 100 && dialed.length <= 105, `${dialed.length}`);
     clock.run(60_000);
-    assert.equal(dialed.length, 256);
-    for (const dialer of dialed) queue.release(dialer);
+    assert.deepEqual([dialed.length], [256]);
+    for (const dialer of dialed.splice(0)) queue.release(dialer);
     clock.run(100);
-    assert.ok(dialed.length > 256 && dialed.length <= 256 + 15, `${dialed.length}`);
+    assert.ok(dialed.length > 0 && dialed.length <= 15, `${dialed.length}`);
   });
 });
