@@ -109,15 +109,13 @@ async function watch(work: Work, simulation: DeviceSimulation, forMs = Infinity)
     else terminal.note(line);
   };
   let online: number | undefined;
+  const endStatus = every(clock, isLive ? 1000 : 5000, showStatus);
   const stop = (): void => {
+    endStatus();
     online ??= simulation.stats().online;
     void simulation.stop();
   };
-  const ends = [
-    every(clock, isLive ? 1000 : 5000, showStatus),
-    clock.setTimer(after(startedMs, forMs), stop),
-    onAbort(terminal.signal, stop),
-  ];
+  const ends = [endStatus, clock.setTimer(after(startedMs, forMs), stop), onAbort(terminal.signal, stop)];
   try {
     await simulation.ended();
   } finally {
