@@ -223,8 +223,9 @@ describe('the share of a tenant', () => {
       (await site.relay(user, 'devices/put', { device: `p/${id}`, entry: { labels: { by: user } } })).status;
     assert.deepEqual([await put('a', 'admin@acme'), await put('a')], [200, 200]);
     const tryPut = (id: string): ReturnType<typeof site.relay> =>
-      site.relay('admin@small', 'devices/try-put', { device: `p/${id}` });
-    assert.deepEqual(JSON.parse((await tryPut('b')).text), { result: 'added', changes: [], room: 1 });
+      site.relay('admin@small', 'devices/tryPut', { device: `p/${id}` });
+    const trial = await site.read('admin@small', 'devices/try-put', { device: 'p/b' });
+    assert.deepEqual(JSON.parse(trial), { result: 'added', changes: [], room: 1 });
     assert.deepEqual(JSON.parse(await site.read('admin@small', 'devices/export')), {
       devices: [{ device: 'p/a', entry: { labels: { by: 'admin@small' } } }],
     });

@@ -105,6 +105,8 @@ describe('the OpenAPI document', function document() {
     await check('streams/{stream}/define', { definition: { topics: ['/device/**'] } });
     const device = 'room/r1';
     await check('devices/put', { device, entry: { labels: { site: 'north' } } });
+    await check('devices/try-put', { device, entry: { disabled: true } }, /disabled/);
+    await check('devices/export', undefined, /north/);
     const connection = await mqtt.connectAsync(broker.urls[0] ?? '', { clientId: 'r1', reconnectPeriod: 0 });
     await connection.publishAsync('room/r1/report', '{"heat":1}', { qos: 1 });
     await connection.publishAsync('door/r1', 'open', { qos: 1, retain: true });
