@@ -79,13 +79,8 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
     const word = words[index] ?? '';
     const field = fields.get(word);
     if (field !== undefined) return { title, field, key: '' };
-    if (findJsonName(title)?.toLowerCase() === 'more') return { title, field: 'rest', key: '' };
-    const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];
-    const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
-    if (named === 'secret' && key.toLowerCase() === 'password') return { title, field: named, key: 'password' };
-    const jsonKey = named === 'setting' ? findJsonName(key) : undefined;
-    if (jsonKey !== undefined) return { title, field: 'setting', key: jsonKey, isJson: true };
-    if (named !== undefined) return { title, field: named, key };
+    const named = findNamedColumn(title);
+    if (named !== undefined) return named;
     // ThingsBoard's files have this title. Its devices log in with the token alone, and others with a password.
     if (word === 'accesstoken') return { title, field: 'secret', key: 'password', secondKey: 'accessToken' };
     if (passwordTitles.has(word)) return { title, field: 'secret', key: 'password' };
@@ -94,7 +89,18 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
       field: /pass|pwd|secret|secure|token|psk|credential|^pin$|key(?:$|\(|\d)|密[码钥]/.test(word)
         ? 'secret'
         : 'label',
-      key,
+      key: title,
     };
   });
+}
+
+/** A column whose title says what it is, such as `label.site`. */
+function findNamedColumn(title: string): Column | undefined {
+  if (findJsonName(title)?.toLowerCase() === 'more') return { title, field: 'rest', key: '' };
+  const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];
+  const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
+  if (named === 'secret' && key.toLowerCase() === 'password') return { title, field: named, key: 'password' };
+  const jsonKey = named === 'setting' ? findJsonName(key) : undefined;
+  if (jsonKey !== undefined) return { title, field: 'setting', key: jsonKey, isJson: true };
+  return named && { title, field: named, key };
 }

@@ -93,8 +93,9 @@ describe('an export of devices', () => {
 
   it('is read with a comment, and with other spellings of a title', async () => {
     const rows = [{ device: 'p/a', entry: { settings: { a: 1 } } }];
-    for (const title of ['setting.a(JSON)', 'Setting.a （json）'])
+    for (const title of ['setting.a(JSON)', 'Setting.a （json）']) {
       assert.deepEqual(await read(`id,${title}\np/a,1`), rows);
+    }
     assert.deepEqual(await read(`# our devices\n${JSON.stringify(rows[0])}\n// the end`), rows);
   });
 
