@@ -5,7 +5,7 @@ import { ClusterError, errorText } from '../../../core/errors.js';
 import type { Work } from '../../../host/commands/command.js';
 import type { ExportedDevice } from '../api.js';
 import { DeviceTable, toJsonLine } from './device-table.js';
-import { createProgress } from './note-progress.js';
+import { createProgress } from '../../../host/commands/progress.js';
 
 /** Flags of `scalebus device export`. */
 export interface ExportFlags {
@@ -27,14 +27,16 @@ export async function exportDevices(work: Work, { format: given, out }: ExportFl
       let seen = 0;
       for await (const device of read()) {
         table.add(device);
-        noteProgress(`finding the columns: ${(seen += 1)} devices so far`);
+        seen += 1;
+        noteProgress(() => `finding the columns: ${seen} devices so far`);
       }
       // Without this mark, Excel reads a file in an older encoding.
       yield `${out === undefined ? '' : '\uFEFF'}${table.header()}`;
     }
     for await (const device of read()) {
       yield table === undefined ? toJsonLine(device) : table.line(device);
-      noteProgress(`${(count += 1)} devices so far`);
+      count += 1;
+      noteProgress(() => `${count} devices so far`);
     }
   }
   if (out === undefined) {

@@ -4,7 +4,7 @@ import { escapeControls } from '../../../core/log-text.js';
 import type { Work } from '../../../host/commands/command.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import { fullText } from '../directory/registrations.js';
-import { createProgress } from './note-progress.js';
+import { createProgress } from '../../../host/commands/progress.js';
 import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile } from './read-device-file.js';
 
 /** Flags of `scalebus device import`. */
@@ -112,7 +112,7 @@ async function* putRows<Answer>(
   for await (const row of rows) {
     if (batch.push(row) < rowsAtOnce) continue;
     yield* await Promise.all(batch.splice(0).map(settle));
-    noteProgress(`${path}: at line ${row.line}`);
+    noteProgress(() => `${path}: at line ${row.line}`);
   }
   yield* await Promise.all(batch.map(settle));
 }
