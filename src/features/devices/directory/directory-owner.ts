@@ -1,6 +1,7 @@
 import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Secrets } from '../../../core/secrets.js';
+import type { DeviceEntry } from '../api.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
@@ -192,11 +193,7 @@ export class DirectoryOwner implements Owners {
     const change = unmarkChange(given);
     const before = this.#records.read(name);
     if (bySelf && before.entry !== undefined) return 'unchanged';
-    // Any other change leaves the secrets as they are stored, so it needs no key.
-    const isAboutSecrets = Object.keys(change.secrets ?? {}).length > 0;
-    const present =
-      isAboutSecrets && before.entry ? openEntry(this.#context.dataKeys, name, before.entry) : before.entry;
-    const entry = changeEntry(present, change);
+    const { present, entry, isAboutSecrets } = this.#applyChange(name, before.entry, change);
     if (entry === present) return 'unchanged';
     const weigh = (one: DeviceRecord['entry']): number => weighEntry(one, this.#deps.wire);
     throwRefusal(this.#records.findRefusal(name, 'asked', () => weigh(entry) - weigh(present)));
@@ -215,12 +212,21 @@ export class DirectoryOwner implements Owners {
   }
 
   #tryPut(name: string, change: OwnerCalls['tryPut'][0]): OwnerCalls['tryPut'][1] {
-    const stored = this.#records.read(name).entry;
-    const isAboutSecrets = Object.keys(change.secrets ?? {}).length > 0;
-    const present = isAboutSecrets && stored ? openEntry(this.#context.dataKeys, name, stored) : stored;
-    const entry = changeEntry(present, change);
+    const { present, entry } = this.#applyChange(name, this.#records.read(name).entry, change);
     if (entry === present) return { result: 'unchanged', changes: [] };
     return { result: present === undefined ? 'added' : 'changed', changes: listEntryChanges(present, entry) };
+  }
+
+  /** The entry before and after a change. It writes nothing. */
+  #applyChange(
+    name: string,
+    stored: DeviceEntry | undefined,
+    change: DeviceEntry,
+  ): { present: DeviceEntry | undefined; entry: DeviceEntry; isAboutSecrets: boolean } {
+    // Any other change leaves the secrets as they are stored, so it needs no key.
+    const isAboutSecrets = Object.keys(change.secrets ?? {}).length > 0;
+    const present = isAboutSecrets && stored ? openEntry(this.#context.dataKeys, name, stored) : stored;
+    return { present, entry: changeEntry(present, change), isAboutSecrets };
   }
 
   /** An empty record stays for a while, so that an older one from another half of the cluster does not bring the device back. */

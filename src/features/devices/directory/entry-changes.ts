@@ -1,10 +1,14 @@
 import type { DeviceEntry } from '../api.js';
+import { secretNamesOf } from './sealed-secrets.js';
 
 /** The names of the fields in which two entries differ, such as `labels.site`. */
 export function listEntryChanges(before: DeviceEntry | undefined, after: DeviceEntry): readonly string[] {
   const named = (['labels', 'settings', 'secrets'] as const).flatMap((part) => {
     const [old, now] = [toTexts(before?.[part]), toTexts(after[part])];
-    const names = [...new Set([...old.keys(), ...now.keys()])];
+    const names =
+      part === 'secrets'
+        ? secretNamesOf({ ...before?.secrets, ...after.secrets })
+        : [...new Set([...old.keys(), ...now.keys()])];
     return names.filter((name) => old.get(name) !== now.get(name)).map((name) => `${part}.${name}`);
   });
   return [...(['parent', 'disabled'] as const).filter((field) => before?.[field] !== after[field]), ...named];
