@@ -46,6 +46,7 @@ const foreign: ReadonlySet<string> = new Set([
   'coap-client',
   'coap-client-openssl',
   'socat',
+  'python3',
   'export',
   'printf',
   'od',

@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import type { ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { freePort } from '../../bench/harness/ports.js';
+import { findAllBlocks } from '../docs/snippets.js';
+import { buildTimeoutMs, builtCommand } from '../integration/built-package.js';
+import { drawLabel, eventually } from '../integration/process-fixture.js';
+import { skipWithout } from './needs.js';
+import { ShellJobs } from './shell-jobs.js';
+
+/** Debian installs Paho for its own Python. */
+const python = '/usr/bin/python3';
+const blocks = findAllBlocks('docs/guide/write-a-device.md').map(({ text }) => text);
+const [device = '', product = '', config = '', rollout = '', starting = '', using = ''] = blocks;
+const firmware = randomBytes(300_000);
+
+/** Runs the page as it stands. Only the ports differ. */
+describe('the Python device of the guide', function guide() {
+  this.timeout(buildTimeoutMs);
+  let folder: string;
+  let shell: ShellJobs;
+
+  beforeEach(function prepare() {
+    folder = mkdtempSync(join(tmpdir(), 'device-'));
+    shell = new ShellJobs(folder);
+    shell.env['SCALEBUS_LABEL'] = drawLabel();
+    skipWithout(this, [python, '-c', 'import paho.mqtt.client']);
+  });
+
+  afterEach(async () => {
+    await shell.stop();
+    rmSync(folder, { recursive: true });
+  });
+
+  it('is provisioned, configured and updated by HTTP, refuses a wrong value, and needs the secret only once', async () => {
+    const { running, line } = await followGuide(config);
+    await type(`scalebus device want boiler/b1 '{"target":99}'`);
+    await shows(/"state":"refused".*only target can be set/);
+    running.kill();
+    await once(running, 'close');
+    await shows(/"state":"offline"/);
+    shell.start(line.replace('from-the-factory-2030', 'forgotten'));
+    await shows(/"state":"online"/);
+    await type('scalebus device command boiler/b1 read firmware --json');
+    assert.match(shell.output, /"output":\{"firmware":"2.0"\}/);
+  });
+
+  it('fetches the firmware in parts if no node serves files by HTTP, and is provisioned again after a reset', async () => {
+    await followGuide(config.replace(/^files:.*\n/m, ''));
+    const readState = (): string => readFileSync(join(folder, 'state.json'), 'utf8');
+    const before = readState();
+    await type('scalebus device put boiler/b1 --secret password=');
+    await waitFor('another password', () => readState() !== before);
+    await shows(/"state":"online"/);
+  });
+
+  async function followGuide(nodeConfig: string): Promise<{ running: ChildProcess; line: string }> {
+    const [mqttPort, filesPort] = [String(await freePort()), String(await freePort())];
+    const withPorts = (text: string): string => text.replace('1883', mqttPort).replace('8090', filesPort);
+    const files = {
+      'device.py': device,
+      'boiler.yaml': product,
+      'node.yaml': withPorts(nodeConfig),
+      'rollout.yaml': rollout,
+    };
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), `${text}\n`);
+    writeFileSync(join(folder, 'boiler-2.0.bin'), firmware);
+    const [node = '', apply = '', start = ''] = withPorts(starting).split('\n');
+    shell.start(`${toShell(node)} --listen 127.0.0.1:0`);
+    await waitFor('the node', () => /^mqtt /m.test(shell.output));
+    shell.env['SCALEBUS_NODE'] = /^node \S+ (\S+)/m.exec(shell.output)?.[1] ?? '';
+    await type(apply);
+    const line = start.replace('python3', `exec ${python}`);
+    const running = shell.start(line);
+    await shows(/"state":"online"/);
+    for (const one of using.split('\n')) await type(one);
+    await shows(/"secretNames":\["password"\].*"state":"in-sync".*"target":70.*"firmware":"2.0"/);
+    assert.ok(readFileSync(join(folder, 'firmware.bin')).equals(firmware));
+    assert.doesNotMatch(readFileSync(join(folder, 'state.json'), 'utf8'), /from-the-factory|null/);
+    assert.doesNotMatch(shell.output, /Traceback/);
+    return { running, line };
+  }
+
+  function type(line: string): Promise<void> {
+    return shell.run(`${toShell(line)} --timeout 1m`);
+  }
+
+  /** Waits until `device info` prints this. */
+  function shows(pattern: RegExp): Promise<void> {
+    return waitFor(String(pattern), async () => {
+      const start = shell.output.length;
+      await once(shell.start(toShell('scalebus device info boiler/b1 --json')), 'close');
+      return pattern.test(shell.output.slice(start));
+    });
+  }
+
+  function waitFor(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+    return eventually(what, holds, 60_000).catch(() => assert.fail(`no ${what} in\n${shell.output.slice(-3000)}`));
+  }
+});
+
+function toShell(line: string): string {
+  return line.replace(/^scalebus/, `'${process.execPath}' '${builtCommand()}'`);
+}
