@@ -104,6 +104,8 @@ export interface PlacedRole {
   owns(key: string): boolean;
   /** True if this node owns the slot and may act for it now; false during a handover. It reads the clock, so it is right also directly after a pause of the process. */
   isServing(slot: number): boolean;
+  /** True while calls that have waited for a slot run over several turns. A placement that runs them at once does not have it. */
+  isBehind?(slot: number): boolean;
   /**
    * The fencing token of an owned slot, to send along with each action outside. In a strict role each later owner has a higher one. In other
    * roles that holds only without a partition. Throws `unavailable` like `read`.

@@ -96,12 +96,8 @@ export class RoleHome implements PlacedRole {
       { table, clock, slots: context.slots },
     );
     this.#changes = new SlotChanges(this.#machine, clock);
-    this.#calls = new SlotCalls({
-      role: () => this.#definition,
-      machine: this.#machine,
-      changes: this.#changes,
-      clock,
-    });
+    const role = (): RoleDefinition => this.#definition;
+    this.#calls = new SlotCalls({ role, machine: this.#machine, changes: this.#changes, clock });
   }
 
   get format(): number {
@@ -149,6 +145,10 @@ export class RoleHome implements PlacedRole {
 
   isServing(slot: number): boolean {
     return this.#state(slot).ownership?.handover === undefined && this.#machine.isServing(slot, this.#deps.clock.now());
+  }
+
+  isBehind(slot: number): boolean {
+    return this.#calls.isBehind(slot);
   }
 
   tokenOf(slot: number): number {

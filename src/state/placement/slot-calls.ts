@@ -27,8 +27,9 @@ export class SlotCalls {
   readonly #repeated: RepeatedCalls;
   /** Slots whose held calls only wait for a later turn. */
   readonly #postponed = new Set<number>();
-  /** The size of the large held calls that have run in this turn. */
+  /** The size of the large held calls that have run in this turn, less that of the calls that have come behind them. */
   #releasedBytes = 0;
+  #isRenewPlanned = false;
 
   constructor(parts: SlotCallsParts) {
     this.#parts = parts;
@@ -46,7 +47,7 @@ export class SlotCalls {
     }
     // Calls that came earlier go first.
     if (this.#held.size > 0) this.check(slot);
-    if (mayRun && this.#held.has(slot)) this.#hold(slot, call);
+    if (mayRun && this.#held.has(slot)) this.#holdBehind(slot, call);
     else if (mayRun) this.#run(state, call, now);
     else call.moved(this.#parts.machine.findOwner(slot));
   }
@@ -66,13 +67,26 @@ export class SlotCalls {
     }
   }
 
+  isBehind(slot: number): boolean {
+    return this.#postponed.has(slot);
+  }
+
   /** All slots of a role can begin to serve in one turn, and their calls have collected for a long time. */
   #takeTurn({ body }: ArrivedCall): boolean {
     if (body.length < largeCallBytes) return true;
     if (this.#releasedBytes >= releasedBytesPerTurn) return false;
-    if (this.#releasedBytes === 0) endTurnWith(this.#parts.clock, this.#renew);
+    if (!this.#isRenewPlanned) endTurnWith(this.#parts.clock, this.#renew);
+    this.#isRenewPlanned = true;
     this.#releasedBytes += body.length;
     return true;
+  }
+
+  /** Earlier calls of the same size run in its place. Otherwise a slot that gets more than the limit of a turn would never catch up. */
+  #holdBehind(slot: number, call: ArrivedCall): void {
+    this.#hold(slot, call);
+    if (call.body.length < largeCallBytes) return;
+    this.#releasedBytes -= call.body.length;
+    this.check(slot);
   }
 
   #postpone(slot: number, held: ArrivedCall[], from: number): void {
@@ -82,6 +96,7 @@ export class SlotCalls {
   }
 
   readonly #renew = (): void => {
+    this.#isRenewPlanned = false;
     this.#releasedBytes = 0;
     const slots = [...this.#postponed];
     this.#postponed.clear();

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { after } from '../../../src/core/clock.js';
 import { bytesToText, textToBytes } from '../../../src/core/text.js';
 import { endTurnWith } from '../../../src/core/time/slices.js';
 import { PlacedNodes } from './placed-nodes.js';
@@ -37,5 +39,35 @@ describe('calls that have waited for their slots', () => {
       );
     }
     assert.ok(inTurnMax <= 16, `${inTurnMax} calls ran in one turn`);
+  });
+
+  it('become fewer although large calls keep coming, and so leave time for other slots', async () => {
+    const nodes = new PlacedNodes(1, ['a']);
+    const open = new Set<Promise<string>>();
+    const send = (key: string): void => {
+      const call = nodes.send('a', key, ''.padEnd(50_000)).finally(() => open.delete(call));
+      open.add(call);
+    };
+    let ranCount = 0;
+    nodes.definition = {
+      slots: 4,
+      handle: () => {
+        ranCount += 1;
+        return { answer: textToBytes('') };
+      },
+    };
+    const node = await nodes.cluster.settle(nodes.cluster.start('a'));
+    const { clock } = node.parts;
+    nodes.placements.set('a', await nodes.cluster.settle(node.parts.placement()));
+    mock.method(clock, 'afterTurn', (run: () => void) => void clock.setTimer(after(clock.now(), 1), run));
+    nodes.join('a');
+    const keys = ['k1', 'k2', 'k3', 'k4', 'k5'];
+    for (const key of [...keys, ...keys, ...keys, ...keys]) send(key);
+    for (let turn = 0; turn < 50; turn += Math.sign(ranCount)) {
+      if (ranCount > 0) for (const key of keys) send(key);
+      await nodes.cluster.pass(2);
+    }
+    assert.ok(open.size <= 2 * keys.length, `${open.size} calls wait`);
+    await nodes.cluster.settle(Promise.all(open));
   });
 });

@@ -57,7 +57,7 @@ export class KeyTimers {
     const { store, placed, slots, pacer } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
     if (slot?.phase !== 'loaded') return;
-    if (!placed.isServing(slot.index)) {
+    if (!placed.isServing(slot.index) || placed.isBehind?.(slot.index) === true) {
       // The slot may serve again just before the next look. Events that waited for it must still come first.
       slot.quietUntilMs = nowMs + 1.5 * quietMs;
       return void store.wakes.add(key, nowMs + quietMs / 2);

@@ -8,7 +8,17 @@ import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placemen
 export interface RuleRole {
   readonly placed: Pick<
     PlacedRole,
-    'slots' | 'slotOf' | 'isStrict' | 'isServing' | 'isPartial' | 'read' | 'records' | 'writeSlot' | 'leave' | 'erase'
+    | 'slots'
+    | 'slotOf'
+    | 'isStrict'
+    | 'isServing'
+    | 'isBehind'
+    | 'isPartial'
+    | 'read'
+    | 'records'
+    | 'writeSlot'
+    | 'leave'
+    | 'erase'
   >;
   call(request: Omit<KeyCall, 'role'>): Promise<Uint8Array>;
 }

@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { after } from '../../../../src/core/clock.js';
 import { rulesScenario } from '../../../../src/features/rules/sim/rules-scenario.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 
 const text = 'name: r\nfrom: /in/{device}\neach: device\nwhere: previous == null || value != previous\nto: /out';
 
 /** `a` is the oldest node, so it takes the events. */
-async function start(...others: readonly string[]) {
-  const rules = new SimRules(1, ['a', ...others], { rules: (clock) => textToRules(text, clock) });
+async function start(others: readonly string[], rule = text) {
+  const rules = new SimRules(1, ['a', ...others], { rules: (clock) => textToRules(rule, clock) });
   const { cluster } = rules;
   await rules.start('a');
   await cluster.pass(100);
@@ -24,15 +26,31 @@ async function start(...others: readonly string[]) {
     await cluster.until(() => outputs > before);
     return cluster.simulator.now() - sinceMs;
   };
-  return { cluster, measureMs, owner: () => rules.ownerOf(device) };
+  return { cluster, device, measureMs, owner: () => rules.ownerOf(device) };
 }
 
 describe('the owner of a rule that is killed', () => {
   it('is replaced within 2 s by the only other node', async () => {
-    const { cluster, measureMs } = await start('b');
+    const { cluster, measureMs } = await start(['b']);
     cluster.kill('b', 'reset');
     const waitedMs = await measureMs();
     assert.ok(waitedMs < 2000, `${waitedMs} ms`);
+  });
+
+  it('is replaced by one that takes the large events which have waited before it ends a timer', async () => {
+    const rule = 'name: r\nfrom: /in/{device}\neach: device\nalarm: { silent: 400ms }';
+    const { cluster, device } = await start(['b'], rule);
+    const { bus, parts } = cluster.node('a');
+    const { clock } = parts;
+    const alarms: unknown[] = [];
+    bus.subscribe('/alarm/*/*', ({ topic }) => void alarms.push(topic));
+    mock.method(clock, 'afterTurn', (run: () => void) => void clock.setTimer(after(clock.now(), 10), run));
+    for (let step = 0; step < 250; step += 1) {
+      if (step === 50) cluster.kill('b', 'reset');
+      bus.publish(`/in/${device}`, 'x'.repeat(35_000));
+      await cluster.pass(20);
+    }
+    assert.equal(alarms.length, 0);
   });
 });
 
@@ -42,7 +60,7 @@ describe('the owner of a rule after a stall', () => {
   });
 
   it('gets its keys back only when it can serve them @slow', async () => {
-    const { cluster, measureMs, owner } = await start('b', 'c');
+    const { cluster, measureMs, owner } = await start(['b', 'c']);
     cluster.network.machine('b').loop.pause(6500);
     await measureMs();
     assert.notEqual(owner(), 'b');
