@@ -318,7 +318,7 @@ export class KeyedRule {
     // Later events go to the next owner at once, and would overtake these.
     this.#line?.takeAll((key) => this.#role.placed.slotOf(key) === index, slot);
     this.state.releaseHeld(slot);
-    this.state.write(slot);
+    this.state.writeForOthers(slot);
   }
 
   async #ask<Answer extends readonly unknown[]>(key: string, request: OwnerRequest): Promise<Answer> {
@@ -345,7 +345,7 @@ export class KeyedRule {
     const { store, time } = this.state;
     if (request[0] === 'events') return this.#takeForwarded(slot, request[1], request[2]);
     if (request[0] === 'latest') {
-      this.state.write(slot);
+      this.state.writeForOthers(slot);
       return [...this.#role.placed.records(slot.index)].filter(
         ([name]) => name.startsWith(latestMark) && !name.startsWith(seenMark),
       );

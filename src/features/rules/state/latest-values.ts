@@ -78,6 +78,15 @@ export class LatestValues {
     return bytes;
   }
 
+  /** Adopts the noted ones of these records whose topics this node has heard itself, because only they can be out of date. */
+  readHeard(records: () => Iterable<readonly [key: string, record: Uint8Array]>): void {
+    if (this.#unread.size === 0 || this.#values.size === 0) return;
+    for (const [key] of records()) {
+      const topic = key.slice(latestMark.length);
+      if (key.startsWith(latestMark) && this.#values.has(topic)) this.#readTopic(topic);
+    }
+  }
+
   get(topic: string): unknown {
     const latest = this.#find(topic);
     return latest?.record === undefined ? latest?.value : readList(this.#codec, latest.record)[0];

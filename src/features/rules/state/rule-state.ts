@@ -195,6 +195,12 @@ export class RuleState {
     );
   }
 
+  /** `write` before another node or a later start reads the records. They get the latest values that this node heard before it had the slot. */
+  writeForOthers(slot: OwnedSlot): void {
+    this.#deps.joins().latest?.readHeard(() => this.#deps.placed.records(slot.index));
+    this.write(slot);
+  }
+
   /** Before a handover: a node of an earlier release may get the slot, and would not see its held events. */
   releaseHeld(slot: OwnedSlot): void {
     const { store } = this;

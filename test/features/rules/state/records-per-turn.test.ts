@@ -6,6 +6,7 @@ import type { RuleCluster } from '../../../../src/features/rules/state/rule-host
 import {
   createLocalRole,
   latestMark,
+  readList,
   type RuleRole,
   type SlotChange,
   writeList,
@@ -24,6 +25,7 @@ const real = createMsgpackCodec({ codeGeneration: false });
 async function start(text: string, stored: readonly SlotChange[] = [], heapLimitBytes = Infinity) {
   const decoded = new Map<number, number>();
   const roles = new Map<string, RuleRole>();
+  const joined: PlacementRole[] = [];
   let rule: LocalRule | undefined;
   const decode = (bytes: Uint8Array): unknown => {
     const turn = rule?.simulator.now() ?? 0;
@@ -32,6 +34,7 @@ async function start(text: string, stored: readonly SlotChange[] = [], heapLimit
   };
   const join = (given: PlacementRole): RuleRole['placed'] => {
     const role = createLocalRole(given);
+    joined.push(given);
     roles.set(given.name, role);
     void role.placed.writeSlot(0, stored);
     return role.placed;
@@ -43,7 +46,8 @@ async function start(text: string, stored: readonly SlotChange[] = [], heapLimit
   const checkTurns = (): void => {
     assert.ok(Math.max(...decoded.values()) < turnBytesMax, `decoded in each turn: ${[...decoded.values()].join()}`);
   };
-  return { rule, decoded, checkTurns, placed: [...roles.values()][0]?.placed ?? assert.fail() };
+  const placed = [...roles.values()][0]?.placed ?? assert.fail();
+  return { rule, decoded, checkTurns, placed, role: joined[0] ?? assert.fail() };
 }
 
 describe('large windows that end together', () => {
@@ -104,6 +108,31 @@ describe('the stored latest values of a rule', () => {
     checkTurns();
     for (const key of keys) rule.send(key, 1);
     assert.deepEqual(await rule.pass(1000), keys.with(198, 'newer'));
+  });
+
+  /** The node hears a newer value before it gets the slot, so it does not write that at once. */
+  async function startWithNewer() {
+    const started = await start(text, keys.map(toRecord));
+    const { rule, role } = started;
+    role.released?.(0, 'handed-over');
+    rule.bus.publish('/other/k299', { key: 'newer' });
+    role.loaded?.(0);
+    return started;
+  }
+  const newer = { key: `${latestMark}/other/k299`, value: writeList(real, [{ key: 'newer' }]) };
+
+  it('are up to date after a stop, also those that are still unread', async () => {
+    const { rule, placed } = await startWithNewer();
+    await Promise.all([rule.runner.stop(), rule.simulator.runAsync(1000)]);
+    assert.deepEqual(placed.read(newer.key), newer.value);
+  });
+
+  it('are up to date in the answer for a node that starts, also those that are still unread', async () => {
+    const { role } = await startWithNewer();
+    const body = writeList(real, ['latest']);
+    const { answer } = await role.handle({ key: 'k', slot: 0, body, from: 'b', remainingMs: 1000 });
+    const [records] = readList<[[string, Uint8Array][]]>(real, answer);
+    assert.deepEqual(readList(real, new Map(records).get(newer.key) ?? assert.fail()), [{ key: 'newer' }]);
   });
 
   it('lose only a damaged record, which is reported and deleted', async () => {
