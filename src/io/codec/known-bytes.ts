@@ -49,14 +49,20 @@ export function isHeavyText(value: unknown): value is string {
 /**
  * Keeps the bytes of a heavy value that was just decoded, so that `packKnown` need not encode it again. `bytes` MUST NOT change until the work has ended,
  * and later only if `isLent`. Bytes that need the definitions of a lane are not kept.
+ * If a program may have the value, `before` MUST be its snapshot from before the encoding.
  */
-export function* rememberBytes(value: unknown, bytes: Uint8Array, isLent: boolean): Sliced<void> {
+export function* rememberBytes(
+  value: unknown,
+  bytes: Uint8Array,
+  isLent: boolean,
+  before?: ValueSnapshot,
+): Sliced<void> {
   if (!isSelfContained(bytes)) return;
   // No pause follows, because only this turn is sure to keep the bytes of a text.
   if (isHeavyText(value)) rememberText(value, isLent ? new Uint8Array(bytes) : bytes);
   if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
-  const snapshot = yield* ValueSnapshot.take(value);
+  const snapshot = before ?? (yield* ValueSnapshot.take(value));
   if (newerBytes > generationBytes) [older, newer, newerBytes] = [newer, new WeakMap(), 0];
   newer.set(value, { bytes: isLent ? new Uint8Array(bytes) : bytes, snapshot });
   newerBytes += bytes.length + snapshot.bytes;

@@ -23,7 +23,7 @@ export class ValueSnapshot {
   #numberAt = 0;
   #otherAt = 0;
 
-  /** The value MUST come from a decoder, and MUST NOT change meanwhile. */
+  /** The value MUST be plain data. A part that changes after its turn no longer matches. */
   static *take(value: object): Sliced<ValueSnapshot> {
     const snapshot = new ValueSnapshot();
     yield* snapshot.#addAll([value], 0);

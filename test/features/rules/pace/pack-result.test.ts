@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { packResult } from '../../../../src/features/rules/pace/pack-result.js';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+
+describe('the heavy result of an expression that is an object of a program', () => {
+  it('is encoded with each change that the program has made in a pause', () => {
+    const codec = createMsgpackCodec({ codeGeneration: false });
+    for (let pauses = 1, isDone = false; !isDone; pauses *= 2) {
+      const value = { round: 1, readings: Array.from({ length: 40_000 }, (_, at) => ({ at })) };
+      const work = packResult(value);
+      for (let step = 0; step < pauses; step += 1) isDone = work.next().done === true;
+      value.round = 2;
+      while (work.next().done !== true);
+      assert.equal((codec.decode(codec.encode(value)) as typeof value).round, 2, `after ${pauses} pauses`);
+    }
+  });
+});
