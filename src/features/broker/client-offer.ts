@@ -50,7 +50,8 @@ export function judgeWill(
   principal: Principal,
   { forbiddenWill }: Pick<ResolvedBrokerLimits, 'forbiddenWill'>,
 ): 'keep' | 'drop' | 'refuse' {
-  if (principal.allows('mqtt-publish', topic)) return 'keep';
+  // A client that may have no session has proved too little to leave messages behind.
+  if (principal.allows('mqtt-publish', topic)) return principal.hasAny('mqtt-session') ? 'keep' : 'drop';
   return isBridgeStateTopic(topic) ? 'drop' : forbiddenWill;
 }
 

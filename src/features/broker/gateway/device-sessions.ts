@@ -72,7 +72,9 @@ export class DeviceSessions implements SessionOwner {
     if (request.cancel.cancelled) return;
     const { authenticate, counters, accept } = this.#deps;
     const clientId = request.clientId === '' ? this.#drawClientId() : request.clientId;
-    const earlier = this.#clients.get(clientId);
+    // The secret of a product must not keep a device from its client id.
+    const holdsId = pass?.enrol === undefined;
+    const earlier = holdsId ? this.#clients.get(clientId) : undefined;
     // A verified user must not take over the client id of another one.
     if (earlier !== undefined && authenticate !== undefined && earlier.user !== request.user) {
       request.refuse({ reason: 'client-id-invalid' });
@@ -87,7 +89,7 @@ export class DeviceSessions implements SessionOwner {
     };
     const client = request.accept({ clientId, allows, pass, features, onEnded });
     if (client === undefined) return;
-    this.#clients.set(clientId, client);
+    if (holdsId) this.#clients.set(clientId, client);
     accept(client);
   }
 

@@ -6,6 +6,7 @@ import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
 import { readLoginName } from '../../../core/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
+import { hasOwnTopics } from './has-own-topics.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import { createTokenLogin, tokenKinds } from './token-login.js';
@@ -97,7 +98,7 @@ async function openPasswordFile(path: string, { files, revoke, addUsers }: Login
 function createDeviceLogin(devices: Pick<Devices, 'authenticate'>): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
-    if (!/^[^/+#$]+\/[^/+#]+$/.test(user)) return nextLogin;
+    if (!hasOwnTopics(user)) return nextLogin;
     const admission = await devices.authenticate(attempt);
     if (admission.kind === 'refused') return admission;
     if (admission.pass?.enrol !== undefined) return admitEnrolling({ name: user }, enrolTopicsOf(user), admission.pass);

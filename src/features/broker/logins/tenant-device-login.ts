@@ -5,6 +5,7 @@ import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names
 import type { Devices } from '../../devices/api.js';
 import { badCredentials } from '../access.js';
 import { admissionToGrants, keepPass, type Login } from '../access/admitted.js';
+import { hasOwnTopics } from './has-own-topics.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 
 /** What the login of a tenant's device needs. `revocations` are those of the devices. */
@@ -21,7 +22,7 @@ export function withTenantDevices(login: Login, { devices, access, revocations }
     const name = findTenant(user);
     if (name === undefined) return login(attempt);
     const tenant = access.findTenant(name);
-    if (tenant === undefined || !/^[^/+#$]+\/[^/+#]+$/.test(user)) return badCredentials;
+    if (tenant === undefined || !hasOwnTopics(user)) return badCredentials;
     const [since, ofTenant] = [revocations.count, access.signalOfTenant(name)];
     const admission = await devices.authenticate(attempt);
     if (admission.kind === 'refused') return admission;

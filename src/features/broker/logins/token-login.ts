@@ -7,6 +7,7 @@ import { hasProvisioning } from '../../devices/api/provisioning.js';
 import { type BrokerAuthenticate, type BrokerLoginAnswer, type BrokerRights, nextLogin } from '../access.js';
 import type { Login } from '../access/admitted.js';
 import { admitEnrolling } from './enrolling-client.js';
+import { hasOwnTopics } from './has-own-topics.js';
 import type { LoginDeps } from './login-deps.js';
 
 /** The logins whose user name is a token. */
@@ -19,13 +20,14 @@ const provisionTopics = { ask: '/provision/request', answer: '/provision/respons
  * A device of ThingsBoard without a token has the user name `provision`, or that client id and no user name.
  */
 export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly string[]): Login {
-  const [isThingsBoard, hasOwnTopics] = [kinds.includes('thingsboard'), kinds.includes('device-tokens')];
+  const [isThingsBoard, givesOwnTopics] = [kinds.includes('thingsboard'), kinds.includes('device-tokens')];
   // All devices of ThingsBoard have the same topics, so they may read only those on which the broker passes nothing from client to client.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
   const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
   const byToken = checkTokens(node, (device) => {
-    if (!hasOwnTopics) return shared;
-    const isBelow = (topic: string): boolean => topic.startsWith(`${device}/`);
+    if (!givesOwnTopics) return shared;
+    const isOwner = hasOwnTopics(device);
+    const isBelow = (topic: string): boolean => isOwner && topic.startsWith(`${device}/`);
     const mayUse = (topic: string): boolean => isBelow(topic) || (isThingsBoard && isOfThingsBoard(topic));
     return { mayPublish: mayUse, maySubscribe: mayUse, mayRead: (topic) => isBelow(topic) || isPrivate(topic) };
   });

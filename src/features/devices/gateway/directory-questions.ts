@@ -9,6 +9,7 @@ import type {
   Sessions,
   TransportMessage,
 } from '../api/device.js';
+import { findName, refToName } from '../directory/device-name.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type OnlineDevices } from './online-devices.js';
@@ -78,7 +79,8 @@ async function admitAndAsk(
 ): Promise<DirectoryAnswer | Unanswered> {
   const { client } = asker;
   // The secret of a product is the only right that these need, and the answer checks it.
-  const isEnrolling = question.kind === 'provision' && client.pass?.enrol !== undefined;
+  const isEnrolling =
+    question.kind === 'provision' && client.pass?.enrol !== undefined && findName(client.user) === refToName(device);
   if (isEnrolling || question.kind === 'provision-by-key') return askService(deps, asker, device, question);
   const name = orderKeyOf(device);
   const isAllowed = speaksFor(deps, asker, device);

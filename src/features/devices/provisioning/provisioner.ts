@@ -16,6 +16,7 @@ import { enrolMs } from '../api/login-pass.js';
 import { productsOf } from '../api/node-products.js';
 import { nameToRef, toName } from '../directory/device-name.js';
 import type { NodeDevices } from '../directory/node-devices.js';
+import { tokenSecret } from '../directory/record-index.js';
 
 /** A client's claim to a device by the secret of its product. */
 interface Claim {
@@ -50,8 +51,9 @@ export class Provisioner {
     const { password: secret = emptyBytes, remote } = attempt;
     const guesses = guessesOf(this.#node);
     const claim = { name, secret, remote };
-    const guess = toGuess(nameToRef(name).product, claim);
-    if (this.#findSecretEndMs(claim) !== undefined && guesses.allows(guess)) {
+    const { product } = nameToRef(name);
+    const guess = toGuess(product, claim);
+    if (this.#findSecretEndMs(product, secret) !== undefined && guesses.allows(guess)) {
       const admission = await this.#admit(claim);
       // Guesses that came together have all passed the first look.
       if (admission !== undefined && guesses.allows(guess)) {
@@ -72,18 +74,19 @@ export class Provisioner {
   ): { readonly device: DeviceRef; readonly enrol: () => Promise<string> } {
     const guesses = guessesOf(this.#node);
     const secret = textToBytes(text);
-    const [product] = productsOf(this.#node)
+    const products = productsOf(this.#node)
       .all()
       .filter(({ model, provisioning }) => provisioning?.key === key && findTenant(model.name) === undefined)
       .map(({ model }) => model.name);
-    const guess = toGuess(product ?? '', { secret, remote });
+    // All guesses for a key have one count, so that the limit does not show which secret is right.
+    const guess = toGuess(products[0] ?? '', { secret, remote });
     if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
-    const device = product === undefined ? undefined : { product, id: id ?? this.#devices.secrets.draw() };
-    const claim = device && { name: toName(device), secret, remote };
-    const isRight = claim !== undefined && this.#findSecretEndMs(claim) !== undefined;
-    guesses.note(guess, isRight);
-    if (!isRight || device === undefined) throw new ClusterError('not-found', 'no product has this key and secret');
-    return { device, enrol: () => this.#enrol(claim, 'accessToken') };
+    const product = products.find((one) => this.#findSecretEndMs(one, secret) !== undefined);
+    guesses.note(guess, product !== undefined);
+    if (product === undefined) throw new ClusterError('not-found', 'no product has this key and secret');
+    const device = { product, id: id ?? this.#devices.secrets.draw() };
+    const claim = { name: toName(device), secret, remote };
+    return { device, enrol: () => this.#enrol(claim, tokenSecret) };
   }
 
   /** `undefined` if the secret of the product does not open this device. */
@@ -100,7 +103,8 @@ export class Provisioner {
       if (device === claim.name) return this.#enrol(claim, secretName);
       throw new ClusterError('unauthorized', 'the client has logged in for another device');
     };
-    const untilMs = Math.min(clock.wallMs() + enrolMs, this.#findSecretEndMs(claim) ?? 0);
+    const endMs = this.#findSecretEndMs(nameToRef(claim.name).product, claim.secret) ?? 0;
+    const untilMs = Math.min(clock.wallMs() + enrolMs, endMs);
     return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
   }
 
@@ -110,6 +114,9 @@ export class Provisioner {
     const owner = `provisioning of ${nameToRef(name).product}`;
     const entry = { user: name, from: remoteToHost(remote), action: 'devices/provision', subject: name };
     try {
+      if (secretName === tokenSecret && findTenant(name) !== undefined) {
+        throw new ClusterError('invalid-value', 'the device of a tenant cannot log in by a token: ask for a password');
+      }
       const isUnknown = (await this.#check(claim)) === 'unknown';
       if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
       const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);
@@ -131,19 +138,21 @@ export class Provisioner {
       this.#devices.host.log(device, 'refused', `it is not provisioned: ${why}`);
       throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);
     };
-    if (this.#findSecretEndMs(claim) === undefined) return refuse('the secret of its product has changed');
+    if (this.#findSecretEndMs(device.product, claim.secret) === undefined) {
+      return refuse('the secret of its product has changed');
+    }
     if (typeof found !== 'string') return refuse(found.why);
     return found === 'unknown' && !takesAny ? refuse('it is not in the directory') : found;
   }
 
   /** Until when the secret counts. `undefined` if it is wrong. */
-  #findSecretEndMs({ name, secret }: Claim): number | undefined {
+  #findSecretEndMs(product: string, secret: Uint8Array): number | undefined {
     const { secrets } = hostOf(this.#node).environment;
     const nowMs = this.#node.parts.clock.wallMs();
     // Hashes have one length, so the time of the comparison shows nothing.
     const given = secrets.hmac(hashKey, secret);
     const isGiven = (text: string): boolean => secrets.isEqual(secrets.hmac(hashKey, textToBytes(text)), given);
-    const all = productsOf(this.#node).find(nameToRef(name).product)?.provisioning?.secrets ?? [];
+    const all = productsOf(this.#node).find(product)?.provisioning?.secrets ?? [];
     return all.find(({ text, untilMs }) => nowMs < untilMs && isGiven(text))?.untilMs;
   }
 }
