@@ -60,7 +60,7 @@ export function changeSecrets(record: SecretRecord, change: SecretChange): Secre
       ? secrets
       : withNote(secrets, name, { secret, sinceMs: note.sinceMs, old: note.old ?? [] });
   }
-  if (change.kind === 'rotate') return rotate(secrets, change);
+  if (change.kind === 'rotate') return rotateAll(secrets, change);
   if (note?.secret === secret) return secrets;
   const unused = { version: claim?.version ?? 0, wasOnline: claim?.session !== undefined };
   // An unused secret goes, so that nobody can collect secrets and use them later.
@@ -125,6 +125,16 @@ export function listOld(secrets: SecretTexts, name: string, nowMs: number): read
 export function withRemovedNotes(present: SecretTexts = {}, change: SecretTexts = {}): SecretTexts {
   const replaced = Object.keys(change).filter((name) => change[name] !== present[name] && name + noteEnd in present);
   return { ...change, ...Object.fromEntries(replaced.map((name) => [name + noteEnd, ''])) };
+}
+
+/** An import gives one text as the password and as the token. Under its other name, the old secret would never end. */
+function rotateAll(secrets: SecretTexts, change: SecretChange & { readonly kind: 'rotate' }): SecretTexts | string {
+  const others = Object.keys(withoutNotes(secrets)).filter((name) => name !== change.name);
+  let changed = rotate(secrets, change);
+  for (const name of others.filter((other) => secrets[other] === secrets[change.name])) {
+    if (typeof changed !== 'string') changed = rotate(changed, { ...change, name });
+  }
+  return changed;
 }
 
 function rotate(secrets: SecretTexts, change: SecretChange & { readonly kind: 'rotate' }): SecretTexts | string {

@@ -81,6 +81,34 @@ describe('the rotation of a secret', function suite() {
     assert.deepEqual([await isAdmitted(site, `${name}:new`), fresh.state], [false, 'away']);
   });
 
+  it('ends the old secret under each name that has it, as after an import with the column Access token', async () => {
+    const site = await openSite();
+    await startBrokers(site, { logins });
+    await put(site, 'p/d', { secrets: { password: 'old', accessToken: 'old', other: 'kept' } });
+    await site.load(site.node('a').devices.rotate('p/d', { name: 'accessToken', secret: 'new', overlap: '10s' }));
+    const admitted = async (): Promise<string[]> => {
+      const found: string[] = [];
+      for (const login of ['old', 'p/d:old', 'new', 'p/d:new']) if (await isAdmitted(site, login)) found.push(login);
+      return found;
+    };
+    assert.deepEqual(await admitted(), ['old', 'p/d:old', 'new', 'p/d:new']);
+    await site.pass(10_000);
+    assert.deepEqual(await admitted(), ['new', 'p/d:new']);
+    assert.equal(
+      (await site.load(site.node('a').devices.tryPut('p/d', { secrets: { other: 'kept' } }))).result,
+      'unchanged',
+    );
+  });
+
+  it('leaves no trace in the fields that a dry run names', async () => {
+    const site = await openSite();
+    const { devices } = site.node('a');
+    await put(site, 'p/d', { secrets: { password: 'old' } });
+    await site.load(devices.rotate('p/d'));
+    const { changes } = await site.load(devices.tryPut('p/d', { secrets: { password: 'third' } }));
+    assert.deepEqual(changes, ['secrets.password']);
+  });
+
   it('is refused for a device without that secret, and beside a node of an earlier release', async () => {
     const site = await openSite();
     const { devices } = site.node('a');
