@@ -26,5 +26,5 @@ export function createBrokerDevices(
     logger.warn(text, { topic: topic.slice(0, 200) });
   };
   const isPrivateTopic = (topic: string): boolean => protocol?.isPrivateTopic?.(topic) === true;
-  return { accept, findCommandsIn, isPrivateTopic, reportUnwanted };
+  return { accept, hasJson, findCommandsIn, isPrivateTopic, reportUnwanted };
 }

@@ -30,6 +30,8 @@ export interface BrokerDevices {
   readonly accept: (client: DeviceClient) => void;
   /** For a filter that has all topics of a device: the filter of its commands. Clients that only watch a device use such filters too. */
   readonly findCommandsIn: (filter: string) => string | undefined;
+  /** False if the protocol does not include that of JSON. The devices of a tenant always speak it. */
+  readonly hasJson?: boolean;
   /** See `DeviceProtocol.isPrivateTopic`. */
   readonly isPrivateTopic?: (topic: string) => boolean;
   /** Neither the gateway nor a subscriber wanted a message. */
@@ -205,7 +207,7 @@ export class DeviceView implements DeviceClient {
   onSubscribe(text: string, qos: Qos): void {
     const filter = this.#toOwn(text);
     // Such a filter says nothing about commands, and `send` finds it in the session.
-    if (isAnswerFilter(filter)) return;
+    if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isAnswerFilter(filter)) return;
     const commands = this.#devices.findCommandsIn(filter);
     const wish = { filter: this.#root + (commands ?? filter), group: undefined };
     if (filter.startsWith('$') || !this.#principal.allows('mqtt-subscribe', wish)) return;

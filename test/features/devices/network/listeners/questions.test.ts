@@ -3,6 +3,7 @@ import { generate, parse } from 'coap-packet';
 import { ClusterError } from '../../../../../src/core/errors.js';
 import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
 import { type DeviceServices, deviceServices } from '../../../../../src/features/devices/api/device-services.js';
+import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
 import type { ExtensionPoint } from '../../../../../src/host/feature.js';
 import { hostOf } from '../../../../../src/host/host-of.js';
@@ -89,6 +90,21 @@ describe('the questions of devices', function suite() {
     assert.deepEqual(client.take(), ['shop/jobs/answer/wanted a cook']);
     await put(site, 'shop/jobs');
     assert.equal((await client.say('shop/jobs/ask/wanted')).length, 1);
+  });
+
+  it('leave the filters of answers to a protocol that has its commands there', async () => {
+    const site = await open();
+    const device = { product: 'p', id: 'd' };
+    const protocol: DeviceProtocol = {
+      name: 'own',
+      decode: () => ({ fault: 'topic-invalid', why: 'it only listens' }),
+      findCommandTarget: () => device,
+      encode: (_device, { name }) => ({ topic: `p/d/answer/${name}`, payload: Buffer.of(), qos: 0, headers: {} }),
+    };
+    await startBrokers(site, { insecure: true, devices: { protocol } });
+    const client = await join(site, undefined, ['p/d/answer/#']);
+    await site.command('p/d', 'open');
+    assert.deepEqual(client.take(), ['p/d/answer/open ']);
   });
 
   it('are answered by a gateway for each device that the client may speak for and the directory admits', async () => {
