@@ -84,13 +84,13 @@ describe('import and export of devices', function () {
     assert.deepEqual(readdirSync(dirname(path)), ['bad.csv']);
   });
 
-  it('count the room of a tenant across the rows of a dry run', async () => {
+  it('count the room of each tenant across the rows of a dry run', async () => {
     const lines: unknown[] = [];
     const work = { terminal: new KeptTerminal(), print: (_value: unknown, line: string) => lines.push(line) };
-    const path = brokers.file('three.csv', 'id\np/a\np/b\np/c');
+    const path = brokers.file('three.csv', 'id\ntenant--a.p/a\ntenant--a.p/b\ntenant--b.p/a\ntenant--a.p/c');
     await assert.rejects(
       tryImport(work as unknown as Work, path, {}, async () => ({ result: 'added', changes: [], room: 2 })),
     );
-    assert.match(lines.join('\n'), /^add +p\/a\nadd +p\/b\nrefuse .*:4: .*registeredDevicesMax/);
+    assert.match(lines.join('\n'), /^(?:add .*\n){3}refuse .*:5: .*registeredDevicesMax/);
   });
 });

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
+import { findTenant } from '../../../core/tenant-names.js';
 import type { Work } from '../../../host/commands/command.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import { fullText } from '../directory/registrations.js';
@@ -62,19 +63,22 @@ export async function tryImport(work: Work, path: string, flags: ImportFlags, as
     counts.bad += 1;
     work.print({ line, device, result: 'refused', why }, escapeControls(`refuse  ${path}:${line}: ${why}`));
   };
-  let addedWithinLimit = 0;
+  // The account of a tenant names its devices without the tenant.
+  const addedByTenant = new Map<string | undefined, number>();
   for await (const row of putRows(work, path, flags, ask)) {
+    const tenant = findTenant(row.device ?? '');
+    const added = addedByTenant.get(tenant) ?? 0;
     if ('error' in row) {
       const { code, message } = row.error;
       if (!rowFaults.has(code) && !refusals.has(code)) throw row.error;
       refuse(row, withoutCode(message) + (refusals.has(code) ? '; this would end the import' : ''));
-    } else if (addedWithinLimit >= (row.answer.room ?? Infinity)) {
+    } else if (added >= (row.answer.room ?? Infinity)) {
       refuse(row, `the device is not added: ${fullText}; this would end the import`);
     } else {
       const { line, device = '', answer } = row;
       const { result, changes } = answer;
       counts[result] += 1;
-      if (answer.room !== undefined) addedWithinLimit += 1;
+      if (answer.room !== undefined) addedByTenant.set(tenant, added + 1);
       const text = result === 'added' ? `add     ${device}` : `change  ${device}: ${changes.join(', ')}`;
       if (result !== 'unchanged') work.print({ line, device, result, changes }, escapeControls(text));
     }
