@@ -40,7 +40,9 @@ export class FirmwareMessages {
     const last = this.#sizes.get(client);
     const size = Number(text) || (last?.id === id ? last.size : 0);
     this.#sizes.set(client, { id, size });
-    const asks = { kind: 'firmware-part', offset: size * Number(chunk), length: size || undefined } as const;
+    // Such a chunk lies behind the end of every file.
+    const offset = Math.min(size * Number(chunk), Number.MAX_SAFE_INTEGER);
+    const asks = { kind: 'firmware-part', offset, length: size || undefined } as const;
     const answerTopic = `v2/fw/response/${id}/chunk/${Number(chunk)}`;
     return { kind: 'more', needs: { device, asks }, read: (facts) => toAnswer(answerTopic, facts) };
   }
