@@ -3,9 +3,9 @@ import { rename, rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import type { Work } from '../../../host/commands/command.js';
+import { createProgress } from '../../../host/commands/progress.js';
 import type { ExportedDevice } from '../api.js';
 import { DeviceTable, toJsonLine } from './device-table.js';
-import { createProgress } from '../../../host/commands/progress.js';
 
 /** Flags of `scalebus device export`. */
 export interface ExportFlags {
@@ -21,14 +21,16 @@ export async function exportDevices(work: Work, { format: given, out }: ExportFl
   const format = given ?? (isJson ? 'jsonl' : 'csv');
   const noteProgress = createProgress(work.terminal);
   let count = 0;
+  const describeCount = (): string => `${count} devices so far`;
   async function* toLines(): AsyncGenerator<string> {
     const table = format === 'csv' ? new DeviceTable() : undefined;
     if (table !== undefined) {
       let seen = 0;
+      const describeSeen = (): string => `finding the columns: ${seen} devices so far`;
       for await (const device of read()) {
         table.add(device);
         seen += 1;
-        noteProgress(() => `finding the columns: ${seen} devices so far`);
+        noteProgress(describeSeen);
       }
       // Without this mark, Excel reads a file in an older encoding.
       yield `${out === undefined ? '' : '\uFEFF'}${table.header()}`;
@@ -36,7 +38,7 @@ export async function exportDevices(work: Work, { format: given, out }: ExportFl
     for await (const device of read()) {
       yield table === undefined ? toJsonLine(device) : table.line(device);
       count += 1;
-      noteProgress(() => `${count} devices so far`);
+      noteProgress(describeCount);
     }
   }
   if (out === undefined) {

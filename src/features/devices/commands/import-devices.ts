@@ -3,9 +3,9 @@ import { ClusterError, errorText, type ErrorCode, withoutCode } from '../../../c
 import { escapeControls } from '../../../core/log-text.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { Work } from '../../../host/commands/command.js';
+import { createProgress } from '../../../host/commands/progress.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import { fullText } from '../directory/registrations.js';
-import { createProgress } from '../../../host/commands/progress.js';
 import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile } from './read-device-file.js';
 
 /** Flags of `scalebus device import`. */
