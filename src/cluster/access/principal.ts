@@ -4,7 +4,15 @@ import { isTelemetryTopic } from '../bus/followers.js';
 import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.js';
 import { neverRevoked, type RevokedSignal } from './revocations.js';
 import { findOwnFilter, findOwnMqttTopic, hasTopic, hasWrittenTopic, listEdgePrefixes, type Scope } from './scope.js';
-import { isReportTopic, isSystemMqttTopic, isSystemService, isSystemTopic, refuseReport } from './system-names.js';
+import {
+  isFileStream,
+  isReportTopic,
+  isSystemMqttTopic,
+  isSystemService,
+  isSystemTopic,
+  refuseFileStream,
+  refuseReport,
+} from './system-names.js';
 import type { Payer, Quotas } from './machine/quotas.js';
 import { toTenantPayer } from './tenant.js';
 import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../core/tenant-names.js';
@@ -73,6 +81,7 @@ export class Principal {
     if (this.allows(right, name)) return;
     if (right === 'publish' && isReport(name, this)) throw refuseReport();
     if (right === 'edge-publish' && isTenantReport(name, this)) throw refuseReport();
+    if (right === 'follow' && isFileStream(name)) throw refuseFileStream();
     // An account gets `edge-publish` from its right `publish`.
     throw this.#refuse(right === 'edge-publish' ? 'publish' : right, name, this.#token?.maker.allows(right, name));
   }
@@ -126,7 +135,7 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   receive: (event, { scope }) => (hasTopic(scope, event.topic, event.value) ? event : undefined),
   call: findProgramService,
   serve: findProgramService,
-  follow: (stream) => stream,
+  follow: (stream) => (isFileStream(stream) ? undefined : stream),
   view: (area) => area,
   manage: (area) => area,
   edge: (name) => name,

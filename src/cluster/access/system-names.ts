@@ -57,6 +57,18 @@ export function isSystemService(service: string): boolean {
   return service.startsWith('scalebus.');
 }
 
+/** Says whether a stream has the bytes of a file, and the key of its tickets. Only the rights for files open it. */
+export function isFileStream(stream: unknown): boolean {
+  return typeof stream === 'string' && /^scalebus-file(?:-of-hub)?\./.test(stream);
+}
+
+/** The error for a login that names such a stream. No right helps. */
+export function refuseFileStream(): ClusterError {
+  return new ClusterError('unauthorized', 'this stream has the bytes of a file: see scalebus file --help', {
+    ran: false,
+  });
+}
+
 /** The headers that each kind of sender cannot set. */
 const systemHeaders = {
   /** Another cluster keeps the marks that end loops and find repetitions. */

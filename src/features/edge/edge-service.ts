@@ -28,6 +28,7 @@ import { storeParts, type StorePartsDeps } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
 import { createRecordIntake } from './record-intake.js';
 import type { Principal } from '../../cluster/access/principal.js';
+import { isFileStream, refuseFileStream } from '../../cluster/access/system-names.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { createEdgeQuotas, type EdgeQuotas } from './limits/edge-quotas.js';
@@ -222,6 +223,7 @@ function requireSources(streams: NodeStreams, target: string, { name }: Principa
 
 function requireFollow(edge: Principal, stream: string): void {
   if (edge.allows('follow', stream)) return;
+  if (isFileStream(stream)) throw refuseFileStream();
   const todo = `add it to follow in the account`;
   throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${todo}`);
 }

@@ -1,3 +1,4 @@
+import { isFileStream } from '../../cluster/access/system-names.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { OfferedStream, WantedStream } from './hub-connection.js';
@@ -15,7 +16,7 @@ export interface SentStreamState {
   readonly position: number;
 }
 
-/** Lets the transfer to a hub read the streams that live on this node. */
+/** Lets the transfer to a hub read the streams that live on this node, but not those of files. */
 export class OwnStreams {
   readonly #streams: NodeStreams;
   readonly #local: LocalStreams;
@@ -31,7 +32,7 @@ export class OwnStreams {
 
   async offered(): Promise<readonly OfferedStream[]> {
     const offered: OfferedStream[] = [];
-    for (const stream of Array.from(this.#local.names())) {
+    for (const stream of this.#names()) {
       const from = await this.#paths.fromHub(stream);
       const log = this.#local.findLog(stream)?.id;
       if (log !== undefined) offered.push(from.length === 0 ? { stream, log } : { stream, log, from });
@@ -40,13 +41,13 @@ export class OwnStreams {
   }
 
   find(name: string): SentStream | undefined {
-    const stream = this.#local.findHosted(name);
+    const stream = isFileStream(name) ? undefined : this.#local.findHosted(name);
     return stream && new SentStream(name, stream, this.#local);
   }
 
   /** Streams of which the hub has not said yet whether it collects them. */
   undecided(): readonly string[] {
-    return [...this.#local.names()].filter((name) => this.#holds.has(this.#local.logOf(name).id));
+    return this.#names().filter((name) => this.#holds.has(this.#local.logOf(name).id));
   }
 
   /** The hub has said what it collects of these: the rest of them may be deleted. */
@@ -57,6 +58,10 @@ export class OwnStreams {
   /** Calls `see` when a stream comes or goes. */
   listen(see: () => void): Unlisten {
     return this.#streams.listen(see);
+  }
+
+  #names(): readonly string[] {
+    return this.#local.names().filter((name) => !isFileStream(name));
   }
 }
 

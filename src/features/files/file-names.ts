@@ -1,6 +1,6 @@
 import { toOwnName } from '../../core/tenant-names.js';
 
-/** The names of all streams with the bytes of files begin with this. */
+/** The names of all streams with the bytes of files begin with this. `isFileStream` closes them to logins. */
 export const streamMark = 'scalebus-file';
 
 /** What a signed address ends with. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { normalizeTopic } from '../../core/topic.js';
@@ -17,13 +17,13 @@ import {
   whole,
 } from '../../host/operations/inputs.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
-import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { isFileStream, refuseFileStream, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { StreamDefinition, StreamSource } from './api.js';
 import { consumerToLine, itemToLine, streamToLine, streamToLines } from './commands/stream-lines.js';
-import { type ConsumerReset, streamAccessContract } from './stream-access.js';
+import { type ConsumerReset, listIn, streamAccessContract } from './stream-access.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
 
@@ -137,6 +137,8 @@ export const operations = [
       definition: required('topics, retention and the other fields of a stream', unchecked<StreamDefinition>()),
     }),
     wire: access.define,
+    answer: (input, { ask }) => ask(access.define, checkNoFile(input)),
+    relay: (input, { call }) => call(checkNoFile(input)),
     http: 'POST /api/streams/{stream}/define',
     cli: {
       usage: 'stream define <name>',
@@ -159,11 +161,11 @@ export const operations = [
     recorded: { isFrequent: true },
     answer: (input, { ask, caller }) => {
       requireTopic(input.topic, caller);
-      return ask(access.append, input);
+      return ask(access.append, checkNoFile(input));
     },
     relay: ({ headers, ...input }, { call, caller }) => {
       requireTopic(input.topic, caller);
-      return call({ ...input, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) });
+      return call({ ...checkNoFile(input), ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) });
     },
     cli: {
       usage: 'stream append <stream> [value]',
@@ -183,6 +185,8 @@ export const operations = [
     summary: 'delete a stream with its records and consumers',
     input: fields({ stream }),
     wire: access.remove,
+    answer: (input, { ask }) => ask(access.remove, checkNoFile(input)),
+    relay: (input, { call }) => call(checkNoFile(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/remove',
     cli: {
@@ -221,6 +225,8 @@ export const operations = [
       ),
     }),
     wire: access.reset,
+    answer: (input, { ask }) => ask(access.reset, checkNoFile(input)),
+    relay: (input, { call }) => call(checkNoFile(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/reset',
     audit: ['consumer'],
@@ -233,6 +239,13 @@ export const operations = [
     },
   }),
 ];
+
+/** The right for streams is no right for files. The way in checks that, because the node that answers may have an earlier release. */
+function checkNoFile<Input>(input: Input): Input {
+  const named = [input, ...listIn(readField(input, 'definition'), 'sources')];
+  if (named.some((one) => isFileStream(readField(one, 'stream')))) throw refuseFileStream();
+  return input;
+}
 
 function requireTopic(name: string | undefined, caller: RightHolder): void {
   if (name !== undefined && name !== '') caller.require('publish', normalizeTopic(name));

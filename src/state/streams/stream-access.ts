@@ -77,7 +77,8 @@ export function checkPatternCount(given: unknown): void {
   limitPatterns(patterns.filter((pattern) => typeof pattern === 'string'));
 }
 
-function listIn(value: unknown, name: string): readonly unknown[] {
+/** A field of an unchecked value, if it is a list. */
+export function listIn(value: unknown, name: string): readonly unknown[] {
   const found = readField(value, name);
   return Array.isArray(found) ? found : [];
 }

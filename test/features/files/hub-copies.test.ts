@@ -14,7 +14,7 @@ let crossed: number;
 
 async function start(files: FilesOptions = { listen: 'edge:80' }): Promise<SignedFile> {
   pair = new EdgePair(1, {
-    account: { answer: ['/device/**'], prefix: '/hall' },
+    account: { answer: ['/device/**'], prefix: '/hall', follow: ['*'] },
     hubNode: { registry: true, files: { listen: 'hub:80' } },
     edgeNode: { files },
     others: ['device', 'gateway'],
@@ -105,6 +105,23 @@ describe('the files of a hub at its edge', function suite() {
     await send('firmware', { title: 'Any title', ticket });
     assert.deepEqual(got, [own, { url: own }, { url: foreign }, { title: 'Any title', ticket, url: own }]);
     await assert.rejects(send('OtaUrl', (await store('large', makeBytes(2 * mebibyte + 1))).url), /hubBytesMax/);
+  });
+
+  it('cross the link in no stream, in either direction', async () => {
+    await fetchParts((await start()).ticket);
+    for (const [from, edge, to] of [
+      ['hub', 'hub', 'edge'],
+      ['edge', 'edge1', 'hub'],
+    ] as const) {
+      const names = (await pair.settle(pair.cluster.node(from).streams.list())).map(({ name }) => name);
+      const stream = must(
+        names.find((name) => name.startsWith('scalebus-file')),
+        'the stream of a file',
+      );
+      await pair.define(to, `at-${to}`, { sources: [{ edge, stream }] });
+      await pair.cluster.pass(10_000);
+      assert.equal((await pair.info(to, `at-${to}`)).next, 1, to);
+    }
   });
 
   it('go on where the link was lost @slow', async () => {

@@ -25,6 +25,7 @@ const accounts = [
   ...['acme', 'zeta'].map((tenant) => ({ kind: 'account', name: 'admin', tenant, password: key, manage: ['files'] })),
   { kind: 'account', name: 'writer', password: key, manage: ['files'], view: ['audit'] },
   { kind: 'account', name: 'reader', password: key, view: ['files'] },
+  { kind: 'account', name: 'keeper', password: key, manage: ['streams', 'registry'], follow: ['*'] },
 ];
 
 describe('the guide to files', function guide() {
@@ -57,7 +58,7 @@ describe('the guide to files', function guide() {
     await node.resources.apply([
       { file: 'all.yaml', text: accounts.map((one) => JSON.stringify(one)).join('\n---\n') },
     ]);
-    await eventually('the accounts count', () => node.parts.access.accounts.size === 4);
+    await eventually('the accounts count', () => node.parts.access.accounts.size === 5);
   });
 
   for (const user of [undefined, 'writer', 'admin@acme']) {
@@ -107,6 +108,38 @@ describe('the guide to files', function guide() {
     assert.match(await type('file ls tenant', reader), /^tenant--acme.own /);
     for (const line of ['put ./boiler-1.2.bin', 'sign tenant--acme.own', 'rm tenant--acme.own']) {
       assert.match(await type(`file ${line}`, reader), /unauthorized/);
+    }
+  });
+
+  it('opens no file for the rights of streams and of the registry', async () => {
+    await node.files.put('closed', bytes.subarray(0, 10));
+    const stream = (await node.streams.list()).find(({ name }) => name.startsWith('scalebus-file.'))?.name ?? '';
+    const [keeper, token] = [client.as('keeper'), await createToken('keeper')];
+    const path = '/scalebus-files/stored/closed';
+    const requests = [
+      [`streams/${stream}/events`, undefined],
+      ['streams/mine/define', { definition: { sources: [{ stream }] } }],
+      ['streams/scalebus-file-of-hub.1/define', { definition: {} }],
+      [`streams/${stream}/append`, { value: 1 }],
+      [`streams/${stream}/reset`, { consumer: 'one', from: 'start' }],
+      [`streams/${stream}/remove`, {}],
+      ['registry/put', { path, value: '{}' }],
+      ['registry/delete', { path }],
+    ] as const;
+    assert.doesNotMatch(await keeper.text('registry'), /closed/);
+    for (const [address, body] of requests) assert.equal(await keeper.status(address, body), 403, address);
+    for (const line of [
+      `stream read ${stream} --until-now`,
+      `stream define mine --source ${stream}`,
+      `stream append ${stream} 1`,
+      `consumer reset ${stream} one --from start`,
+      `stream remove ${stream}`,
+    ]) {
+      assert.match(await type(line, token), /unauthorized.*bytes of a file/, line);
+    }
+    assert.match(await type('stream ls', token), new RegExp(`${stream} at n0`));
+    for (const verb of ['define', 'append', 'read --until-now', 'remove']) {
+      assert.doesNotMatch(await type(`stream ${verb} scalebus-files`, token), /unauthorized/, verb);
     }
   });
 
