@@ -4,6 +4,7 @@ import { findAddress } from '../../core/address.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { Secrets } from '../../core/secrets.js';
+import { KeyLimit } from '../../core/time/rate-limit.js';
 import { traceTopicHeader } from '../../io/metrics/tracing.js';
 import { CopiedStreams } from './copies/copied-streams.js';
 import type { CopyParts } from './copies/copy-context.js';
@@ -27,7 +28,10 @@ import type {
 import { markerWaitMs } from './copies/recording-handover.js';
 
 /** What streams with copies take from their node. */
-export interface CopiesDeps extends Omit<CopyParts, 'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers'> {
+export interface CopiesDeps extends Omit<
+  CopyParts,
+  'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings'
+> {
   readonly rpc: RpcManager;
   readonly membership: Membership;
   readonly secrets: Secrets;
@@ -54,6 +58,7 @@ const copyContract = defineService('scalebus.stream-copies', {
 const answerMs = 3000;
 /** The first step of a merge reads everything that the home has written since the fork. */
 const mergeMs = 30_000;
+const fileWarningMs = 86_400_000;
 
 /** Lets this node keep copies of streams, and be the home of such streams. */
 export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
@@ -81,6 +86,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     publishMarkers: (topic) => publishMarkers(rpc, topic, parts.clock.wallMs()),
     dataNodes: () => parts.directory.dataNodes(),
     hostOf: (node) => findAddress(memberOf(node)?.address ?? '')?.host,
+    fileWarnings: new KeyLimit(fileWarningMs, 10),
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
   });
   parts.local.useCopies(copies);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
+import { silentLogger } from '../../../src/core/logger.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import type { FileInfo, Files } from '../../../src/features/files/api.js';
 import { filesRef } from '../../../src/features/files/files-ref.js';
@@ -139,6 +140,13 @@ describe('the store of files', function suite() {
     assert.deepEqual(await findLeft(), []);
   });
 
+  it('warns once on a lone node that files have no copy', async () => {
+    const warned: unknown[] = [];
+    await startOne({ logger: { ...silentLogger, warn: (text) => void warned.push(text) } });
+    for (const name of three) await put(name, small);
+    assert.equal(warned.filter((text) => String(text).includes('without its copy')).length, 1);
+  });
+
   it('waits for a slow source', async () => {
     await startOne();
     await put(
@@ -201,13 +209,15 @@ describe('the store of files', function suite() {
     const large = makeBytes(12 * mebibyte);
     const disk = sim.disk('a');
     const usedBefore = disk.names.usedBytes;
-    let ahead = 0;
-    await put(
-      'one',
-      inPieces(large, (offset) => (ahead = Math.max(ahead, offset - (disk.names.usedBytes - usedBefore)))),
-    );
-    assert.ok(ahead <= 2.1 * mebibyte, `the source was ${ahead} bytes ahead of the disk`);
     const { store } = await hostOf(sim.node('a')).use(filesRef);
+    // A slow store lets a sender that does not wait get ahead.
+    const write = store.write.bind(store);
+    store.write = (input) => sleep(sim.simulator, 100).then(() => write(input));
+    const source = inPieces(large, (offset) => {
+      const ahead = offset - (disk.names.usedBytes - usedBefore);
+      assert.ok(ahead <= 2.1 * mebibyte, `the source was ${ahead} bytes ahead of the disk`);
+    });
+    await put('one', source);
     const read = store.read.bind(store);
     let served = 0;
     store.read = async (input) => {

@@ -1,3 +1,4 @@
+import type { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { Copies } from '../../../host/copies.js';
 import type { DiskRoom } from '../../../io/storage/disk-watch.js';
@@ -31,6 +32,8 @@ export interface CopyParts extends Pick<
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;
   /** Only strict streams use it. */
   readonly registry: Pick<Registry, 'get' | 'put' | 'delete'>;
+  /** Each file is a stream, so one warning stands for all files. */
+  readonly fileWarnings: KeyLimit;
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
 }

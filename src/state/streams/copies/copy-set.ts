@@ -1,3 +1,4 @@
+import { isFileStream } from '../../../cluster/access/system-names.js';
 import { ClusterError } from '../../../core/errors.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
@@ -345,8 +346,11 @@ export class CopySet {
     if (this.#hasJoiner) return;
     this.#isAlone = true;
     this.#home.onChange();
-    const text = 'a stream goes on without its copy: no other node has a data folder that works';
-    if (this.#wanted > 0 && isGrowing !== true) this.#parts.logger.warn(text, { stream });
+    if (this.#wanted === 0 || isGrowing === true) return;
+    const { logger, fileWarnings, clock } = this.#parts;
+    const why = 'no other node has a data folder that works';
+    if (!isFileStream(stream)) logger.warn(`a stream goes on without its copy: ${why}`, { stream });
+    else if (fileWarnings.take(why, clock.now())) logger.warn(`each file is kept without its copy: ${why}`);
   }
 
   async #beginTerm(copies: readonly Copy[]): Promise<void> {
