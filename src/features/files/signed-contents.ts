@@ -57,10 +57,16 @@ export class SignedContents {
       return found;
     });
     checkTicket(secrets, ticket, seal.key, clock.wallMs());
-    const readPart = (index: number): Promise<Uint8Array> =>
-      remember(this.#cached, `${ticket.content} ${index}`, () =>
+    let lastIndex: number | undefined;
+    const readPart = async (index: number): Promise<Uint8Array> => {
+      // The cache outlives a removed file.
+      if (index !== (lastIndex ?? index)) await streams.forgetRemoved(stream.name);
+      lastIndex = index;
+      if (!stream.isKnown) throw noContent();
+      return remember(this.#cached, `${ticket.content} ${index}`, () =>
         this.#lanes.run(ticket.content, () => stream.readPart(index).catch(hideStream)),
       );
+    };
     return { ...seal, readPart };
   }
 

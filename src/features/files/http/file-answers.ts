@@ -118,8 +118,9 @@ export class FileAnswers {
 
   /** A copy, so that a slow client does not keep the whole part in memory. */
   async #readPiece(content: OpenContent, at: number, length: number): Promise<Uint8Array> {
-    if (!this.#budget.take(pieceBytes)) await this.#budget.runLater(pieceBytes, () => undefined);
     const part = await repeatWhileAway(this.#parts, () => content.readPart(Math.floor(at / partBytes)));
+    // After the read, because all downloads that wait for one part get it in the same turn.
+    if (!this.#budget.take(pieceBytes)) await this.#budget.runLater(pieceBytes, () => undefined);
     return new Uint8Array(slicePart(part, at, length));
   }
 

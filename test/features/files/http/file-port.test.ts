@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { EventEmitter, once } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { filesRef } from '../../../../src/features/files/files-ref.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
@@ -79,6 +81,48 @@ describe('the port for files', function suite() {
     dead.connection.resume();
     await sim.until(() => dead.isClosed);
     assert.ok(textOf(dead).length < bytes.length);
+  });
+
+  it('ends a download whose file is removed, also if its parts are cached', async () => {
+    await fetchInSim(sim, 'device', url);
+    const client = await dialFiles(sim, 'device', 'front', '');
+    client.connection.pause();
+    client.connection.write(Buffer.from(request('Connection: close\r\n')));
+    await sim.pass(1000);
+    await sim.settle(sim.node('a').files.remove('fw/one.bin'));
+    await sim.pass(1000);
+    client.connection.resume();
+    await sim.until(() => client.isClosed);
+    assert.ok(textOf(client).length < bytes.length);
+  });
+
+  it('keeps to its limits of downloads, and spreads those that wait for one part over many turns @slow', async () => {
+    const { contents } = await hostOf(sim.node('front')).use(filesRef);
+    const open = contents.open.bind(contents);
+    const gate = new EventEmitter();
+    const arrival = once(gate, 'open');
+    let pieces = 0;
+    const part = Object.assign(new Uint8Array(1), { subarray: () => ((pieces += 1), new Uint8Array(1)) });
+    contents.open = async (...input) => ({ ...(await open(...input)), readPart: () => arrival.then(() => part) });
+    const text = request('Range: bytes=0-0\r\n');
+    const ask = async (from: string, count: number): Promise<Awaited<ReturnType<typeof dialFiles>>[]> => {
+      const clients = [];
+      while (clients.length < count) clients.push(await dialFiles(sim, from, 'front', text));
+      await sim.pass(1000);
+      return clients;
+    };
+    const statuses = (clients: readonly { chunks: Uint8Array[] }[]): readonly string[] =>
+      clients.map((client) => textOf(client).slice(9, 12)).filter((status) => status !== '');
+    const waiting = await ask('device', 1000);
+    assert.deepEqual(statuses(await ask('device', 1)), ['503']);
+    waiting.push(...(await ask('other', 1000)));
+    assert.deepEqual(statuses([...waiting, ...(await ask('a', 1))]), ['503']);
+    gate.emit('open');
+    // Real turns pass here, and none of the simulator.
+    await nextTurn();
+    assert.ok(pieces <= 32, `${pieces} downloads were served in one turn`);
+    await sim.pass(5000);
+    assert.equal(statuses([...waiting, ...(await ask('device', 1))]).join(''), '206'.repeat(2001));
   });
 
   it('serves a device while silent connections of another address fill it @slow', async () => {
