@@ -10,6 +10,7 @@ import { crowds } from './crowds.js';
 import { ends } from './ends.js';
 import { expressions } from './expressions.js';
 import { fans } from './fans.js';
+import { files } from './files.js';
 import { applies, cancels, readers } from './heap.js';
 import { history } from './history.js';
 import { keptCommands } from './kept-commands.js';
@@ -28,6 +29,7 @@ const groups = {
   ports,
   ends,
   frames,
+  files,
   logins,
   edge,
   forwarded,

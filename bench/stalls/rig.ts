@@ -10,6 +10,7 @@ import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { readField } from '../../src/core/errors.js';
 import { createNode } from '../../src/index.js';
 import { NodeProcess } from './node-process.js';
+import type { SitePlan } from './site.js';
 
 /** Of all accounts. */
 export const key = 'the key of the bench of stalls';
@@ -69,7 +70,11 @@ export class Rig {
     return Array.from({ length: this.count(length) }, (_, index) => make(index));
   }
 
-  async startNode(...seeds: string[]): Promise<MeasuredNode> {
+  startNode(...seeds: string[]): Promise<MeasuredNode> {
+    return this.startNodeWith({ seeds });
+  }
+
+  async startNodeWith(own: Pick<SitePlan, 'seeds' | 'fileBytes'>): Promise<MeasuredNode> {
     const name = `n${this.#processes.length}`;
     // A smoke run judges no turn, so it need not look often.
     const child = idleProcesses.shift() ?? new NodeProcess(this.isSmoke ? 10 : 1);
@@ -79,7 +84,7 @@ export class Rig {
       data: join(this.folder, name),
       key,
       hasProgram: this.#hasProgram,
-      seeds,
+      ...own,
     });
     const node: MeasuredNode = {
       find: (part) => String(readField(addresses, part)),

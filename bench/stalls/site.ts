@@ -10,6 +10,8 @@ export interface SitePlan {
   /** Of all accounts. */
   readonly key: string;
   readonly hasProgram: boolean;
+  /** It gets a port for files, and a file whose address is `file`. */
+  readonly fileBytes?: number;
   readonly seeds: readonly string[];
 }
 
@@ -28,6 +30,10 @@ export async function startSite(plan: SitePlan): Promise<Site> {
   const addresses: Record<string, unknown> = { address: node.address, console: httpConsole.url };
   for (const scheme of ['http', 'coap', 'tcp', 'udp', 'ws']) {
     addresses[scheme] = `${scheme}://${(await startListener(node, { listen: `${scheme}://127.0.0.1:0` })).address}`;
+  }
+  if (plan.fileBytes !== undefined) {
+    await node.files.put('one.bin', new Uint8Array(plan.fileBytes));
+    addresses['file'] = (await node.files.sign('one.bin')).url;
   }
   const topics = new Set<string>();
   node.bus.subscribe(['/hall/**', '/device/*/*/message/**'], ({ topic, value }) => {
@@ -69,7 +75,7 @@ export async function startSite(plan: SitePlan): Promise<Site> {
   };
 }
 
-function createOwnNode({ name, data, key, hasProgram, seeds }: SitePlan): ClusterNode {
+function createOwnNode({ name, data, key, hasProgram, fileBytes, seeds }: SitePlan): ClusterNode {
   const everything = ['/**'];
   const accounts = {
     hall: {
@@ -98,6 +104,7 @@ function createOwnNode({ name, data, key, hasProgram, seeds }: SitePlan): Cluste
     logger: false,
     resources: { expressionStepsMax: 2_000_000 },
     accounts,
+    ...(fileBytes !== undefined && { files: { listen: '127.0.0.1:0' } }),
     ...(hasProgram && { authenticate: async () => ({ account: 'admin' }) }),
   });
 }

@@ -11,7 +11,7 @@ import { readField } from '../../src/core/errors.js';
 import { askApi, awaitTopic, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.js';
 
 /** The same bytes in each run. */
-const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(1_000_000));
+export const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(1_000_000));
 
 /** Silent connections and noise on every port. */
 export async function ports(rig: Rig, node: MeasuredNode): Promise<void> {
