@@ -139,7 +139,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
 /** The methods that a command with a login reaches with the right alone, or not at all. If the address of one limits its caller further, it needs `relay`. */
 export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   node: 'explain instances members stats',
-  'stream-access': 'define info list remove reset',
+  'stream-access': 'info list',
   resources: 'check get history report',
   objects: 'call info types',
   devices: 'products result',
