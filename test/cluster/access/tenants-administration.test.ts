@@ -31,6 +31,7 @@ const openOperations = `
   clients clients/kick clients/end-session retained retained/remove
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
   devices/put devices/try-put devices/export devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
+  files files/info files/read files/begin files/write files/finish files/abort files/remove files/sign
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
   rollouts rollouts/status rollouts/devices rollouts/live rollouts/pause rollouts/resume rollouts/cancel rollouts/retry
   rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear
@@ -365,7 +366,15 @@ describe('the administrators of tenants', () => {
       else assert.throws(() => one.admit({}, caller), /the login of a tenant cannot/, name);
     }
     assert.deepEqual(open.toSorted(), openOperations.trim().split(/\s+/).toSorted());
-    assert.deepEqual(caller.areas('manage'), ['devices', 'alarms', 'rules', 'clients', 'streams', 'resources']);
+    assert.deepEqual(caller.areas('manage'), [
+      'devices',
+      'alarms',
+      'rules',
+      'clients',
+      'streams',
+      'resources',
+      'files',
+    ]);
     assert.deepEqual([caller.allows('call', 'any'), caller.allows('edge', acme)], [false, false]);
   });
 
