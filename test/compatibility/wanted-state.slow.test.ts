@@ -1,6 +1,11 @@
 /** Wanted state in a cluster that gets a node of the recorded release. */
 import assert from 'node:assert/strict';
-import type { ClusterNode } from '../../src/index.js';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readField } from '../../src/core/errors.js';
+import { hubQuestionsContract } from '../../src/features/edge/edge-contract.js';
+import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { placementOf } from '../../src/state/placement/feature.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
@@ -14,13 +19,16 @@ describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   const label = drawLabel();
-  after(async () => {
-    for (const node of running.toReversed()) await node.stop();
+  let folder: string;
+  beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-wanted-'))));
+  afterEach(async () => {
+    for (const node of running.splice(0).toReversed()) await node.stop();
+    rmSync(folder, { recursive: true });
   });
 
-  async function start(product: Product, name: string): Promise<ClusterNode> {
+  async function start(product: Product, name: string, more: NodeOptions = {}): Promise<ClusterNode> {
     const seeds = running.map(({ address }) => address);
-    const node = product.createNode({ name, port: 0, seeds, joinTimeoutMs, label, logger: quiet });
+    const node = product.createNode({ name, port: 0, seeds, joinTimeoutMs, label, logger: quiet, ...more });
     running.push(node);
     await node.start();
     await node.devices.get('p/none');
@@ -52,5 +60,19 @@ describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
     );
     await running.pop()?.stop();
     for (const name of names) assert.deepEqual((await devices.get(name)).wanted?.values, { own: name, limit: 80 });
+  });
+
+  it('is left to the edge by a hub of that release', async function asksHub() {
+    needRelease(this, recordedRelease);
+    const key = 'the secret of hall 1';
+    const accounts = { hall: { key, publish: ['/device/**'], answer: ['/device/**'] } };
+    const old = await loadPackage(buildRelease(recordedRelease));
+    const hub = await start(old, 'center', { key: 'the key of the cluster', accounts });
+    const options = { seeds: [], data: folder, edge: { hub: [hub.address], key } };
+    const client = (await start(await loadSources(todayFolder), 'hall', options)).rpc.client(hubQuestionsContract);
+    const ask = (question: 'wanted' | 'firmware'): Promise<unknown> =>
+      client[question]({ device: 'p/a' }).catch((error: unknown) => readField(error, 'code'));
+    await eventually('the edge has its hub', async () => (await ask('wanted')) !== 'unavailable');
+    assert.deepEqual([await ask('wanted'), await ask('firmware')], [null, null]);
   });
 });

@@ -1,5 +1,6 @@
 import { call, channel, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { Life } from '../../state/streams/api/engine.js';
+import type { DeviceServices, FirmwareOrder } from '../devices/api/device-services.js';
 import type { HubFile, WantedParts } from './api/hub-files.js';
 import type { EdgeOffer, OfferedStream, SentPart, WantedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
@@ -44,6 +45,12 @@ export interface FollowedPosition extends NamedStream {
   readonly before: number;
 }
 
+/** A question names its device as the edge does. The answer is `null` if the hub has nothing for that device, or may not tell the edge. */
+const deviceQuestions = {
+  wanted: call<{ readonly device: string }, Awaited<ReturnType<DeviceServices['wanted']>> | null>({ idempotent: true }),
+  firmware: call<{ readonly device: string }, FirmwareOrder | null>({ idempotent: true }),
+};
+
 /** The methods by which an edge uses its hub. */
 export type EdgeMethods = typeof edgeContract.methods;
 
@@ -65,7 +72,14 @@ export const edgeContract = defineService('scalebus.edge', {
     feeding: call<NamedStream, readonly FeedingStream[]>({ idempotent: true }),
     file: call<{ readonly ticket: string }, HubFile>({ idempotent: true }),
     fileParts: stream<WantedParts, Uint8Array>(),
+    ...deviceQuestions,
   },
+});
+
+/** The internal service of the nodes of an edge that have a link to the hub. Other nodes of the edge can have devices too. */
+export const hubQuestionsContract = defineService('scalebus.edge-questions', {
+  version: '1.0.0',
+  methods: deviceQuestions,
 });
 
 /** The internal service of a hub's nodes, about the edges that are connected to each of them. */

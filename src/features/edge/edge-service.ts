@@ -18,6 +18,7 @@ import type { EdgeMethods, FoundLog } from './edge-contract.js';
 import { fileHandlers } from './files/file-handlers.js';
 import { EdgePositions } from './limits/edge-positions.js';
 import { EdgeRoom } from './limits/edge-room.js';
+import { questionHandlers } from './questions/question-handlers.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
 import { announceCarrier } from './silent-links.js';
@@ -121,6 +122,7 @@ export function edgeHandlers(
     },
     ...followHandlers(access, streams, paths, positions),
     ...fileHandlers(host, admit),
+    ...questionHandlers(host, admit),
   };
 }
 

@@ -2,6 +2,7 @@ import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streamsExtension } from '../../state/streams/api/extension.js';
 import { streams } from '../../state/streams/feature.js';
+import { addedAnswers } from '../devices/api/device-services.js';
 import { devices } from '../devices/feature.js';
 import type { EdgeHostOptions } from './start.js';
 
@@ -9,7 +10,10 @@ import type { EdgeHostOptions } from './start.js';
 export const edge = defineFeature({
   name: 'edge',
   uses: [registry, streams, devices],
-  extensions: [extend(streamsExtension, () => import('./start.js'))],
+  extensions: [
+    extend(streamsExtension, () => import('./start.js')),
+    extend(addedAnswers, () => import('./questions/hub-answers.js')),
+  ],
   // An edge must reach its hub, and the edges of a hub may call at once.
   onJoined: async (host: FeatureHost<EdgeHostOptions>) => {
     if (host.options.edge !== undefined || host.options.access.accounts.size > 0) await host.use(streams);

@@ -3,6 +3,8 @@ import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
+import { hubQuestionsContract } from './edge-contract.js';
+import { relayQuestions } from './questions/relay-questions.js';
 import { type AdaptRequest, hubAccessOf } from './api/hub-files.js';
 import { askHubForFiles } from './files/ask-hub-for-files.js';
 import { HubChoice } from './hub-choice.js';
@@ -63,6 +65,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     compressor,
   });
   hubAccessOf(host).files = askHubForFiles(deps.port);
+  host.clusterParts.rpc.register(hubQuestionsContract, relayQuestions(host, deps.port), { id: 'node' });
   agent.start();
   return agent;
 }

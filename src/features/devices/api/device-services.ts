@@ -32,10 +32,19 @@ export interface DeviceServices {
   /** All wanted values. The version is 0 if there are none. */
   wanted(device: DeviceRef): Promise<{ readonly version: number; readonly values: Readonly<Record<string, unknown>> }>;
   /** A part of the file that a ticket opens. */
-  file(device: DeviceRef, part: { readonly ticket: string; readonly offset: number; readonly length: number }): Promise<FilePart>;
+  file(
+    device: DeviceRef,
+    part: { readonly ticket: string; readonly offset: number; readonly length: number },
+  ): Promise<FilePart>;
   /** The open order of the device, if it has one. */
   firmware(device: DeviceRef): Promise<FirmwareOrder | undefined>;
 }
 
 /** Features add their answers here. */
 export const deviceServices: ExtensionPoint<Partial<DeviceServices>> = { name: 'services for devices' };
+
+/** Gets the answers of this cluster, and returns those that take their place. */
+export type AddAnswers = (own: Partial<DeviceServices>) => Partial<DeviceServices>;
+
+/** An edge adds the answers of its hub here. */
+export const addedAnswers: ExtensionPoint<AddAnswers> = { name: 'answers of other clusters for devices' };

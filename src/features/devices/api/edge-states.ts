@@ -5,7 +5,8 @@ import { findTenant } from '../../../core/tenant-names.js';
 import { usageOf } from '../../../host/node-usage.js';
 import type { DeviceRef } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { onlineTopic } from './device-topic.js';
+import { commandTopic, onlineTopic } from './device-topic.js';
+import { findName, nameToRef, toRefAtHub } from '../directory/device-name.js';
 import type { EdgeDevices } from '../directory/edge-devices.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { DeviceStatus } from '../api.js';
@@ -64,6 +65,15 @@ export function takeEdgeStates(
       await devices?.end(() => newest.has(name));
     }
   };
+}
+
+/** The device that an edge has named, as the hub knows it. `undefined` if the hub would never send it this command through that edge. */
+export function findCommandedDevice(edge: Principal, given: unknown, command: string): DeviceRef | undefined {
+  const own = findName(given);
+  if (own === undefined) return undefined;
+  const [atEdge, atHub] = [nameToRef(own), toRefAtHub(edge.scope.prefix ?? '', own)];
+  const isAllowed = mayTell(edge, atEdge) && edge.allows('answer', commandTopic(atEdge, command));
+  return isAllowed && findName(atHub) !== undefined ? atHub : undefined;
 }
 
 /** An edge may tell the state of a device if it may publish its `online`. The tenants of an edge are not those of its hub. */

@@ -38,6 +38,12 @@ export function toName(given: unknown): string {
   );
 }
 
+/** A device of an edge as its hub knows it. Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */
+export function toRefAtHub(prefix: string, name: string): DeviceRef {
+  const { product, id } = nameToRef(name);
+  return { product, id: `${prefix}/${id}`.slice(1) };
+}
+
 const partLengthMax = 256;
 const nameBytesMax = 1000;
 

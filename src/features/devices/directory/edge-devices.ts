@@ -7,7 +7,7 @@ import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
 import { findGoodValues } from './good-values.js';
-import { findCapturedName, findName, nameToRef } from './device-name.js';
+import { findCapturedName, findName, nameToRef, toRefAtHub } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 
@@ -166,9 +166,7 @@ export class EdgeDevices {
     this.#held.outbox.report(name, this.#context.clock.wallMs(), good, isPartial);
   }
 
-  /** Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */
   #atHub(name: string): DeviceRef {
-    const { product, id } = nameToRef(name);
-    return { product, id: `${this.#edge.prefix}/${id}`.slice(1) };
+    return toRefAtHub(this.#edge.prefix, name);
   }
 }

@@ -1,6 +1,7 @@
+import type { FeatureHost } from '../../../host/feature.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
-import { deviceServices } from '../api/device-services.js';
+import { addedAnswers, type DeviceServices, deviceServices } from '../api/device-services.js';
 import { loadProvisioner } from '../api/provisioning.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import type { GatewayDeps } from './device-gateway.js';
@@ -12,9 +13,15 @@ export function answersOf(node: HostNode, devices: NodeDevices): Required<Pick<G
   const create = (): ServiceAnswers =>
     new ServiceAnswers({
       clock: node.parts.clock,
-      load: () => host.loadExtensions(deviceServices),
+      load: () => loadServices(host),
       loadProvisioner: () => loadProvisioner(node),
       reportDrop: (device, why) => devices.host.reportDrop(device, why),
     });
   return { ask: (question) => devices.answer(question), services: host.keep('answers for devices', create) };
+}
+
+async function loadServices(host: FeatureHost): Promise<readonly Partial<DeviceServices>[]> {
+  const [parts, added] = await Promise.all([host.loadExtensions(deviceServices), host.loadExtensions(addedAnswers)]);
+  const own: Partial<DeviceServices> = Object.assign({}, ...parts);
+  return [own, ...added.map((add) => add(own))];
 }

@@ -1,0 +1,31 @@
+import { findTenant } from '../../../core/tenant-names.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { refToName } from '../../devices/api/device-names.js';
+import type { AddAnswers } from '../../devices/api/device-services.js';
+import type { DeviceRef } from '../../devices/api/device.js';
+import { hubQuestionsContract } from '../edge-contract.js';
+
+/**
+ * In the cluster of an edge, adds what the hub has for a device. A question fails while the hub is away: with a part of its values, a device would
+ * undo the others.
+ */
+export function extend(host: FeatureHost<{ readonly edge: unknown }>): AddAnswers {
+  const { rpc } = host.clusterParts;
+  // The tenants of an edge are not those of its hub.
+  const hasHub = ({ product }: DeviceRef): boolean =>
+    findTenant(product) === undefined &&
+    (host.options.edge !== undefined || rpc.instances(hubQuestionsContract.name).length > 0);
+  return (own) => ({
+    wanted: async (device) => {
+      const asking = hasHub(device) ? rpc.client(hubQuestionsContract).wanted({ device: refToName(device) }) : null;
+      const [ofHub, ofEdge = { version: 0, values: {} }] = await Promise.all([asking, own.wanted?.(device)]);
+      if (ofHub === null) return ofEdge;
+      return { version: Math.max(ofHub.version, ofEdge.version), values: { ...ofEdge.values, ...ofHub.values } };
+    },
+    firmware: async (device) => {
+      const order = await own.firmware?.(device);
+      if (order !== undefined || !hasHub(device)) return order;
+      return (await rpc.client(hubQuestionsContract).firmware({ device: refToName(device) })) ?? undefined;
+    },
+  });
+}

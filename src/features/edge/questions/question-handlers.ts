@@ -1,0 +1,53 @@
+import type { Principal } from '../../../cluster/access/principal.js';
+import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { type DeviceServices, deviceServices } from '../../devices/api/device-services.js';
+import type { DeviceRef } from '../../devices/api/device.js';
+import { findCommandedDevice } from '../../devices/api/edge-states.js';
+import type { EdgeMethods } from '../edge-contract.js';
+
+/** Questions of one edge that one node works on at the same time. */
+const openMax = 512;
+
+/** The methods by which an edge passes on the questions of its devices. It learns only what a command to that device would tell it. */
+export function questionHandlers(
+  host: FeatureHost,
+  admit: (context: CallContext) => Principal,
+): Pick<ServiceHandlers<EdgeMethods>, 'wanted' | 'firmware'> {
+  const open = new Map<string, number>();
+  let loading: Promise<Partial<DeviceServices>> | undefined;
+  const answer = async <Answer>(
+    edge: Principal,
+    device: DeviceRef | undefined,
+    ask: (services: Partial<DeviceServices>, device: DeviceRef) => Promise<Answer> | undefined,
+  ): Promise<NonNullable<Answer> | null> => {
+    if (device === undefined) return null;
+    const { name } = edge;
+    const count = open.get(name) ?? 0;
+    if (count >= openMax) {
+      throw new ClusterError('overloaded', `edge ${name} has ${openMax} open questions: ask again in a few seconds`);
+    }
+    open.set(name, count + 1);
+    try {
+      loading ??= host.loadExtensions(deviceServices).then((parts) => Object.assign({}, ...parts));
+      return (await ask(await loading, device)) ?? null;
+    } finally {
+      const left = (open.get(name) ?? 1) - 1;
+      if (left === 0) open.delete(name);
+      else open.set(name, left);
+    }
+  };
+  return {
+    wanted: (question, context) => {
+      const edge = admit(context);
+      const device = findCommandedDevice(edge, readField(question, 'device'), 'write');
+      return answer(edge, device, (services, one) => services.wanted?.(one));
+    },
+    firmware: (question, context) => {
+      const edge = admit(context);
+      const device = findCommandedDevice(edge, readField(question, 'device'), 'firmware');
+      return answer(edge, device, (services, one) => services.firmware?.(one));
+    },
+  };
+}

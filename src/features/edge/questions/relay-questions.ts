@@ -1,0 +1,37 @@
+import type { ServiceHandlers } from '../../../cluster/rpc/service-types.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import type { FirmwareOrder } from '../../devices/api/device-services.js';
+import { commandTopic } from '../../devices/api/device-topic.js';
+import { hubAccessOf } from '../api/hub-files.js';
+import type { hubQuestionsContract } from '../edge-contract.js';
+import type { HubPort } from '../hub-port.js';
+
+/** Shorter than the time that a gateway gives a question. */
+const timeoutMs = 5000;
+
+/** At a node with a link to the hub: asks the hub for the devices of all nodes of the edge. */
+export function relayQuestions(host: FeatureHost, port: HubPort): ServiceHandlers<typeof hubQuestionsContract.methods> {
+  return {
+    wanted: async (question) => port.client.wanted(question, { timeoutMs }).catch(skipEarlierRelease),
+    firmware: async (question) => {
+      const order = await port.client.firmware(question, { timeoutMs }).catch(skipEarlierRelease);
+      return order && adaptOrder(host, question.device, order);
+    },
+  };
+}
+
+/** The order gets the same address as in a command. */
+async function adaptOrder(host: FeatureHost, device: string, order: FirmwareOrder): Promise<FirmwareOrder> {
+  const adapted = await hubAccessOf(host).adaptRequest?.(commandTopic(nameToRef(device), 'firmware'), order);
+  const url = readField(adapted?.value ?? order, 'url');
+  const { url: _ofHub, ...rest } = order;
+  return typeof url === 'string' ? { ...rest, url } : rest;
+}
+
+/** A hub that lacks the method has neither wanted values nor rollouts. */
+function skipEarlierRelease(error: unknown): null {
+  if (error instanceof ClusterError && error.code === 'not-found' && error.ran !== true) return null;
+  throw error;
+}
