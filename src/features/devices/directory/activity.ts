@@ -65,8 +65,18 @@ export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => 
 /** Says whether one device may keep all of these values. */
 export function isWithinLimits(values: readonly LastValue[]): boolean {
   let size = 0;
-  for (const one of values) size += one[0].length + sizeOf(one[2], 0);
-  return values.length <= propertiesMax && size <= valuesSizeMax;
+  for (const one of values) size += sizeOfValue(one[0], one[2]);
+  return fitsLimits(values.length, size);
+}
+
+/** Like `isWithinLimits`, for a number of values and the sum of their `sizeOfValue`. */
+export function fitsLimits(count: number, size: number): boolean {
+  return count <= propertiesMax && size <= valuesSizeMax;
+}
+
+/** What a property counts towards the limits. */
+export function sizeOfValue(name: string, value: unknown): number {
+  return name.length + sizeOf(value, 0);
 }
 
 /** The later of two values of a property, or `next` if their times are equal. A partial one gets its other fields from the earlier one. */
@@ -94,7 +104,7 @@ export function addLine(log: readonly LogLine[], line: LogLine): readonly LogLin
 
 /** Says whether a property is small enough to be kept. */
 export function isSmall(name: string, value: unknown): boolean {
-  return name.length + sizeOf(value, 0) <= valueSizeMax;
+  return sizeOfValue(name, value) <= valueSizeMax;
 }
 
 /** About the heap that a value takes with its place in a map. An empty object, which has the size 8, takes 64 bytes. */

@@ -176,7 +176,8 @@ export class SlotQueries {
     for (const [index, name] of names.toSorted().entries()) {
       if (index % 8 === 4) await this.#pacer.take(4);
       const weight = this.#records.weigh(name);
-      if (weight > 0) await this.#pacer.take(weight);
+      // The goal of the device before may have used up the turn.
+      if (weight > 0 || this.#records.reviewer !== undefined) await this.#pacer.take(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = this.#findState(query, name, record);

@@ -1,17 +1,17 @@
 import { isLabelSelector, selects } from '../../../cluster/access/scope.js';
-import { must } from '../../../core/assert.js';
 import { sameBytes } from '../../../core/bytes.js';
 import { hashText } from '../../../core/hash.js';
 import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import type { Product } from '../api/product.js';
-import { isWithinLimits } from '../directory/activity.js';
+import { fitsLimits, sizeOfValue } from '../directory/activity.js';
 import { nameToRef } from '../directory/device-name.js';
 import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
 import type { DirectoryContext } from '../directory/directory-context.js';
+import { bytesPerDevice, type Pacer } from '../directory/pacer.js';
 import type { Goal } from './machine/device-sync.js';
-import { hasValues, optionsOf, type Wish } from './machine/wish.js';
+import { hasValues, noWish, optionsOf, type Wish } from './machine/wish.js';
 import { hasProperty } from './wish-checks.js';
 import { isRemoved, type WishRows } from './wish-table.js';
 
@@ -27,22 +27,42 @@ const cachedMax = 256;
 /** This node's copy of the wishes for products and labels, and what follows from them for a device. They stay encoded, which takes far less memory. */
 export class KnownWishes {
   readonly #products: DirectoryContext['products'];
+  readonly #pacer: Pacer;
   readonly #wire: DirectoryWire;
   /** With the removed ones. */
-  #rows = new Map<string, Uint8Array>();
-  #wanting = new Set<string>();
+  #rows: ReadonlyMap<string, Uint8Array> = new Map();
+  readonly #wanting = new Set<string>();
   /** Devices with the same product and labels share one goal. */
   readonly #goals = new Map<string, { readonly product: Product | undefined; readonly goal: Goal | undefined }>();
 
-  constructor(products: DirectoryContext['products'], wire: DirectoryWire) {
+  constructor({ products, pacer }: Pick<DirectoryContext, 'products' | 'pacer'>, wire: DirectoryWire) {
+    this.#pacer = pacer;
     this.#products = products;
     this.#wire = wire;
   }
 
-  replace(rows: WishRows): void {
-    this.#rows = new Map(rows);
-    this.#wanting = new Set(rows.filter(([, bytes]) => !isRemoved(bytes, this.#wire)).map(([target]) => target));
+  /** Returns the tenants whose wishes have changed. `undefined` stands for the operator. */
+  replace(rows: ReadonlyMap<string, Uint8Array>): ReadonlySet<string | undefined> {
+    const tenants = new Set<string | undefined>();
+    for (const target of this.#wanting) {
+      if (!rows.has(target) && this.#wanting.delete(target)) tenants.add(findTenant(target));
+    }
+    for (const [target, bytes] of rows) {
+      const earlier = this.#rows.get(target);
+      if (earlier !== undefined && sameBytes(earlier, bytes)) continue;
+      tenants.add(findTenant(target));
+      if (isRemoved(bytes, this.#wire)) this.#wanting.delete(target);
+      else this.#wanting.add(target);
+    }
+    this.#rows = rows;
     this.#goals.clear();
+    return tenants;
+  }
+
+  /** Also a removed one. */
+  find(target: string): Wish {
+    const bytes = this.#rows.get(target);
+    return bytes === undefined ? noWish : this.#wire.decode(bytes);
   }
 
   /** The wishes that are missing in these rows, or older there. */
@@ -60,7 +80,7 @@ export class KnownWishes {
     return [...this.#wanting]
       .filter(isAsked)
       .toSorted()
-      .map((target) => Object.assign({ target }, this.#read(target)));
+      .map((target) => Object.assign({ target }, this.find(target)));
   }
 
   /** `undefined` if nothing is wanted of the device. It runs for each write of a record. */
@@ -74,11 +94,12 @@ export class KnownWishes {
     const cached = this.#goals.get(key);
     if (cached !== undefined && cached.product === product) return cached.goal;
     const labels = targets.filter(isLabelSelector);
+    const used = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
+    // The wishes can be far larger than the record, by which the caller has weighed this device.
+    this.#pacer.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
     const layers = [
       ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
-      ...targets
-        .filter((target, index) => index < labelsMax || !isLabelSelector(target))
-        .map((target) => ({ wish: this.#read(target), isOfLabel: isLabelSelector(target) })),
+      ...used.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
     ];
     const fault = labels.length > labelsMax ? `more than ${labelsMax} of its labels have wanted values` : undefined;
     const goal = joinLayers(layers, product, fault);
@@ -98,10 +119,6 @@ export class KnownWishes {
     const ofProduct = `${name.slice(0, name.indexOf('/'))}/*`;
     return this.#wanting.has(ofProduct) ? [...ofLabels, ofProduct] : ofLabels;
   }
-
-  #read(target: string): Wish {
-    return this.#wire.decode(must(this.#rows.get(target), 'a wish of the table'));
-  }
 }
 
 /** For each property, the first layer that has it counts. */
@@ -114,6 +131,7 @@ function joinLayers(
   const values = new Map<string, unknown>();
   const options = new Map<string, WantOptions>();
   let fault = given;
+  let size = 0;
   for (const { wish, isOfLabel } of layers) {
     const added: [string, unknown][] = [];
     for (const [name, value] of Object.entries(wish.values)) {
@@ -123,7 +141,8 @@ function joinLayers(
       if ('why' in checked) fault ??= checked.why;
       else added.push([name, checked.value]);
     }
-    if (!isWithinLimits([...values, ...added].map(([name, value]) => [name, 0, value]))) {
+    for (const [name, value] of added) size += sizeOfValue(name, value);
+    if (!fitsLimits(values.size + added.length, size)) {
       fault ??= 'its wanted values are more than the latest values of a device may be';
       break;
     }

@@ -46,7 +46,7 @@ class NodeWanted implements RunningWanted {
     this.#products = productsOf(host);
     this.#models = this.#products.all();
     this.#table = new WishTable(context, deps);
-    this.#wishes = new KnownWishes(context.products, deps.wire);
+    this.#wishes = new KnownWishes(context, deps.wire);
     this.#records = new WantedRecords(context, owner, deps.holders, this.#wishes);
     this.known = new Promise((resolve) => {
       this.#onKnown = resolve;
@@ -112,7 +112,7 @@ class NodeWanted implements RunningWanted {
   ): Promise<{ readonly wish: Wish; readonly isChanged: boolean }> {
     const { owner, deps } = this.#parts;
     if (kind === 'device') return owner.call(name, 'want', change);
-    const result = await this.#table.call(name, 'change', change);
+    const result = await this.#table.call(name, 'change', { ...change, known: this.#wishes.find(name) });
     // The caller may count the pending devices next. The owner of the table tells a node that does not answer now.
     await deps.holders.refreshWishes();
     return result;
@@ -158,11 +158,13 @@ class NodeWanted implements RunningWanted {
     for (let at = 0; at < lost.length; at += restoredAtOnce) {
       await this.#table.call('table', 'restore', lost.slice(at, at + restoredAtOnce));
     }
-    this.#wishes.replace([...new Map([...rows, ...lost])]);
+    const tenants = this.#wishes.replace(new Map([...rows, ...lost]));
     this.#digest = digest;
-    // Until now no record was reviewed, because each would have seemed to have no goal.
-    this.#parts.owner.records.reviewer = this.#records;
-    this.#records.walkAll();
+    const { records } = this.#parts.owner;
+    // Before the first reading no record was reviewed, because each would have seemed to have no goal.
+    if (records.reviewer === undefined) this.#records.walkAll();
+    else this.#records.walkTenants(tenants);
+    records.reviewer = this.#records;
     this.#onKnown();
   }
 }

@@ -31,8 +31,11 @@ export class WantedRecords implements RecordReviewer {
   readonly #writer: WantedWriter;
   readonly #due = new DueNames(wantedLimits);
   readonly #writing = new Set<string>();
-  /** Slots that need a walk as soon as there is room, and those that have one. */
-  readonly #toWalk = new Set<number>();
+  /** Slots that need a walk as soon as there is room, each with the first change that it lacks. With 0, the walk reviews all records. */
+  readonly #toWalk = new Map<number, number>();
+  /** The number of the last change of each tenant's wishes. `undefined` stands for the operator. */
+  readonly #lastChanges = new Map<string | undefined, number>();
+  #changes = 0;
   readonly #walking = new Set<number>();
   /** Slots with devices that `#due` had no room for, or whose walk has failed. */
   readonly #late = new Set<number>();
@@ -77,11 +80,19 @@ export class WantedRecords implements RecordReviewer {
   }
 
   onLoaded(slot: number): void {
-    this.#toWalk.add(slot);
+    this.#toWalk.set(slot, 0);
     this.#alarm.set(0);
   }
 
-  /** The wishes or the models have changed. */
+  /** The wishes of these tenants have changed. The records of the others are not read, so that one tenant cannot keep the nodes busy with them. */
+  walkTenants(tenants: ReadonlySet<string | undefined>): void {
+    this.#changes += 1;
+    for (const tenant of tenants) this.#lastChanges.set(tenant, this.#changes);
+    for (const slot of this.#records.role.owned()) if (!this.#toWalk.has(slot)) this.#toWalk.set(slot, this.#changes);
+    this.#alarm.set(0);
+  }
+
+  /** Any goal may have changed. */
   walkAll(): void {
     for (const slot of this.#records.role.owned()) this.onLoaded(slot);
   }
@@ -135,9 +146,9 @@ export class WantedRecords implements RecordReviewer {
       if (name === undefined) break;
       void this.#write(name);
     }
-    for (const slot of this.#toWalk) {
+    for (const [slot, change] of this.#toWalk) {
       if (this.#walking.size >= walksMax || !this.#due.hasRoom) break;
-      if (!this.#walking.has(slot)) void this.#walk(slot);
+      if (!this.#walking.has(slot)) void this.#walk(slot, change);
     }
     // The two clocks differ by fractions of a millisecond.
     this.#wake(Math.max(1, this.#due.nextMs - nowMs));
@@ -159,13 +170,15 @@ export class WantedRecords implements RecordReviewer {
     this.#wake(0);
   }
 
-  async #walk(slot: number): Promise<void> {
+  async #walk(slot: number, firstChange: number): Promise<void> {
     const { role } = this.#records;
     this.#toWalk.delete(slot);
     this.#walking.add(slot);
     try {
       const names: string[] = [];
-      await this.#records.walk(slot, (name) => names.push(name));
+      await this.#records.walk(slot, (name) => {
+        if ((this.#lastChanges.get(findTenant(name)) ?? 0) >= firstChange) names.push(name);
+      });
       while (names.length > 0 && !this.#isStopped) await this.#reviewSome(names);
     } catch (error) {
       reportRetry(this.#context, error);

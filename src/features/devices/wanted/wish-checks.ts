@@ -38,11 +38,11 @@ export function toChange(values: unknown, options: WantOptions): WishChange & { 
   const { tolerance = 0, confirm = 'report' } = options;
   checkNumber('tolerance', tolerance, 0, 1e15);
   checkWord('confirm', confirm, new Set(['report', 'delivery']));
+  // A change may remove each property and set as many others.
+  if (hasFields(values)) checkSize(values, 2 * propertiesMax);
   if (!hasFields(values) || Object.keys(values).length === 0) {
     throw new ClusterError('invalid-value', 'give the wanted values as an object, such as {"limit":80}');
   }
-  // A change may remove each property and set as many others.
-  checkSize(values, 2 * propertiesMax);
   const fault = findJsonFault(values);
   if (fault !== undefined) throw new ClusterError('invalid-value', `values.${fault.path}: ${fault.why}`);
   // What JSON loses, such as `undefined`, no device could report.

@@ -15,9 +15,12 @@ import { checkSize } from './wish-checks.js';
 /** Encoded wishes with their targets. */
 export type WishRows = readonly (readonly [target: string, wish: Uint8Array])[];
 
+type KnownChange = WishChange & { readonly known: Wish };
+
 /** The calls to the owner of the table: the input and the answer of each. */
 interface TableCalls {
-  readonly change: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];
+  /** `known` is the caller's copy of the wish, for an owner that has begun without it. */
+  readonly change: [KnownChange, { readonly wish: Wish; readonly isChanged: boolean }];
   /** There are no rows if the table still has the given digest. */
   readonly read: [
     number | undefined,
@@ -103,15 +106,16 @@ export class WishTable {
     return this.#handlers[kind](key, input);
   }
 
-  #change(target: string, change: WishChange): Handled<'change'> {
-    const present = this.#decode(this.#role.read(target));
+  #change(target: string, { known, ...change }: KnownChange): Handled<'change'> {
+    const stored = this.#decode(this.#role.read(target));
+    const present = this.#role.isPartial(0) && known.changedMs > stored.changedMs ? known : stored;
     const wish = changeWish(present, change, this.#context.clock.wallMs());
-    if (wish === present) return { answer: { wish, isChanged: false } };
+    if (wish === stored) return { answer: { wish, isChanged: false } };
     checkSize(wish.values);
     const value = this.#deps.wire.encode(wish);
     if (hasValues(wish)) this.#checkRoom(target, value.length);
     const forgotten = this.#listForgotten(target).map((key) => ({ key, value: undefined }));
-    return { answer: { wish, isChanged: true }, others: [...forgotten, { key: target, value }] };
+    return { answer: { wish, isChanged: wish !== present }, others: [...forgotten, { key: target, value }] };
   }
 
   #read(known: number | undefined): TableCalls['read'][1] {

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { converge } from '../../../../bench/devices/converge.js';
+import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { KnownWishes } from '../../../../src/features/devices/wanted/known-wishes.js';
 import { wantedLimits } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { stateOf, Thing } from './wanted-fixture.js';
@@ -18,7 +21,10 @@ async function startOne(): Promise<SimFleet> {
 describe('the cost of wanted state', function costs() {
   this.timeout(120_000);
   const usual = { ...wantedLimits };
-  afterEach(() => Object.assign(wantedLimits, usual));
+  afterEach(() => {
+    Object.assign(wantedLimits, usual);
+    mock.restoreAll();
+  });
 
   it('is one write for each device of a label, within the limits of memory, and nothing afterwards @slow', async () => {
     // The limits are as far below this number of devices as the real ones are below a large fleet.
@@ -28,6 +34,46 @@ describe('the cost of wanted state', function costs() {
     assert.deepEqual({ inSync, writes, waitingAtEnd }, { inSync: 600, writes: 600, waitingAtEnd: 0 });
     assert.ok(openMax <= 3 * 8 && waitingMax > 0 && waitingMax <= 8 + 32 + 2 * 16, JSON.stringify(result));
     assert.ok(quietCallbacks[1] - quietCallbacks[0] < 150, JSON.stringify(result));
+  });
+
+  it('is no reading of the records of others when a tenant changes its values', async () => {
+    const { cluster } = await startOne();
+    const node = cluster.node('n1');
+    const names = ['p/a', 'tenant--acme.p/a', 'tenant--zeta.p/a'];
+    for (const name of names) await cluster.settle(node.devices.put(name));
+    await cluster.pass(3000);
+    const reading = mock.method(OwnedRecords.prototype, 'read');
+    const listRead = async (...targets: readonly string[]): Promise<unknown> => {
+      reading.mock.resetCalls();
+      await cluster.settle(Promise.all(targets.map((target) => node.devices.want(target, { on: targets.length }))));
+      await cluster.pass(100);
+      return [...new Set(reading.mock.calls.map(({ arguments: [name] }) => name))].toSorted();
+    };
+    assert.deepEqual(await listRead('tenant--acme.p/*'), ['tenant--acme.p/a']);
+    assert.deepEqual(await listRead('p/*', 'tenant--zeta.p/*'), ['p/a', 'tenant--zeta.p/a']);
+  });
+
+  it('is spread over turns in lists and counts, if each device has its own goal from many large labels @slow', async () => {
+    const { cluster } = await startOne();
+    const { devices } = cluster.node('n1');
+    const labels = Object.fromEntries(Array.from({ length: 16 }, (_, at) => [`l${at}`, 'x']));
+    for (const label of Object.keys(labels)) await cluster.settle(devices.want(`${label}=x`, { a: 'x'.repeat(4000) }));
+    const add = async (name: string): Promise<void> => {
+      await devices.put(name, { labels });
+      await devices.want(name, { name });
+    };
+    // They are more than the goals that a node keeps.
+    await cluster.settle(Promise.all(Array.from({ length: 300 }, (_, at) => add(`p/d${at}`))));
+    await cluster.pass(3000);
+    const decoding = mock.method(KnownWishes.prototype, 'find');
+    let most = 0;
+    cluster.simulator.mark = () => {
+      most = Math.max(most, decoding.mock.callCount());
+      decoding.mock.resetCalls();
+    };
+    assert.equal((await cluster.settle(devices.count({ wanted: 'pending' }))).unknown, 300);
+    assert.equal((await cluster.settle(devices.list({ limit: 1000 }))).devices.length, 300);
+    assert.ok(most > 0 && most <= 4 * 17, String(most));
   });
 
   it('is few writes for devices that refuse, say nothing, or take the value back for ever @slow', async () => {

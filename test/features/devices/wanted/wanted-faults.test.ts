@@ -74,6 +74,16 @@ describe('wanted state under failures', function faults() {
     for (const name of nodes) assert.equal((await cluster.settle(cluster.node(name).devices.wanted())).length, 1);
   });
 
+  it('keeps the other values of a target that is changed just after both holders of the wishes have died @slow', async () => {
+    const { cluster, devices } = await startFleet();
+    await cluster.settle(devices.want('p/*', { limit: 80 }));
+    await cluster.pass(15_000);
+    const left = (await placementOf(cluster.node('n1'))).explain('wanted-state', 'table').ranked[2] ?? '';
+    for (const name of nodes) if (name !== left) cluster.kill(name, 'reset');
+    const { values } = await cluster.settle(cluster.node(left).devices.want('p/*', { on: true }), 60_000);
+    assert.deepEqual(values, { limit: 80, on: true });
+  });
+
   it('comes back from a backup, with its versions @slow', async () => {
     const cluster = new SimCluster(1, nodes);
     const fleet = new SimFleet(cluster);

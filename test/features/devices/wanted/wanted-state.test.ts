@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/core/errors.js';
+import type { DeviceFilter } from '../../../../src/features/devices/api.js';
 import { deviceServices } from '../../../../src/features/devices/api/device-services.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { placementOf } from '../../../../src/state/placement/feature.js';
@@ -105,6 +106,26 @@ describe('wanted state', () => {
     await assert.rejects(devices.list({ wanted: 'synced' as never }), { code: 'invalid-options' });
   });
 
+  it('selects devices in a watch, where a device that leaves the filter is unknown', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    for (const manner of ['obey', 'refuse'] as const) Thing.connect(fleet, 'n2', `p/${manner}`, manner);
+    await cluster.settle(devices.want('p/*', { on: true }));
+    await cluster.pass(2500);
+    const seen: string[] = [];
+    const follow = async (name: string, filter: DeviceFilter): Promise<void> => {
+      for await (const one of cluster.node('n3').devices.watch(filter)) seen.push(`${name} ${one.device} ${one.state}`);
+    };
+    const takeSeen = async (): Promise<string[]> => (await cluster.pass(15_000), seen.splice(0).toSorted());
+    void follow('synced', { wanted: 'in-sync' });
+    void follow('refused', { wanted: 'refused', devices: ['p/refuse'] });
+    void follow('other', { wanted: 'refused', devices: ['p/obey'] });
+    assert.deepEqual(await takeSeen(), ['refused p/refuse online', 'synced p/obey online']);
+    await cluster.settle(devices.want('p/obey', { on: false }));
+    assert.deepEqual(await takeSeen(), ['synced p/obey online', 'synced p/obey unknown']);
+    await cluster.settle(devices.unwant('p/*'));
+    assert.deepEqual(await takeSeen(), ['refused p/refuse unknown']);
+  });
+
   it('is sent at each connect, at any node, also if the device subscribes late', async () => {
     const { fleet, cluster, devices } = await startFleet();
     await cluster.settle(devices.want('p/*', { on: true }));
@@ -191,6 +212,12 @@ describe('wanted state', () => {
       [await codeOf('p/*', { a: 'x'.repeat(5000) }), await codeOf('p/*', many(0)), await codeOf('p/*', many(40))],
       ['too-large', 'taken', 'too-large'],
     );
+    const wide = Object.fromEntries(Array.from({ length: 20_000 }, (_, at) => [`v${at}`, 1]));
+    const deep: unknown = JSON.parse(`${'['.repeat(3000)}${']'.repeat(3000)}`);
+    for (const values of [wide, { wide }, { deep }, { ['x'.repeat(257)]: 1 }]) {
+      assert.equal(await codeOf('p/*', values), 'too-large');
+    }
+    assert.equal(await codeOf(`site=${'x'.repeat(1_000_000)}`, { a: 1 }), 'invalid-value');
     const codes: unknown[] = [];
     const labels: Record<string, string> = {};
     for (let at = 0; at < 17; at += 1) {
