@@ -82,6 +82,10 @@ describe('the OpenAPI document', function document() {
     for (const path of ['acknowledge', 'clear']) {
       await check(`alarms/${path}`, { rule: 'warm', key: 'a', note: 'seen' });
     }
+    await check('alarms/mute', { rule: 'warm', for: '1h' }, /warm/);
+    await check('alarms/mutes', undefined, /warm/);
+    const [mute] = await client.json<{ id: string }[]>('alarms/mutes');
+    await check('alarms/unmute', { id: mute?.id });
     await check('rules/pause', { name: 'warm', paused: true });
     await until('bridges', '/***');
     for (const path of ['bridges', 'bridges/info?name=hook']) await check(path);
