@@ -232,7 +232,8 @@ export class RunningRule {
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
     const strict = role.strict ?? this.#createOutputs !== undefined;
     const findMute = cluster?.mutes?.finderFor(plan.name, (state) => this.#removed.findName(state));
-    const deps = { ...this.#toParts(cluster), joins, findMute, outputPacer: this.#gate?.outputPacer };
+    const holdsTaken = (): boolean => this.#facts?.holdsTaken === true;
+    const deps = { ...this.#toParts(cluster), joins, findMute, holdsTaken, outputPacer: this.#gate?.outputPacer };
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
       const alarm = this.rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;

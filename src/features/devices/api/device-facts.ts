@@ -11,10 +11,9 @@ export { findCapturedName, findStateName } from '../directory/device-name.js';
 export { findGoodValues } from '../directory/good-values.js';
 
 /** Like `node.devices.get`, but rejects with `unavailable` while the entry of the device may be on nodes that are out of reach. */
-export async function readWholeInfo(node: HostNode, name: string): Promise<DeviceInfo> {
-  const directory = await loadDevices(node);
-  const info = await directory.get(name);
-  if (info.registered || (await directory.lacksEntry(name, node.cluster.partition.lostCount > 0))) return info;
+export async function readWholeInfo(node: HostNode, name: string): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
+  const info = await (await loadDevices(node)).getWithDoubts(name);
+  if (!info.mayLackEntry || node.cluster.partition.lostCount === 0) return info;
   throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');
 }
 

@@ -166,10 +166,13 @@ export class NodeDevices implements Devices {
     return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
   }
 
-  /** True if a device has no entry for certain. While members are missing, an owner that began without its records cannot tell. */
-  async lacksEntry(name: string, areMembersMissing: boolean): Promise<boolean> {
-    const { record, isPartial } = await this.#owner.call(name, 'get', {});
-    return record.entry === undefined && !(isPartial && areMembersMissing && record.entryRevision === undefined);
+  /** Like `get`, and says what the owner cannot tell: it has begun without its records, or has not read the wishes yet. */
+  async getWithDoubts(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
+    const { record, wanted, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
+    const mayLackEntry = isPartial === true && record.entry === undefined && record.entryRevision === undefined;
+    // An owner of an earlier release will never tell.
+    const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
+    return { ...toInfo(name, record, wanted ?? undefined), mayLackEntry, isWantedUnknown };
   }
 
   list(query: ScopedQuery = {}): Promise<DevicePage> {

@@ -3,7 +3,7 @@ import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { readField } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { copyText } from '../../../core/text.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { nextTurn, sleep } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
@@ -53,6 +53,8 @@ interface Entry {
   /** When its reading began. */
   readonly readAt: number;
   readonly doubtCount: number;
+  /** It is in the queue of repairs. */
+  awaitsRepair: boolean;
 }
 
 /** What is heard of a device while it is read. */
@@ -68,6 +70,9 @@ const failureMs = 100;
 const readsMax = 3;
 /** A change can be lost without any sign. */
 const trustMs = 3_600_000;
+/** Facts in doubt serve this long without a wait, and as long after a failed reading. */
+const graceMs = 60_000;
+const repairsMax = 2 ** 20;
 const entryBytes = 300;
 const takenMax = 2048;
 
@@ -79,12 +84,18 @@ export class DeviceCache {
   readonly #readings = new Map<string, Reading & { readonly end: Promise<KnownDevice> }>();
   /** The waiting events limit their number. */
   readonly #turns = new BoundedQueue<() => void>(2 ** 30);
+  /** Devices in doubt that had an event. */
+  readonly #repairs = new BoundedQueue<string>(repairsMax);
   /** The time and device of each report that was taken. Each rule hands it over, and a tenant chooses their number. */
   #taken = new WeakMap<object, string>();
   #takenCount = 0;
   #runningCount = 0;
   #bytes = 0;
   #doubtCount = 0;
+  /** The doubts whose grace is over, and the time of the first other one. */
+  #overdueCount = 0;
+  #doubtAt = Infinity;
+  #failedAt = -Infinity;
   #valuesCount = 0;
   #isClosed = false;
 
@@ -92,18 +103,25 @@ export class DeviceCache {
     this.#deps = deps;
   }
 
-  /** `undefined` if the device must be read first. One that may have missed a change is given, and is read again for later events. */
+  /** `undefined` if the device must be read first. One that may have missed a change is given for `graceMs`, and is read again for later events. */
   find(name: string, needsValues: boolean): KnownDevice | undefined {
-    const entry = this.#entries.get(name);
-    if (entry === undefined || entry.isOutdated || (needsValues && entry.known.values === undefined)) return undefined;
-    if (this.#isInDoubt(entry) && this.#runningCount < readingsMax / 2) this.prepare(name, needsValues);
+    const entry = this.#findUsable(name, needsValues);
+    if (entry === undefined || !this.#isInDoubt(entry)) return entry?.known;
+    if (this.#isOverdue(entry) && !this.#isFailing) return undefined;
+    this.#planRepair(name, entry);
     return entry.known;
   }
 
-  /** Reads a device, or joins its reading. It asks the directory only after `ready`, and rejects while that is out of reach. */
+  /** Reads a device, or joins its reading. It asks the directory only after `ready`, and rejects while that is out of reach, unless it has facts in doubt. */
   async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
     for (;;) {
-      const known = await (this.#readings.get(name)?.end ?? this.#begin(copyText(name), needsValues, ready));
+      const read = (own: string, reading: Reading): Promise<KnownDevice> =>
+        Promise.resolve(ready).then(() => this.#readUnlessFailing(own, reading, needsValues));
+      const known = await (this.#readings.get(name)?.end ?? this.#begin(name, read)).catch((error: unknown) => {
+        const entry = this.#findUsable(name, needsValues);
+        if (entry === undefined) throw error;
+        return entry.known;
+      });
       if (!needsValues || known.values !== undefined) return known;
     }
   }
@@ -111,7 +129,7 @@ export class DeviceCache {
   /** Begins a reading that nobody waits for, unless many others wait. */
   prepare(name: string, needsValues: boolean): void {
     if (this.#readings.has(name) || this.#turns.size > 16 * readingsMax) return;
-    this.load(name, needsValues).catch((error: unknown) => {
+    this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
       this.#deps.logger.debug('a device was not read for the rules; its next event tries again', { error });
     });
   }
@@ -151,7 +169,9 @@ export class DeviceCache {
 
   /** Changes may have been lost. */
   doubt(): void {
+    this.#endGrace();
     this.#doubtCount += 1;
+    this.#doubtAt = Math.min(this.#doubtAt, this.#deps.clock.now());
   }
 
   /** Some reports are no longer followed. */
@@ -165,14 +185,52 @@ export class DeviceCache {
     this.#clear();
   }
 
+  get #isFailing(): boolean {
+    return this.#deps.clock.now() - this.#failedAt < graceMs;
+  }
+
+  #findUsable(name: string, needsValues: boolean): Entry | undefined {
+    const entry = this.#entries.get(name);
+    return entry?.isOutdated === false && !(needsValues && entry.known.values === undefined) ? entry : undefined;
+  }
+
+  #isOverdue({ doubtCount, readAt }: Entry): boolean {
+    this.#endGrace();
+    return doubtCount < this.#overdueCount || this.#deps.clock.now() - readAt > trustMs + graceMs;
+  }
+
+  #endGrace(): void {
+    if (this.#deps.clock.now() - this.#doubtAt < graceMs) return;
+    [this.#overdueCount, this.#doubtAt] = [this.#doubtCount, Infinity];
+  }
+
+  #planRepair(name: string, entry: Entry): void {
+    if (entry.awaitsRepair || this.#repairs.size >= repairsMax) return;
+    entry.awaitsRepair = true;
+    this.#repairs.push(copyText(name));
+    this.#repairSome();
+  }
+
+  /** Repairs leave half of the readings to events that wait. */
+  #repairSome(): void {
+    while (this.#runningCount < readingsMax / 2) {
+      const name = this.#repairs.shift();
+      if (name === undefined) return;
+      const entry = this.#entries.get(name);
+      if (entry?.awaitsRepair !== true) continue;
+      entry.awaitsRepair = false;
+      this.prepare(name, false);
+    }
+  }
+
   #isInDoubt({ doubtCount, readAt }: Entry): boolean {
     return doubtCount !== this.#doubtCount || this.#deps.clock.now() - readAt > trustMs;
   }
 
-  #begin(name: string, needsValues: boolean, ready: Promise<unknown> | undefined): Promise<KnownDevice> {
+  #begin(given: string, read: (name: string, reading: Reading) => Promise<KnownDevice>): Promise<KnownDevice> {
+    const name = copyText(given);
     const reading: Reading = { changeCount: 0, values: [] };
-    const read = (): Promise<KnownDevice> => Promise.resolve(ready).then(() => this.#read(name, reading, needsValues));
-    const end = this.#inTurn(read).finally(() => this.#readings.delete(name));
+    const end = this.#inTurn(() => read(name, reading)).finally(() => this.#readings.delete(name));
     this.#readings.set(name, Object.assign(reading, { end }));
     return end;
   }
@@ -183,18 +241,28 @@ export class DeviceCache {
     try {
       return await read();
     } catch (error) {
+      this.#failedAt = this.#deps.clock.now();
       await sleep(this.#deps.clock, failureMs);
       throw error;
     } finally {
       const next = this.#turns.shift();
       if (next === undefined) this.#runningCount -= 1;
       else next();
+      this.#repairSome();
     }
+  }
+
+  /** In an outage, events that wait only because of a doubt must not wait for one deadline after the other. */
+  async #readUnlessFailing(name: string, reading: Reading, needsValues: boolean): Promise<KnownDevice> {
+    if (this.#isFailing) await nextTurn(this.#deps.clock);
+    const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
+    if (entry?.known.wanted === undefined || !this.#isInDoubt(entry)) return this.#read(name, reading, needsValues);
+    return entry.known;
   }
 
   async #read(name: string, reading: Reading, needsValues: boolean): Promise<KnownDevice> {
     const deps = this.#deps;
-    const begin = { readAt: deps.clock.now(), doubtCount: this.#doubtCount };
+    const begin = { readAt: deps.clock.now(), doubtCount: this.#doubtCount, awaitsRepair: false };
     const [before, valuesCount] = [this.#entries.get(name), this.#valuesCount];
     const followed = before?.known.values;
     const mustRead = before === undefined || followed === undefined ? needsValues : this.#isInDoubt(before);

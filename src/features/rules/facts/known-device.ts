@@ -17,13 +17,16 @@ type Fields = Readonly<Record<string, unknown>>;
 /** What the directory says of a device. */
 export type ReadDevice = Pick<DeviceInfo, 'state' | 'node' | 'labels' | 'settings'> & {
   readonly wanted?: Pick<DeviceWanted, 'values' | 'version'>;
+  /** The owner of its record cannot tell yet what is wanted. */
+  readonly isWantedUnknown?: boolean;
 };
 
 /** What rules know of a device at one moment. It is built field by field, so nothing else of an entry can reach an expression. */
 export interface KnownDevice {
   readonly labels: Fields;
   readonly settings: Fields;
-  readonly wanted: Fields;
+  /** `undefined` if the directory could not tell. */
+  readonly wanted: Fields | undefined;
   /** Only if a rule reads them. */
   readonly values: readonly LastValue[] | undefined;
 }
@@ -31,11 +34,13 @@ export interface KnownDevice {
 const none: Readonly<Record<string, never>> = Object.freeze({});
 
 /** The command line and the import store each setting as a text, so a text gets its type like the cell of a table. */
-export function toKnown({ labels = none, settings, wanted }: ReadDevice, values: KnownDevice['values']): KnownDevice {
+export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
+  const { labels = none, settings, isWantedUnknown } = device;
+  const wanted = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
   const typed = Object.entries(settings ?? {}).map(
     ([name, value]) => [name, typeof value === 'string' ? textToValue(value) : value] as const,
   );
-  return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted: wanted?.values ?? none, values };
+  return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted, values };
 }
 
 /** At least the heap that it takes. */

@@ -1,4 +1,5 @@
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { ClusterError } from '../../../core/errors.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { every } from '../../../core/time/every.js';
 import { sleep, waitUntil } from '../../../core/time/waiting.js';
@@ -52,11 +53,15 @@ export class RuleFacts {
 
   constructor(deps: RuleFactsDeps) {
     this.#deps = deps;
-    const load = (device: string): Promise<KnownDevice> =>
-      deps.lease.cache.load(device, this.#needsValues, this.#ready);
+    const load = (device: string): Promise<KnownDevice> => this.#load(device);
     const create = (isFull: () => boolean): FactsLine =>
       new FactsLine({ ...deps, account: deps.share?.events, load, isFull });
     this.#lines = [create(() => deps.isFull() || this.#lacksSteps()), create(() => deps.isFull()), create(() => false)];
+  }
+
+  /** True while events that the rule has taken wait for their facts. The state of a key then says nothing about a later event. */
+  get holdsTaken(): boolean {
+    return !this.#lines[1].isEmpty;
   }
 
   /** Works for this version of the rule from now on. It MUST NOT get the events that wait for other topics. */
@@ -93,7 +98,7 @@ export class RuleFacts {
     const line = this.#lines[1];
     const device = line.isEmpty && hasFacts(event, this.#names) ? undefined : this.#findDevice(event);
     if (device === undefined) return event;
-    const known = this.#deps.lease.cache.find(device, this.#needsValues);
+    const known = this.#find(device);
     if (!line.has(device) && hasFacts(event, this.#names)) return event;
     if (!line.has(device) && known !== undefined) return this.#attach(event, known);
     if (id === undefined) void this.#pass(line, event, false, (one) => keyed.take(taken.key, one));
@@ -136,6 +141,21 @@ export class RuleFacts {
     this.#deps.lease.close();
   }
 
+  #find(device: string): KnownDevice | undefined {
+    const known = this.#deps.lease.cache.find(device, this.#needsValues);
+    return known === undefined || this.#lacksWanted(known) ? undefined : known;
+  }
+
+  async #load(device: string): Promise<KnownDevice> {
+    const known = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
+    if (this.#lacksWanted(known)) throw new ClusterError('unavailable', 'its wanted values are out of reach');
+    return known;
+  }
+
+  #lacksWanted({ wanted }: KnownDevice): boolean {
+    return wanted === undefined && this.#names.includes('wanted');
+  }
+
   #findDevice({ topic }: RuleMessage): string | undefined {
     return findTopicDevice(this.#name, topic);
   }
@@ -162,7 +182,7 @@ export class RuleFacts {
   ): Promise<void> | undefined {
     const isComplete = hasFacts(message, this.#names);
     if (isComplete && !line.has(device)) return next(message) ?? undefined;
-    const known = this.#deps.lease.cache.find(device, this.#needsValues);
+    const known = this.#find(device);
     const mustWait = line.has(device) || (line === this.#lines[0] && this.#lacksSteps());
     if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
     const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));

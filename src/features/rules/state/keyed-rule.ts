@@ -27,6 +27,8 @@ import { SeenIds } from './seen-ids.js';
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'line'> & {
   /** See `RuleFacts.completeForwarded`. */
   readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
+  /** See `RuleFacts.holdsTaken`. */
+  readonly holdsTaken?: () => boolean;
 };
 
 /** The role of a rule in placement. */
@@ -91,7 +93,7 @@ export class KeyedRule {
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = share === undefined && !keepsEvents ? cluster?.questions : undefined;
     this.#stopAnswers = peers?.serve(name, (bytes) =>
-      readEvents(deps.codec, bytes).map((one) => this.state.judge(one)),
+      deps.holdsTaken?.() === true ? [] : readEvents(deps.codec, bytes).map((one) => this.state.judge(one)),
     );
     this.#questions =
       peers &&

@@ -4,6 +4,7 @@ import { ClusterError } from '../../../../src/core/errors.js';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { sleep } from '../../../../src/core/time/waiting.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
+import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
 import { devices as devicesFeature } from '../../../../src/features/devices/feature.js';
 import { DeviceCache } from '../../../../src/features/rules/facts/device-cache.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
@@ -17,7 +18,16 @@ import { LocalRule } from '../state/local-rule.js';
 const head = 'name: r\nfrom: /device/boiler/{device}/message/property/report\n';
 const topicOf = (id: string): string => `/device/boiler/${id}/message/property/report`;
 const echo = `${head}select: '[device, value.n, settings.?limit]'\nto: /out/x`;
+const overLimit = `${head}each: device
+alarm: { raise: value.n > settings.?limit.orValue(100) }
+steps: [{ to: /out/x, select: '[device, alarm.change, settings.limit]' }]`;
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+function withoutWanted(call: DirectoryOwner['call']) {
+  return async function answer(this: DirectoryOwner, ...given: Parameters<typeof call>): Promise<unknown> {
+    return { ...Object(await call.apply(this, given)), wanted: undefined };
+  };
+}
 
 /** A rule whose directory answers after 5 ms. */
 async function startLocal(text: string, bytesMax = Infinity) {
@@ -94,6 +104,54 @@ describe('a rule that reads its device', () => {
     assert.deepEqual(limits, [1, 1, 2]);
   });
 
+  it('judges no event with facts that have been in doubt for a minute', async () => {
+    const { rule, directory, send, doubt } = await startLocal(echo);
+    const limits: unknown[] = [];
+    for (const [before, pauseMs] of [
+      [() => undefined, 0],
+      [doubt, 61_000],
+      [() => undefined, 3_661_000],
+    ] as const) {
+      before();
+      await rule.pass(pauseMs);
+      send('a', 0);
+      limits.push(...(await rule.pass(100)).flat().slice(2));
+      directory.limit += 1;
+    }
+    assert.deepEqual(limits, [1, 2, 3]);
+  });
+
+  it('repairs the facts of all devices that report at the same moment', async () => {
+    const { rule, directory, send, doubt } = await startLocal(echo);
+    const sendAll = async (): Promise<unknown[]> => {
+      for (const n of range(300)) send(`d${n}`, 0);
+      return (await rule.pass(1000)).map((one) => (one as unknown[])[2]);
+    };
+    await sendAll();
+    directory.limit = 2;
+    doubt();
+    await sendAll();
+    assert.deepEqual([new Set(await sendAll()), directory.reads], [new Set([2]), 600]);
+  });
+
+  it('goes on with facts in doubt after one failed reading, and repairs them after the outage', async () => {
+    const { rule, directory, send, doubt } = await startLocal(echo);
+    const sendAll = async (waitMs: number): Promise<unknown[]> => {
+      for (const n of range(900)) send(`d${n}`, 0);
+      return (await rule.pass(waitMs)).map((one) => (one as unknown[])[2]);
+    };
+    const all = (limit: number): number[] => range(900).map(() => limit);
+    await sendAll(1000);
+    directory.limit = 2;
+    for (const n of range(900)) directory.away.add(`boiler/d${n}`);
+    doubt();
+    await rule.pass(61_000);
+    assert.deepEqual([await sendAll(200), await sendAll(1)], [all(1), all(1)]);
+    directory.away.clear();
+    await rule.pass(61_000);
+    assert.deepEqual(await sendAll(1000), all(2));
+  });
+
   it('holds the events of a device that cannot be read in their order, and no others', async () => {
     const { rule, directory, send } = await startLocal(echo);
     directory.away.add('boiler/a');
@@ -168,7 +226,7 @@ describe('a rule that reads its device in a cluster', () => {
     const { cluster, got, put, fill } = await start(text);
     await fill();
     const directories = await Promise.all(names.map((name) => loadDevices(cluster.node(name))));
-    const reads = directories.flatMap((one) => [mock.method(one, 'get'), mock.method(one, 'read')]);
+    const reads = directories.flatMap((one) => [mock.method(one, 'getWithDoubts'), mock.method(one, 'read')]);
     const send = async (n: number): Promise<unknown> => {
       const { bus } = cluster.node(names[n % 3] ?? '');
       bus.publish(topicOf('d1'), { properties: { n } });
@@ -241,6 +299,97 @@ describe('a rule that reads its device in a cluster', () => {
     await cluster.until(() => got.length === ids.length, 120_000);
     assert.deepEqual([...new Set((got as unknown[][]).map(([, , limit]) => limit))], [90]);
   });
+
+  it('stores no report without a change, and judges the same report again after a new setting @slow', async () => {
+    const { cluster, got, put, fill } = await start(overLimit, withCopies(names));
+    await fill();
+    const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+    const countSyncs = (): number => names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0);
+    const report = async (): Promise<readonly [unknown[], boolean]> => {
+      await cluster.pass(1000);
+      const before = countSyncs();
+      await cluster.settle(keeper.keep(topicOf('d1'), { n: 85 }, { key: 'd1' }));
+      await cluster.pass(1000);
+      return [got.splice(0), countSyncs() > before];
+    };
+    await report();
+    for (const [limit, changes] of [
+      [70, [['d1', 'raised', 70]]],
+      [75, []],
+      [90, [['d1', 'cleared', 90]]],
+    ] as const) {
+      await put('d1', { settings: { limit } });
+      assert.deepEqual(
+        [await report(), await report()],
+        [
+          [changes, true],
+          [[], false],
+        ],
+        `limit ${limit}`,
+      );
+    }
+  });
+
+  it('judges the acknowledged reports of a node with an earlier version by their facts @slow', async () => {
+    const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
+    const { rules, cluster, got, fill } = await start((name) => (name === 'a' ? before : overLimit), withCopies(names));
+    await fill();
+    await rules.calm();
+    const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+    const others = ids.filter((id) => rules.ownerOf(id) !== 'a');
+    for (const n of [0, 95]) {
+      await cluster.settle(Promise.all(others.map((id) => keeper.keep(topicOf(id), { n }, { key: id }))));
+      await cluster.pass(2000);
+    }
+    assert.ok(others.length > 0);
+    assert.deepEqual(got.map(String).toSorted(), others.map((id) => `${id},raised,90`).toSorted());
+  });
+
+  it('lets no cool report overtake a hot one of an earlier version that waits for its facts @slow', async () => {
+    const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
+    const next = overLimit.replace('raise:', 'raise: value.n > 0 &&');
+    const { rules, cluster, got, put, fill } = await start((name) => (name === 'a' ? before : next), withCopies(names));
+    await fill();
+    await rules.calm();
+    const id = ids.find((one) => rules.ownerOf(one) === 'b') ?? assert.fail();
+    const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+    const sendCool = () => cluster.settle(keeper.keep(topicOf(id), { n: 0 }, { key: id }));
+    await sendCool();
+    await put(id, { settings: { limit: 70 } });
+    await cluster.pass(2000);
+    const directory = await loadDevices(cluster.node('b'));
+    const read = directory.getWithDoubts.bind(directory);
+    mock.method(directory, 'getWithDoubts', (name: string) => sleep(cluster.simulator, 2000).then(() => read(name)));
+    cluster.node('a').bus.publish(topicOf(id), { n: 95 });
+    await cluster.pass(500);
+    await sendCool();
+    await cluster.pass(5000);
+    assert.deepEqual(got.map(String), [`${id},raised,70`, `${id},cleared,70`]);
+  });
+
+  for (const [name, early, late] of [
+    ['wanted.?target', [], [[20]]],
+    ['settings.?limit', [[90]], [[90]]],
+  ] as const) {
+    it(`gives ${name} its value although the owner of the record reads the wanted values late`, async () => {
+      const { cluster, got, fill } = await start(`${head}select: '[${name}]'\nto: /out/x`, {}, ['a']);
+      await fill();
+      const node = cluster.node('a');
+      await settleLoading(cluster.simulator, node.devices.want('boiler/*', { target: 20 }));
+      await cluster.pass(5000);
+      // So the owner answers after its start, until it has reached the table of wishes.
+      const behind = mock.method(DirectoryOwner.prototype, 'call', withoutWanted(DirectoryOwner.prototype.call));
+      try {
+        node.bus.publish(topicOf('d1'), {});
+        await cluster.pass(5000);
+        assert.deepEqual(got, early);
+      } finally {
+        behind.mock.restore();
+      }
+      await cluster.pass(5000);
+      assert.deepEqual(got, late);
+    });
+  }
 
   it('completes what a node with an earlier version passes on @slow', async () => {
     const state = 'each: device\nwhere: previous == null || previous.n < value.n\n';
