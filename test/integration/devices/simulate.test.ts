@@ -199,6 +199,22 @@ describe('simulated devices', function () {
     if (process.platform !== 'win32') assert.equal(statSync(passwords).mode & 0o777, 0o600);
   });
 
+  it('add passwords only to a file that can be read again', async () => {
+    const { url } = await brokers.start();
+    const cluster = await brokers.connect(url);
+    cluster.on('message', (topic) => cluster.publish(topic.replace('ask', 'answer'), '{"output":{"password":"own"}}'));
+    await cluster.subscribeAsync('+/+/ask/provision');
+    const words = [brokers.file('boiler.yaml', model), '--broker', url, '--count', '1', '--passwords'];
+    const add = (path: string) =>
+      run([...words, path], { SCALEBUS_PRODUCT_SECRET: 'secret' }, () => readFileSync(path, 'utf8').includes('own'));
+    const [csv, other] = ['id,password\nb1,old\n', '{"device":"boiler/b1","entry":{}}'];
+    const [table, lines] = [brokers.file('devices.csv', csv), brokers.file('cut.jsonl', other)];
+    assert.match((await add(table)).notes, /--passwords: .* is a table/);
+    assert.equal(readFileSync(table, 'utf8'), csv);
+    await add(lines);
+    assert.equal(readFileSync(lines, 'utf8').split('\n')[0], other);
+  });
+
   it('name the limit of open files, before the start and when it is reached later', function limit() {
     if (process.platform !== 'linux') this.skip();
     const limited = (...words: string[]): string =>

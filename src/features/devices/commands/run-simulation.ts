@@ -1,4 +1,4 @@
-import { closeSync, existsSync, fstatSync, openSync, statSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
 import type { Resolved } from '../../../config/field.js';
 import { onAbort } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
@@ -38,6 +38,7 @@ export async function runSimulation(work: NodeWork, input: SimulateInput): Promi
   const file = passwords === undefined ? undefined : openPasswordFile(passwords);
   try {
     const isUsed = passwords !== undefined && file !== undefined && fstatSync(file).size > 0;
+    if (isUsed) await prepareAppending(passwords, file, product.name);
     const kept = isUsed ? await readPasswords(passwords, product.name) : undefined;
     const shared = work.variable('SCALEBUS_DEVICE_PASSWORD');
     const keep = (id: string, event: SimulatedEvent): void => {
@@ -81,6 +82,17 @@ function openPasswordFile(path: string): number {
   } catch (cause) {
     throw new ClusterError('invalid-options', `--passwords: ${errorText(cause)}`, { cause });
   }
+}
+
+/** A password that makes the file unreadable would be lost. */
+async function prepareAppending(path: string, file: number, product: string): Promise<void> {
+  if ((await openDeviceFile(path, { product })).columns.length > 0) {
+    throw new ClusterError(
+      'invalid-options',
+      `--passwords: ${path} is a table; give it as --devices, and a new file here`,
+    );
+  }
+  if (!readFileSync(path, 'utf8').endsWith('\n')) writeSync(file, '\n');
 }
 
 /** By id. A later row replaces an earlier one. */
