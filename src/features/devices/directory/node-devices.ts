@@ -169,7 +169,7 @@ export class NodeDevices implements Devices {
   /** Like `get`, and says what the owner cannot tell: it has begun without its records, or has not read the wishes yet. */
   async getWithDoubts(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
     const { record, wanted, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
-    const mayLackEntry = isPartial === true && record.entry === undefined && record.entryRevision === undefined;
+    const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
     // An owner of an earlier release will never tell.
     const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
     return { ...toInfo(name, record, wanted ?? undefined), mayLackEntry, isWantedUnknown };

@@ -23,7 +23,8 @@ alarm: { raise: value.n > settings.?limit.orValue(100) }
 steps: [{ to: /out/x, select: '[device, alarm.change, settings.limit]' }]`;
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
-function withoutWanted(call: DirectoryOwner['call']) {
+function withoutWanted() {
+  const call = Reflect.get(DirectoryOwner.prototype, 'call');
   return async function answer(this: DirectoryOwner, ...given: Parameters<typeof call>): Promise<unknown> {
     return { ...Object(await call.apply(this, given)), wanted: undefined };
   };
@@ -378,7 +379,7 @@ describe('a rule that reads its device in a cluster', () => {
       await settleLoading(cluster.simulator, node.devices.want('boiler/*', { target: 20 }));
       await cluster.pass(5000);
       // So the owner answers after its start, until it has reached the table of wishes.
-      const behind = mock.method(DirectoryOwner.prototype, 'call', withoutWanted(DirectoryOwner.prototype.call));
+      const behind = mock.method(DirectoryOwner.prototype, 'call', withoutWanted());
       try {
         node.bus.publish(topicOf('d1'), {});
         await cluster.pass(5000);
