@@ -90,7 +90,7 @@ describe('a rule without state under the switch copies', function () {
 
   async function startRule(name: string, text: string): ReturnType<typeof startRunner> {
     const node = cluster.node(name);
-    const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 16 };
+    const ruleCluster = { ...(await cluster.settle(nodeRunners(node).host.cluster())), slots: 16 };
     return cluster.settle(
       startRunner(node, textToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster }),
     );
