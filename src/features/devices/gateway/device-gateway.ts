@@ -49,7 +49,7 @@ interface Sender {
 }
 
 /** What a gateway needs. */
-export interface GatewayDeps extends Pick<PublisherDeps, 'notes'> {
+export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold'> {
   readonly bus: BusApi;
   /** A node has one under the switch `copies`. An acknowledgement then means that all takers have the message. */
   readonly keeper?: Keeper | undefined;
@@ -121,6 +121,7 @@ export class DeviceGateway implements Startable {
         bus,
         keeper: deps.keeper,
         notes: deps.notes,
+        hold: deps.hold,
         reportDrop: (device, why) => host.reportDrop(device, why),
         clock,
         counters,

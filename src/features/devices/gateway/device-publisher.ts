@@ -3,6 +3,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
+import type { MessageHold } from '../api/message-hold.js';
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
 import { findEpochMs } from '../../../core/time/epoch.js';
@@ -21,6 +22,7 @@ type Sender = Pick<DeviceSession, 'device' | 'client'>;
 export interface PublisherDeps extends ArrivalDeps {
   readonly bus: BusApi;
   readonly keeper: Keeper | undefined;
+  readonly hold?: MessageHold | undefined;
   readonly counters: GatewayCounters;
   /** Counts and reports a message that the bus did not accept; returns `outcome`. */
   readonly refuse: (session: Sender, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
@@ -58,8 +60,11 @@ export class DevicePublisher {
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const outcome = this.#publish(session, known, decoded, message);
-    const backup = message.qos > 0 && decoded.kind === 'report' ? known?.attached.backUp?.() : undefined;
-    return backup === undefined ? outcome : this.#onBackup(session, message.topic, outcome, backup);
+    if (message.qos === 0) return outcome;
+    const backup = decoded.kind === 'report' ? known?.attached.backUp?.() : undefined;
+    const backedUp = backup === undefined ? outcome : this.#onBackup(session, message.topic, outcome, backup);
+    const held = this.#deps.hold?.keep?.(session.device, decoded);
+    return held === undefined ? backedUp : this.#onBackup(session, message.topic, backedUp, held);
   }
 
   async #onBackup(

@@ -2,13 +2,17 @@ import type { FeatureHost } from '../../../host/feature.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { addedAnswers, type DeviceServices, deviceServices } from '../api/device-services.js';
+import { messageHoldOf } from '../api/message-hold.js';
 import { loadProvisioner } from '../api/provisioning.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import type { GatewayDeps } from './device-gateway.js';
 import { ServiceAnswers } from './service-answers.js';
 
 /** How a gateway answers its protocol. All gateways of a node share the limits for questions. */
-export function answersOf(node: HostNode, devices: NodeDevices): Required<Pick<GatewayDeps, 'ask' | 'services'>> {
+export function answersOf(
+  node: HostNode,
+  devices: NodeDevices,
+): Required<Pick<GatewayDeps, 'ask' | 'services' | 'hold'>> {
   const host = hostOf(node);
   const create = (): ServiceAnswers =>
     new ServiceAnswers({
@@ -17,7 +21,11 @@ export function answersOf(node: HostNode, devices: NodeDevices): Required<Pick<G
       loadProvisioner: () => loadProvisioner(node),
       reportDrop: (device, why) => devices.host.reportDrop(device, why),
     });
-  return { ask: (question) => devices.answer(question), services: host.keep('answers for devices', create) };
+  return {
+    ask: (question) => devices.answer(question),
+    services: host.keep('answers for devices', create),
+    hold: messageHoldOf(node),
+  };
 }
 
 async function loadServices(host: FeatureHost): Promise<readonly Partial<DeviceServices>[]> {

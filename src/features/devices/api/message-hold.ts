@@ -1,0 +1,11 @@
+import { perNode } from '../../../host/host-of.js';
+import type { DeviceMessage, DeviceRef } from './device.js';
+
+/** Lets a later feature keep a message of a device before it is acknowledged. */
+export interface MessageHold {
+  /** Gets each report and event at QoS 1 or 2. `undefined` if it needs no wait. With false the device must send it again. It never rejects. */
+  keep?: ((device: DeviceRef, message: DeviceMessage) => Promise<boolean> | undefined) | undefined;
+}
+
+/** All gateways of a node share it. */
+export const messageHoldOf = perNode('hold of device messages', (): MessageHold => ({}));
