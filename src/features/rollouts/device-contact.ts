@@ -77,11 +77,11 @@ export class DeviceContact {
     const versions = [latest, ...noted.map(({ version }) => version)];
     const reported = this.dialect.progress?.read(properties);
     const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
-    const progress = [...all.flatMap((one) => one.progress ?? []), ...(reported ? [{ ...reported, atMs }] : [])];
+    const progress = [...all.flatMap((one) => [one.kept, one.progress]), reported && { ...reported, atMs }];
     return {
       isOnline: info.state === 'online' || row.isAsking,
       hasVersion: versions.some((version) => this.isWanted(version)),
-      progress: progress.toSorted((left, right) => left.atMs - right.atMs),
+      progress: progress.filter((one) => one !== undefined).toSorted((left, right) => left.atMs - right.atMs),
       isPartial,
     };
   }

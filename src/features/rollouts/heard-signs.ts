@@ -8,13 +8,15 @@ import { segmentToText, topicSegment } from '../../core/topic.js';
 import type { HostNode } from '../../host/host-node.js';
 import { findName } from '../devices/api/device-names.js';
 import { dialects, findText } from './firmware-dialects.js';
-import type { NotedProgress, Sign } from './machine/device-signs.js';
+import type { NotedProgress, Progress, Sign } from './machine/device-signs.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 
 /** The last things that a device has said. */
 export interface Heard {
   readonly version?: string | undefined;
   readonly progress?: NotedProgress | undefined;
+  /** The last progress that was acknowledged. It is apart from `progress`, because it can arrive after a later event. */
+  readonly kept?: NotedProgress | undefined;
   /** The last report of a wanted version that has arrived at this node. */
   readonly reported?: { readonly version: string; readonly atMs: number } | undefined;
 }
@@ -50,6 +52,11 @@ export class HeardSigns {
 
   find(device: string): Heard {
     return this.#heard.get(findTenant(device))?.get(device) ?? {};
+  }
+
+  /** See `ProgressKeeper`. */
+  keep(device: string, progress: Progress): void {
+    this.#note(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
   }
 
   /** Notes the events of a product until all its listeners have gone. */

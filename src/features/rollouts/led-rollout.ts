@@ -2,7 +2,7 @@ import { readField } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { shuffle } from '../../core/random.js';
 import { toOwnName } from '../../core/tenant-names.js';
-import { visitInTurns } from '../../core/time/turns.js';
+import { createYield, visitInTurns } from '../../core/time/turns.js';
 import { waitUntil } from '../../core/time/waiting.js';
 import { zoneToOffsets } from '../../core/time/zone-offsets.js';
 import { topicSegment } from '../../core/topic.js';
@@ -193,6 +193,7 @@ export class LedRollout {
     const directory = devicesOf(this.#deps.host);
     const list: DeviceList = { known: new Map(), added: [], isWhole: true };
     const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
+    const pause = createYield(this.#deps.host.parts.clock);
     let left = room;
     for await (const page of eachPage((after) => directory.list({ ...filter, after }))) {
       for (const info of page.devices.filter((one) => isSelected(settings, one))) {
@@ -202,6 +203,7 @@ export class LedRollout {
         else if ((left -= weightOf(info.device)) >= 0) list.added.push([info.device, state]);
         else list.isWhole = false;
       }
+      await pause();
     }
     return list;
   }

@@ -10,6 +10,7 @@ import { files } from '../files/feature.js';
 import { HeardSigns } from './heard-signs.js';
 import { LeaderAnswers } from './leader-answers.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
+import { ProgressKeeper } from './progress-keeper.js';
 import { RolloutLeader } from './rollout-leader.js';
 
 /** The name of the election. */
@@ -28,12 +29,19 @@ export class NodeRollouts {
   readonly #stopped = new AbortController();
   readonly #ends = new Listeners<void>();
   readonly #unlistens = new Map<string, Unlisten>();
+  readonly #keeper: ProgressKeeper;
   readonly #standing: Promise<void>;
   #term: { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined;
 
   constructor(host: FeatureHost) {
     this.#host = host;
     this.heard = new HeardSigns(host);
+    this.#keeper = new ProgressKeeper({
+      host,
+      count: (event) => this.#count(event),
+      findLeader: () => this.term?.leader,
+      stopped: this.#stopped.signal,
+    });
     const leaders = host
       .api(registry)
       .leader$(election)
@@ -74,6 +82,7 @@ export class NodeRollouts {
       this.#unlistens.set(name, this.heard.listen(settings));
     }
     unlisten?.();
+    this.#keeper.configure(this.documents.values());
     this.#term?.leader.syncSoon();
   }
 
@@ -81,6 +90,7 @@ export class NodeRollouts {
     this.#stopped.abort();
     this.#term?.leader.stop();
     this.#ends.tell();
+    this.#keeper.configure([]);
     for (const unlisten of this.#unlistens.values()) unlisten();
     await this.#standing;
   }

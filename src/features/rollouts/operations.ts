@@ -141,6 +141,11 @@ export const operations = [
     right: 'members',
     wire: memberWires.heard,
   }),
+  defineOperation({
+    summary: 'note the progress of a device before another node acknowledges it',
+    right: 'members',
+    wire: memberWires.keep,
+  }),
 ];
 
 /** A scope that the input brings does not count. */

@@ -11,6 +11,7 @@ import { resources } from '../../state/resources/feature.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import { type LedDeps, LedRollout } from './led-rollout.js';
 import { isOpen } from './machine/device-rows.js';
+import type { Progress } from './machine/device-signs.js';
 import { createHead, isSameUpdate, replaces, type RolloutHead, type RolloutSettings } from './machine/rollout-head.js';
 import { countRoom } from './rollout-room.js';
 import { RolloutStore } from './rollout-store.js';
@@ -167,10 +168,29 @@ export class RolloutLeader {
     return undefined;
   }
 
+  /** Resolves when the registry has what the progress of a device changes. Rejects like `stored`. */
+  async keep(device: string, progress: Progress): Promise<void> {
+    let isNeeded = false;
+    for (const { machine } of this.#all) {
+      const row = machine.rows.find(device);
+      if (row === undefined || !(isOpen(row) || row.state === 'failed')) continue;
+      machine.onProgress(row, progress);
+      isNeeded = true;
+    }
+    if (isNeeded) await this.stored();
+  }
+
   async #load(): Promise<void> {
+    const { clock } = this.#deps.host.parts;
+    const pause = createYield(clock);
+    const ledMs = await this.#store.readLed();
     for (const head of await this.#store.readHeads()) {
       const rollout = this.#add(head, true);
-      for await (const page of this.#store.readPages(head.id)) rollout.restore(page);
+      if (ledMs !== undefined) rollout.machine.onUnled(clock.wallMs() - ledMs);
+      for await (const page of this.#store.readPages(head.id)) {
+        rollout.restore(page);
+        await pause();
+      }
       rollout.start();
     }
   }
@@ -185,7 +205,9 @@ export class RolloutLeader {
       await pause();
     }
     const changes = Array.from(this.#all, (rollout) => ({ rollout, ...rollout.takeChanges() }));
+    const isRunning = changes.some(({ rollout }) => rollout.machine.head.state === 'running');
     await this.#store.write(changes);
+    await this.#store.markLed(isRunning ? Math.floor(this.#deps.host.parts.clock.wallMs()) : undefined);
     this.#storedSteps = step;
     this.#steps.tell();
     for (const { rollout, head, orders } of changes) {

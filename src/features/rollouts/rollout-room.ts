@@ -1,12 +1,12 @@
 import { findTenant } from '../../core/tenant-names.js';
-import { utf8Length } from '../../core/text.js';
+import { storedBytesOf } from './machine/device-rows.js';
 
 /** The devices that rollouts can have together, because the leader and the registry keep them in memory. */
 export const rolloutLimits = { ofOperator: 200_000, ofTenant: 20_000, ofAllTenants: 100_000 } as const;
 
 /** A long name counts as several devices. */
 export function weightOf(device: string): number {
-  return Math.ceil(utf8Length(device) / 100);
+  return Math.ceil(storedBytesOf(device) / 100);
 }
 
 /** The weight that the rollout of this name may add. */

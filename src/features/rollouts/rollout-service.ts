@@ -81,6 +81,10 @@ export function rolloutHandlers(
         async ({ leader }, { device }) => (await leader.answer(device)) ?? null,
       ),
     heard: ({ device }) => node.heard.find(device),
+    keep: ({ device, progress }) => {
+      node.heard.keep(device, progress);
+      return null;
+    },
   };
 }
 

@@ -13,6 +13,8 @@ export interface RolloutChanges {
 }
 
 const root = '/rollouts';
+const ledPath = `${root}/led`;
+const ledPeriodMs = 60_000;
 const format = 1;
 /** Pages of one read. */
 const pagesPerGroup = 32;
@@ -23,6 +25,7 @@ const [commitWritesMax, commitLengthMax] = [64, 300_000];
 export class RolloutStore {
   readonly #registry: Registry;
   readonly #lock: RegistryLock;
+  #ledMs: number | undefined;
 
   constructor(registry: Registry, lock: RegistryLock) {
     this.#registry = registry;
@@ -37,6 +40,24 @@ export class RolloutStore {
       if (readField(head, 'format') === format) return head;
       throw new ClusterError('incompatible', `${path} has a format that this release cannot read: upgrade this node`);
     });
+  }
+
+  /** The time of the last `markLed`, to a minute. */
+  async readLed(): Promise<number | undefined> {
+    const entry = await this.#registry.get(ledPath);
+    this.#ledMs = entry && Number(entry.value);
+    return this.#ledMs;
+  }
+
+  /** Notes that a rollout runs now, or that none does. A halt MUST be stored before, because this removes its cause. */
+  async markLed(nowMs: number | undefined): Promise<void> {
+    const ledMs = this.#ledMs;
+    const isFresh = nowMs !== undefined && ledMs !== undefined && Math.abs(nowMs - ledMs) < ledPeriodMs;
+    if (isFresh || nowMs === ledMs) return;
+    await this.#commit([
+      nowMs === undefined ? { type: 'delete', path: ledPath } : { type: 'put', path: ledPath, value: String(nowMs) },
+    ]);
+    this.#ledMs = nowMs;
   }
 
   /** The rows of a rollout in their order, a page at a time. */

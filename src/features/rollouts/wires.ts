@@ -3,6 +3,7 @@ import { contractOf, defineWire, idempotent } from '../../host/operations/wire.j
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import type { RolloutDevicePage, RolloutDeviceQuery, RolloutStatus } from './api.js';
 import type { Heard } from './heard-signs.js';
+import type { Progress } from './machine/device-signs.js';
 
 /** A caller that acts for a user adds the user's devices. */
 export interface InScope {
@@ -50,6 +51,11 @@ export const wires = {
 export const memberWires = {
   order: defineWire(rolloutService, 'order', call<{ readonly device: string }, FirmwareOrder | null>(idempotent)),
   heard: defineWire(rolloutService, 'heard', call<{ readonly device: string }, Heard>(idempotent)),
+  keep: defineWire(
+    rolloutService,
+    'keep',
+    call<{ readonly device: string; readonly progress: Progress }, null>(idempotent),
+  ),
 };
 
 /** See `rolloutService`. */

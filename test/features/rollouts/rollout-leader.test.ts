@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/core/errors.js';
+import { messageHoldOf } from '../../../src/features/devices/api/message-hold.js';
+import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
 import { extend } from '../../../src/features/rollouts/firmware-service.js';
+import { RolloutChecker } from '../../../src/features/rollouts/sim/rollout-checker.js';
+import { UpdatingDevice } from '../../../src/features/rollouts/sim/updating-device.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { takeRows } from '../../../src/host/operations/paging.js';
+import { FakeClient } from '../devices/fake-client.js';
+import { EdgePair } from '../edge/edge-pair.js';
 import { RolloutSite } from './rollout-site.js';
 
 describe('features/rollouts/rollout-leader', function leader() {
@@ -176,6 +182,99 @@ describe('features/rollouts/rollout-leader', function leader() {
     await plant.pass(15_000);
     assert.deepEqual(await site.show(), ['done', 'a done']);
   });
+
+  it('repeats no order after progress that has reached only a node which then died @slow', async () => {
+    const site = await RolloutSite.start(['a', 'b']);
+    const { plant } = site;
+    const device = site.device('a', 'hangs');
+    await plant.settle(plant.node('a').devices.put(device.name));
+    await site.apply({}, 1000);
+    plant.registry.cutOff('a');
+    await plant.pass(15_000);
+    plant.registry.reconnect('a');
+    await plant.pass(3000);
+    assert.equal((await site.status()).node, 'b');
+    device.connect('b');
+    await plant.until(() => device.orders.length > 0);
+    plant.network.faults.partition(['a'], ['b']);
+    plant.registry.cutOff('b');
+    await plant.pass(1000);
+    plant.kill('b', 'silent');
+    device.onNodeLost(1000);
+    await plant.pass(70_000);
+    assert.deepEqual([device.orders.length, await site.show()], [1, ['running', 'a downloading 10']]);
+  });
+
+  it('acknowledges progress on a lone node only when the registry has it @slow', async () => {
+    const site = await RolloutSite.start();
+    const { plant } = site;
+    const client = new FakeClient('lamp/a');
+    site.fleet.accept('a', client);
+    client.ask('lamp/a/command/+');
+    client.say('lamp/a/report', { firmware: '1' });
+    await site.apply({}, 2000);
+    const keep = (event: string): Promise<boolean> | undefined =>
+      messageHoldOf(plant.node('a')).keep?.(
+        { product: 'lamp', id: 'a' },
+        { kind: 'event', device: { product: 'lamp', id: 'a' }, event, data: { state: 'downloading' } },
+      );
+    assert.deepEqual([keep('door'), keep('constructor')], [undefined, undefined]);
+    plant.registry.cutOff('a');
+    assert.equal(await plant.settle(Promise.resolve(keep('firmware')), 60_000), false);
+    const keeping = Promise.resolve(keep('firmware'));
+    plant.registry.reconnect('a');
+    assert.equal(await plant.settle(keeping, 60_000), true);
+    assert.deepEqual(await site.show(), ['running', 'a downloading']);
+  });
+
+  it('halts if nobody has led for ten minutes, as after a restore, and not after a restart @slow', async () => {
+    const site = await RolloutSite.start();
+    const { plant } = site;
+    const restart = async (downMs: number): Promise<void> => {
+      await plant.settle(plant.stop('a'));
+      await plant.pass(downMs);
+      await plant.settle(site.fleet.start('a', { registry: plant.registry, data: 'data' }));
+      await plant.pass(3000);
+    };
+    await plant.settle(plant.node('a').devices.put('lamp/a'));
+    await site.apply({}, 200_000);
+    await restart(500_000);
+    assert.equal((await site.status()).state, 'running');
+    await restart(700_000);
+    const device = site.device('a', 'quick', '3').connect();
+    await plant.pass(5000);
+    assert.match(String(await site.show()), /^halted no node has led it for 1\d minutes.*,a waiting$/);
+    assert.deepEqual(device.orders, []);
+    await plant.settle(site.rollouts.resume('two'));
+    await plant.pass(5000);
+    assert.deepEqual(await site.show(), ['done', 'a done']);
+  });
+
+  for (const prefix of ['', '/hall']) {
+    it(`updates the devices of an edge ${prefix === '' ? 'without' : 'with'} a prefix @slow`, async () => {
+      const account = { ...(prefix !== '' && { prefix }), publish: ['/device/**'], answer: ['/device/**'] };
+      const pair = new EdgePair(1, { account, hubNode: { registry: true } });
+      await pair.start();
+      const { cluster } = pair;
+      const { files, resources, rollouts } = cluster.node('hub');
+      const checker = new RolloutChecker({ atOnce: 1, timeoutMs: Infinity });
+      const world = { fleet: new SimFleet(cluster), checker, pickNode: () => 'edge' };
+      await pair.settle(world.fleet.open(cluster.node('edge')));
+      new UpdatingDevice(world, 'lamp/a').connect();
+      new UpdatingDevice(world, 'lamp/b', 'fails').connect();
+      new UpdatingDevice(world, 'lamp/c', 'quick', '2').connect();
+      await pair.settle(files.put('f', new Uint8Array(3)));
+      const text = "{ kind: rollout, name: two, product: lamp, file: f, version: '2', atOnce: 1, failedMax: 100% }";
+      await pair.settle(resources.apply([{ file: 'two.yaml', text }]));
+      await cluster.pass(15_000);
+      const { devices } = await pair.settle(rollouts.devices('two'));
+      assert.deepEqual(
+        devices.map(({ device, state }) => `${device} ${state}`),
+        [`lamp${prefix}/a done`, `lamp${prefix}/b failed`, `lamp${prefix}/c done`],
+      );
+      assert.deepEqual([checker.faults, checker.ordered, checker.repeats], [[], 2, 0]);
+    });
+  }
 
   it('names each mistake of a document @slow', async () => {
     const site = await RolloutSite.start();

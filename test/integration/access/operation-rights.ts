@@ -146,7 +146,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   'device-secrets': 'rotateProduct',
   files: 'abort begin finish info list read remove sign write',
   history: 'compact list',
-  rollouts: 'heard order',
+  rollouts: 'heard keep order',
   mqtt: 'changedAccounts clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume skip',
@@ -167,6 +167,7 @@ export const methodsByAccount: Readonly<Record<string, readonly string[]>> = {
     'resources/check',
     'resources/report',
     'rollouts/heard',
+    'rollouts/keep',
     'rollouts/order',
   ],
 };

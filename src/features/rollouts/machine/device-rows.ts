@@ -1,3 +1,4 @@
+import { utf8Length } from '../../../core/text.js';
 import type { RolloutDeviceState } from '../api.js';
 
 /** `replaced`: a newer rollout has the device. Unlike `skipped`, that is final. */
@@ -13,6 +14,8 @@ export interface DeviceRow {
   /** The round in which it got its order; 0 without one. */
   readonly round: number;
   readonly orderedMs: number;
+  /** From `orderedMs` to the last repetition of the order. */
+  readonly delayMs: number;
   /** Whether the device has its order. Only `yes` is stored, so a new leader takes all others for `maybe`. */
   readonly has: 'no' | 'maybe' | 'yes';
   readonly reason: string | undefined;
@@ -42,11 +45,30 @@ export type StoredRow = readonly [
   round?: number,
   orderedMs?: number,
   hasOrder?: boolean,
+  delayMs?: number,
   reason?: string,
 ];
 
 /** Devices get their turn in the order of their rows, so those that change together are on few pages. */
 export const rowsPerPage = 64;
+
+const reasonBytesMax = 100;
+
+/** The bytes of a text in a stored row. */
+export function storedBytesOf(text: string): number {
+  return utf8Length(JSON.stringify(text)) - 2;
+}
+
+/** The part of a text that a row keeps. Devices choose such texts, and all rows together must fit into the registry. */
+export function toReason(text: string): string {
+  const kept: string[] = [];
+  let left = reasonBytesMax;
+  for (const mark of text.slice(0, reasonBytesMax).replaceAll(/\p{Cc}/gu, ' ')) {
+    if ((left -= storedBytesOf(mark)) < 0) break;
+    kept.push(mark);
+  }
+  return kept.join('');
+}
 
 /** Says whether the device has an open order. */
 export function isOpen({ state }: DeviceRow): boolean {
@@ -108,7 +130,8 @@ export class DeviceRows {
     return row;
   }
 
-  restore([device, state, attempt = 0, round = 0, orderedMs = 0, hasOrder = false, reason]: StoredRow): DeviceRow {
+  restore(stored: StoredRow): DeviceRow {
+    const [device, state, attempt = 0, round = 0, orderedMs = 0, hasOrder = false, delayMs = 0, reason] = stored;
     const row: DeviceRow = {
       device,
       index: this.all.length,
@@ -116,6 +139,7 @@ export class DeviceRows {
       attempt,
       round,
       orderedMs,
+      delayMs,
       has: hasOrder ? 'yes' : 'maybe',
       reason,
       isOnline: false,
@@ -179,7 +203,7 @@ function keepIn(rows: Set<DeviceRow>, row: DeviceRow, isIn: boolean): void {
   else rows.delete(row);
 }
 
-function toStoredRow({ device, state, attempt, round, orderedMs, has, reason }: DeviceRow): StoredRow {
-  if (reason !== undefined) return [device, state, attempt, round, orderedMs, has === 'yes', reason];
-  return round === 0 ? [device, state, attempt] : [device, state, attempt, round, orderedMs, has === 'yes'];
+function toStoredRow({ device, state, attempt, round, orderedMs, has, delayMs, reason }: DeviceRow): StoredRow {
+  if (reason !== undefined) return [device, state, attempt, round, orderedMs, has === 'yes', delayMs, reason];
+  return round === 0 ? [device, state, attempt] : [device, state, attempt, round, orderedMs, has === 'yes', delayMs];
 }

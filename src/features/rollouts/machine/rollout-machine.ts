@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
-import { type DeviceRow, DeviceRows, isOpen, type StoredRow } from './device-rows.js';
+import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
 import type { DeviceFacts, Progress, SendOutcome } from './device-signs.js';
 import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
 
@@ -21,6 +21,8 @@ export interface RolloutWorld {
 export const quietMs = 30_000;
 const sendsMax = 3;
 const looksAtOnce = 64;
+/** Devices that become ready in one step, when a whole fleet has connected at once. */
+const wokenMax = 10_000;
 const lookPauses = { backoffMs: 2000, backoffMaxMs: quietMs };
 const tryPauses = { backoffMs: 1000, backoffMaxMs: 300_000 };
 /** A large wave is judged by at least this many orders, so that its first failure does not halt it. */
@@ -29,7 +31,8 @@ const judgedOrdersMin = 100;
 const afterConnectMs = 1000;
 /** A failed device that connects is watched for about 15 seconds, because it may have the version after all. */
 const lateLooksMax = 4;
-const reasonLengthMax = 100;
+/** Nothing tells a restored backup from a cluster that was down, apart from its age. */
+const unledMaxMs = 600_000;
 
 /**
  * Decides which device gets an order, and when a rollout halts. Its driver MUST store the head and the changed pages before it sends what
@@ -82,9 +85,17 @@ export class RolloutMachine {
     const row = this.rows.restore(stored);
     if (!isOpen(row)) return row;
     const nowMs = this.#world.nowMs();
-    const endMs = (row.has === 'yes' ? row.orderedMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
+    const endMs = (row.has === 'yes' ? row.orderedMs + row.delayMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
     this.rows.change(row, { dueMs: nowMs, quietSinceMs: nowMs, deadlineMs: Math.max(endMs, nowMs + quietMs) });
     return row;
+  }
+
+  /** Nobody has led for this time. Since a backup, people may have cancelled the rollout, or given its devices a later version. */
+  onUnled(durationMs: number): void {
+    if (this.#head.state !== 'running' || Math.abs(durationMs) < unledMaxMs) return;
+    const minutes = Math.floor(Math.abs(durationMs) / 60_000);
+    const haltReason = `no node has led it for ${minutes} minutes, so it may come from a backup: check that it is still wanted`;
+    this.#set({ state: 'halted', haltReason });
   }
 
   /** Judges the rollout, and returns the devices to look at. */
@@ -105,9 +116,12 @@ export class RolloutMachine {
     // There can be very many, so they are visited once in a second.
     if (Math.abs(nowMs - this.#restingSeenMs) < 1000) return looks;
     this.#restingSeenMs = nowMs;
+    let left = wokenMax;
     for (const row of rows.resting) {
-      if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) rows.change(row, { dueMs: 0 });
-      else if (this.#isDue(row, nowMs)) lookAt(row);
+      if (row.state === 'waiting' && row.isOnline && row.dueMs <= nowMs) {
+        rows.change(row, { dueMs: 0 });
+        if ((left -= 1) === 0) break;
+      } else if (this.#isDue(row, nowMs)) lookAt(row);
     }
     return looks;
   }
@@ -188,7 +202,12 @@ export class RolloutMachine {
   /** The device asks for its order. Returns true if the driver must look at it now, because it can have its turn. */
   onAsk(row: DeviceRow): boolean {
     if (row.state === 'ordered' && row.has !== 'yes') {
-      this.rows.change(row, { has: 'maybe', quietSinceMs: this.#world.nowMs() });
+      const nowMs = this.#world.nowMs();
+      this.rows.change(row, { has: 'maybe', quietSinceMs: nowMs });
+      if (row.sends < sendsMax && this.obstacle === undefined) {
+        row.sends += 1;
+        this.#startTime(row, nowMs);
+      }
     }
     row.isAsking = row.work !== undefined;
     if (row.state !== 'waiting' || row.work !== undefined || this.obstacle !== undefined) return false;
@@ -198,9 +217,11 @@ export class RolloutMachine {
     return true;
   }
 
-  /** Says whether an asking device is told its order. While no order may leave, only a device that has one gets it again. */
+  /** Says whether an asking device is told its order. While no order may leave, only a device that works on one gets it again. */
   mayAnswer(row: DeviceRow): boolean {
-    return isOpen(row) && (row.has === 'yes' || this.obstacle === undefined);
+    const isWorking =
+      row.has === 'yes' && this.#world.nowMs() < row.orderedMs + row.delayMs + this.#head.settings.timeoutMs;
+    return isOpen(row) && (isWorking || this.obstacle === undefined);
   }
 
   /** The first content stays that of the rollout. */
@@ -332,10 +353,16 @@ export class RolloutMachine {
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }
 
+  /** A repeated order may be the first that arrives. So its time begins again. */
+  #startTime(row: DeviceRow, nowMs: number): void {
+    const delayMs = Math.max(0, Math.floor(nowMs) - row.orderedMs);
+    this.rows.change(row, { delayMs, deadlineMs: nowMs + this.#head.settings.timeoutMs });
+  }
+
   #order(row: DeviceRow, nowMs: number): void {
-    const deadlineMs = nowMs + this.#head.settings.timeoutMs;
-    const dueMs = Math.min(deadlineMs, nowMs + lookPauses.backoffMs);
-    this.rows.change(row, { deadlineMs, dueMs, quietSinceMs: nowMs, work: row.isAsking ? undefined : 'send' });
+    this.#startTime(row, nowMs);
+    const dueMs = Math.min(row.deadlineMs, nowMs + lookPauses.backoffMs);
+    this.rows.change(row, { dueMs, quietSinceMs: nowMs, work: row.isAsking ? undefined : 'send' });
     if (!row.isAsking) this.#orders.push(row);
   }
 
@@ -351,7 +378,7 @@ export class RolloutMachine {
   }
 
   #end(row: DeviceRow, state: 'done' | 'failed' | 'skipped' | 'replaced', reason?: string): void {
-    this.rows.change(row, { state, reason: reason?.slice(0, reasonLengthMax), percent: undefined, dueMs: 0 });
+    this.rows.change(row, { state, reason: reason && toReason(reason), percent: undefined, dueMs: 0 });
   }
 }
 

@@ -144,14 +144,24 @@ class RolloutRun {
     const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
     if (state === 'running')
       await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : patienceMs);
-    const how = pickRandom(this.#random, ['reset', 'silent', 'power'] as const);
+    const how = pickRandom(this.#random, ['reset', 'silent', 'power', 'alone'] as const);
     addCount(this.#counts, how);
     this.#up.delete(node);
-    if (how === 'power') cluster.failPower(node);
+    if (how === 'alone') await this.#killAlone(node);
+    else if (how === 'power') cluster.failPower(node);
     else cluster.kill(node, how);
     for (const device of this.#devices) if (device.node === node) device.onNodeLost(500 + this.#random.below(5000));
     await cluster.pass(pickRandom(this.#random, [1000, 20_000]));
     await cluster.settle(this.#start(node));
+  }
+
+  /** What its devices say in its last second reaches no other node. */
+  async #killAlone(node: string): Promise<void> {
+    const { faults } = this.#cluster.network;
+    faults.partition([node], [...this.#up]);
+    await this.#cluster.pass(1000);
+    this.#cluster.kill(node, 'silent');
+    faults.heal();
   }
 
   async #start(name: string): Promise<void> {

@@ -30,7 +30,7 @@ export class UpdatingDevice {
   readonly #world: UpdateWorld;
   #handlers: DeviceClientHandlers | undefined;
   #orderId: string | undefined;
-  /** The last event. It is sent again if the connection breaks, as a message with QoS 1 is. */
+  /** The last event, until it is acknowledged. It is sent again if the connection breaks, as a message with QoS 1 is. */
   #event: object | undefined;
 
   constructor(world: UpdateWorld, name: string, habit: UpdateHabit = 'quick', version = '1') {
@@ -77,7 +77,7 @@ export class UpdatingDevice {
     [this.#handlers, this.node] = [undefined, undefined];
     this.#later(pauseMs, () => {
       if (this.node === undefined) this.connect();
-      if (this.#event !== undefined) this.#say('event/firmware', this.#event);
+      if (this.#event !== undefined) void this.#tell(this.#event);
     });
   }
 
@@ -85,6 +85,7 @@ export class UpdatingDevice {
     const { fleet, checker } = this.#world;
     const command: unknown = JSON.parse(bytesToText(payload));
     const [id, order] = [readField(command, 'id'), readField(command, 'input')];
+    if (topic.endsWith('/read')) return this.#say('reply', { id, output: { firmware: this.version } });
     if (!topic.endsWith('/firmware')) return this.#say('reply', { id, error: 'unknown command' });
     const orderId = String(readField(order, 'id'));
     this.orders.push(order);
@@ -100,7 +101,7 @@ export class UpdatingDevice {
     const { habit } = this;
     const tell = (event: object): void => {
       checker.onProgress(this.name);
-      this.#say('event/firmware', (this.#event = { id, ...event }));
+      void this.#tell({ id, ...event });
     };
     this.#orderId = id;
     this.#later(200, () => tell({ state: 'downloading', percent: 10 }));
@@ -121,9 +122,23 @@ export class UpdatingDevice {
     });
   }
 
+  async #tell(event: object): Promise<void> {
+    const handlers = this.#handlers;
+    this.#event = event;
+    const outcome = await handlers?.onMessage(this.#toMessage('event/firmware', event, 1));
+    if (outcome === undefined || handlers !== this.#handlers || event !== this.#event) return;
+    if (outcome === 'retry') {
+      this.disconnect();
+      this.onNodeLost(1000);
+    } else this.#event = undefined;
+  }
+
   #say(kind: string, value: unknown): void {
-    const payload = textToBytes(JSON.stringify(value));
-    void this.#handlers?.onMessage({ topic: `${this.name}/${kind}`, payload, qos: 0, headers: {} });
+    void this.#handlers?.onMessage(this.#toMessage(kind, value, 0));
+  }
+
+  #toMessage(kind: string, value: unknown, qos: 0 | 1): TransportMessage {
+    return { topic: `${this.name}/${kind}`, payload: textToBytes(JSON.stringify(value)), qos, headers: {} };
   }
 
   #later(delayMs: number, run: () => void): void {

@@ -173,6 +173,64 @@ describe('features/rollouts/machine/rollout-machine', () => {
     });
   }
 
+  for (const way of ['is sent', 'is asked for']) {
+    it(`keeps the place of a device for its whole time if its order ${way} late, also after a takeover`, () => {
+      const bench = new Bench(2, { atOnce: 1, failedPercentMax: 100 });
+      bench.outcome = { kind: 'unknown' };
+      bench.pass();
+      bench.facts = { isOnline: false };
+      bench.pass(500_000);
+      [bench.facts, bench.outcome] = [{}, { kind: 'taken' }];
+      if (way === 'is sent') assert.deepEqual(bench.pass(quietMs), [bench.row]);
+      else bench.machine.onAsk(bench.row);
+      bench.machine.onProgress(bench.row, { state: 'downloading' });
+      bench.takeOver();
+      assert.deepEqual([bench.pass(599_000).length, bench.row.state], [0, 'downloading']);
+      assert.equal(bench.pass(quietMs).length, 1);
+    });
+  }
+
+  it('counts progress without an id that came before the device has asked a new leader', () => {
+    const bench = new Bench(1);
+    bench.outcome = { kind: 'unknown' };
+    bench.pass();
+    bench.facts = { progress: [{ state: 'downloading', atMs: bench.nowMs + 1000 }] };
+    bench.nowMs += 10_000;
+    bench.takeOver();
+    bench.machine.onAsk(bench.row);
+    assert.deepEqual([bench.pass(quietMs).length, bench.row.state], [0, 'downloading']);
+  });
+
+  it('lets no device keep its place for ever by asking', () => {
+    const bench = new Bench(1);
+    bench.outcome = { kind: 'unknown' };
+    for (let ask = 0; ask < 100; ask += 1) {
+      bench.pass(quietMs / 2);
+      bench.machine.onAsk(bench.row);
+    }
+    assert.equal(bench.row.state, 'failed');
+  });
+
+  it('tells no device an order whose time is over, while no order may leave', () => {
+    const bench = new Bench(1);
+    bench.pass();
+    bench.machine.control('pause');
+    assert.equal(bench.machine.mayAnswer(bench.row), true);
+    bench.nowMs += 600_000;
+    bench.takeOver();
+    assert.equal(bench.machine.mayAnswer(bench.row), false);
+  });
+
+  it('stores about 100 bytes of a reason, whatever characters a device sends', () => {
+    const bench = new Bench(4);
+    const errors = ['x', '\u001B', '"', '\u{1F4A1}'].map((mark) => mark.repeat(200));
+    for (const row of bench.pass()) bench.machine.onProgress(row, { state: 'failed', error: errors[row.index] });
+    assert.deepEqual(
+      bench.machine.rows.readPage(0).map((row) => Buffer.byteLength(JSON.stringify(row.at(-1)))),
+      [102, 102, 102, 102],
+    );
+  });
+
   it('ignores the failure of an earlier try, although its time lies ahead', () => {
     const bench = new Bench(1);
     bench.facts = { progress: [{ state: 'failed', atMs: bench.nowMs + 3000 }] };

@@ -1,0 +1,89 @@
+import { withoutUndefined } from '../../core/option-checks.js';
+import { shuffle } from '../../core/random.js';
+import { sleep } from '../../core/time/waiting.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { refToName } from '../devices/api/device-names.js';
+import type { DeviceMessage, DeviceRef } from '../devices/api/device.js';
+import { messageHoldOf } from '../devices/api/message-hold.js';
+import { dialects, type FirmwareDialect } from './firmware-dialects.js';
+import type { Progress } from './machine/device-signs.js';
+import type { RolloutSettings } from './machine/rollout-head.js';
+import type { RolloutLeader } from './rollout-leader.js';
+import { memberWires, rolloutService } from './wires.js';
+
+/** What the keeper gets from its node. */
+export interface KeeperDeps {
+  readonly host: FeatureHost;
+  readonly count: (event: string) => void;
+  /** The leader, if it is on this node and ready. */
+  readonly findLeader: () => RolloutLeader | undefined;
+  readonly stopped: AbortSignal;
+}
+
+const [waitMs, callMs, againMs] = [20_000, 2000, 500];
+const nodesAsked = 2;
+
+/**
+ * Holds back the acknowledgement of progress until it survives this node: another node has noted it, or else the registry has it.
+ * Otherwise a device would not send it again, and the next leader would take the device for one that never got its order.
+ */
+export class ProgressKeeper {
+  readonly #deps: KeeperDeps;
+  readonly #dialects = new Map<string, Set<FirmwareDialect>>();
+
+  constructor(deps: KeeperDeps) {
+    this.#deps = deps;
+  }
+
+  /** Takes all rollouts of the cluster. Without any, the gateways do not call it. */
+  configure(documents: Iterable<RolloutSettings>): void {
+    const all = this.#dialects;
+    all.clear();
+    for (const { product, protocol } of documents)
+      all.set(product, (all.get(product) ?? new Set()).add(dialects[protocol]));
+    messageHoldOf(this.#deps.host).keep = all.size === 0 ? undefined : (device, message) => this.#hold(device, message);
+  }
+
+  #hold(device: DeviceRef, message: DeviceMessage): Promise<boolean> | undefined {
+    const spoken = this.#dialects.get(device.product);
+    if (spoken === undefined) return undefined;
+    for (const dialect of spoken) {
+      const progress = findProgress(dialect, message);
+      if (progress !== undefined) return this.#keep(refToName(device), withoutUndefined(progress));
+    }
+    return undefined;
+  }
+
+  async #keep(device: string, progress: Progress): Promise<boolean> {
+    const { host, count, stopped } = this.#deps;
+    const { clock, logger } = host.parts;
+    for (const endAt = clock.now() + waitMs; !stopped.aborted && clock.now() < endAt; await sleep(clock, againMs)) {
+      try {
+        if (await this.#tryToKeep(device, progress)) return true;
+      } catch (error) {
+        logger.debug('the progress of a device is not kept yet', { device, error });
+      }
+    }
+    count('progress-unkept');
+    return false;
+  }
+
+  async #tryToKeep(device: string, progress: Progress): Promise<boolean> {
+    const { host, findLeader } = this.#deps;
+    const others = nodesOf(host.rpc, rolloutService).filter((node) => node !== host.name);
+    shuffle(host.parts.random, others);
+    const keepAt = (node: string): Promise<unknown> =>
+      ask(host.rpc, memberWires.keep, { device, progress }, { node, timeoutMs: callMs });
+    const leader = findLeader();
+    const ways = [...others.slice(0, nodesAsked).map(keepAt), ...(leader ? [leader.keep(device, progress)] : [])];
+    if (ways.length > 0) await Promise.any(ways);
+    return ways.length > 0;
+  }
+}
+
+function findProgress({ events, progress }: FirmwareDialect, message: DeviceMessage): Progress | undefined {
+  if (message.kind === 'report') return progress?.read(message.properties);
+  if (message.kind !== 'event' || !Object.hasOwn(events, message.event)) return undefined;
+  return events[message.event]?.(message.data).progress;
+}
