@@ -1,6 +1,6 @@
 import { readField } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
-import { shuffle } from '../../core/random.js';
+import type { Random } from '../../core/random.js';
 import { toOwnName } from '../../core/tenant-names.js';
 import { createYield, visitInTurns } from '../../core/time/turns.js';
 import { waitUntil } from '../../core/time/waiting.js';
@@ -168,15 +168,13 @@ export class LedRollout {
 
   /** Compares the rows with the directory. New devices may weigh `room`. Returns true if there were some. */
   async list(room: number): Promise<boolean> {
-    const { clock, random } = this.#deps.host.parts;
+    const { clock } = this.#deps.host.parts;
     const { machine, settings } = this;
     this.#isListStale = false;
     const { known, added, isWhole } = await this.#readList(settings, room).finally(() => {
       if (settings === this.settings) this.#listedAt = clock.now();
     });
     if (settings !== this.settings || !this.isAlive) return false;
-    // The first wave should have devices of all places, and names often say the place.
-    shuffle(random, added);
     await visitInTurns(clock, machine.rows.all, (row) => machine.onListed(row, known.get(row) ?? 'missing'));
     await visitInTurns(clock, added, ([device, state]) => {
       if (machine.head.state === 'retired') return;
@@ -193,14 +191,15 @@ export class LedRollout {
     const directory = devicesOf(this.#deps.host);
     const list: DeviceList = { known: new Map(), added: [], isWhole: true };
     const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
-    const pause = createYield(this.#deps.host.parts.clock);
+    const { clock, random } = this.#deps.host.parts;
+    const pause = createYield(clock);
     let left = room;
     for await (const page of eachPage((after) => directory.list({ ...filter, after }))) {
       for (const info of page.devices.filter((one) => isSelected(settings, one))) {
         const state = info.state === 'online' ? 'online' : 'absent';
         const row = this.machine.rows.find(info.device);
         if (row !== undefined) list.known.set(row, state);
-        else if ((left -= weightOf(info.device)) >= 0) list.added.push([info.device, state]);
+        else if ((left -= weightOf(info.device)) >= 0) addAtRandom(random, list.added, [info.device, state]);
         else list.isWhole = false;
       }
       await pause();
@@ -262,6 +261,13 @@ export class LedRollout {
     if (progress !== undefined) this.machine.onProgress(row, progress);
     if (row.state !== state) this.#deps.wake();
   }
+}
+
+/** The first wave should have devices of all places, and names often say the place. To shuffle a whole fleet at once would hold the node. */
+function addAtRandom<Item>(random: Random, items: Item[], item: Item): void {
+  const place = random.below(items.length + 1);
+  items.push(items[place] ?? item);
+  items[place] = item;
 }
 
 interface DeviceList {

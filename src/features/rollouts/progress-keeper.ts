@@ -40,8 +40,9 @@ export class ProgressKeeper {
   configure(documents: Iterable<RolloutSettings>): void {
     const all = this.#dialects;
     all.clear();
-    for (const { product, protocol } of documents)
+    for (const { product, protocol } of documents) {
       all.set(product, (all.get(product) ?? new Set()).add(dialects[protocol]));
+    }
     messageHoldOf(this.#deps.host).keep = all.size === 0 ? undefined : (device, message) => this.#hold(device, message);
   }
 

@@ -142,8 +142,9 @@ class RolloutRun {
     const { devices, isBadFirmware } = this.#plan;
     // Some devices are absent, or need no order. A halt can come first too.
     const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
-    if (state === 'running')
+    if (state === 'running') {
       await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : patienceMs);
+    }
     const how = pickRandom(this.#random, ['reset', 'silent', 'power', 'alone'] as const);
     addCount(this.#counts, how);
     this.#up.delete(node);
