@@ -44,8 +44,8 @@ export interface BusApi {
 export interface BusEvent<T = unknown> {
   readonly topic: string;
   /**
-   * Byte arrays from another node may share their `buffer` with other values: copy them before you transfer them to a
-   * worker.
+   * Byte arrays from another node or from a stream may share their `buffer` with other values: copy them before you
+   * transfer them to a worker.
    */
   readonly value: T;
   readonly headers: Readonly<Record<string, string>>;

@@ -4,6 +4,7 @@ import type { Codec, LaneCodec } from './api.js';
 import { generate } from './generate.js';
 import { LeafReader } from './leaf-reader.js';
 import { isSelfContained, plainByte } from './msgpack-forms.js';
+import { looksRaw, RawReader } from './raw-values.js';
 
 /** Returns the value if the bytes have one certain layout; else `undefined`. */
 type LayoutReader = (reader: LeafReader) => unknown;
@@ -19,11 +20,13 @@ const depthMax = 8;
 
 /**
  * Decodes stored values. They are plain MessagePack, because each must be readable alone. Most differ only in their numbers and texts, so a
- * reader is compiled for a layout that comes often: it compares the bytes of the keys and reads the rest. All other values go to the codec.
+ * reader is compiled for a layout that comes often: it compares the bytes of the keys and reads the rest. A value that is only bytes
+ * is copied by `RawReader`. All other values go to the codec.
  */
 export class LayoutDecoder {
   readonly #codec: StoredCodec;
   readonly #reader = new LeafReader();
+  readonly #raw = new RawReader();
   /** The newest first. */
   #layouts: readonly LayoutReader[] = [];
   #misses = 0;
@@ -36,6 +39,10 @@ export class LayoutDecoder {
 
   /** Like `Codec.decode`, for the bytes from `start` to `end`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown {
+    // The reader of bytes keeps its last source in memory.
+    const isRaw = bytes[start] === plainByte && looksRaw(bytes, start, end) && bytes.length <= keptBytesMax;
+    const raw = isRaw ? this.#raw.read(bytes, start, end) : undefined;
+    if (raw !== undefined) return raw;
     const reader = this.#reader;
     for (const layout of this.#layouts) {
       reader.open(bytes, start, end);

@@ -71,4 +71,18 @@ describe('the decoder of stored values', () => {
       }
     });
   }
+
+  it('copies bytes without the codec, and leaves those with a wrong length to it', () => {
+    const decoder = new LayoutDecoder(counting, false);
+    for (const length of [0, 1, 100, 256, 3000, 70_000]) {
+      const value = Uint8Array.from({ length }, (_, at) => at);
+      const inside = Uint8Array.from([9, ...codec.encode(Buffer.from(value)), 9]);
+      assert.throws(() => decoder.decode(inside, 1, inside.length), { code: 'invalid-value' });
+      assert.throws(() => decoder.decode(inside, 1, inside.length - 2), { code: 'invalid-value' });
+      general = 0;
+      const decoded = decoder.decode(inside, 1, inside.length - 1);
+      inside.fill(0);
+      assert.deepEqual([decoded, general], [value, 0]);
+    }
+  });
 });

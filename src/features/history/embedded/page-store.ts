@@ -144,7 +144,8 @@ export class PageStore {
         if (cursor.topic === '') continue;
         const value = streams.parts.decoder.decode(cursor.bytes, cursor.valueStart, cursor.valueEnd);
         if (!(value instanceof Uint8Array)) continue;
-        const record = { bytes: value.buffer === cursor.bytes.buffer ? new Uint8Array(value) : value };
+        // The cache counts only the bytes of the record, so it must keep no shared block alive.
+        const record = { bytes: value.length < value.buffer.byteLength ? new Uint8Array(value) : value };
         this.#parts.onRead(value.length);
         this.#cache.keep(`${shelf} ${cursor.sequence}`, record, value.length + itemBytes);
         if (cursor.sequence === sequence) wanted = record;
