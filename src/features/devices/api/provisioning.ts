@@ -32,12 +32,18 @@ export function withProvisioning(
   const products = productsOf(node);
   return async (attempt) => {
     if (attempt.isEnrolling === true && hasProvisioning(node)) return { kind: 'admitted', allows: () => false };
-    const name = (attempt.password?.length ?? 0) > 0 ? findName(attempt.user) : undefined;
+    const name = findName(attempt.user);
     if (name === undefined || products.find(nameToRef(name).product)?.provisioning === undefined) {
       return authenticate(attempt);
     }
-    if (tenants === 'without-tenants' && findTenant(name) !== undefined) return authenticate(attempt);
-    return (await loadProvisioner(node)).logIn(name, attempt, authenticate);
+    const mayEnrol =
+      (attempt.password?.length ?? 0) > 0 && (tenants === 'with-tenants' || findTenant(name) === undefined);
+    const admission = await (mayEnrol
+      ? (await loadProvisioner(node)).logIn(name, attempt, authenticate)
+      : authenticate(attempt));
+    // Two reasons would tell a stranger which ids exist, and which are still open to the secret of the product.
+    const isTelling = admission.kind === 'refused' && admission.reason === 'not-authorized';
+    return isTelling ? { kind: 'refused', reason: 'bad-credentials' } : admission;
   };
 }
 

@@ -141,6 +141,7 @@ export class Provisioner {
     if (this.#findSecretEndMs(device.product, claim.secret) === undefined) {
       return refuse('the secret of its product has changed');
     }
+    if (misleadingId.test(device.id)) return refuse('its id reads as a pattern or a path');
     if (typeof found !== 'string') return refuse(found.why);
     return found === 'unknown' && !takesAny ? refuse('it is not in the directory') : found;
   }
@@ -156,6 +157,9 @@ export class Provisioner {
     return all.find(({ text, untilMs }) => nowMs < untilMs && isGiven(text))?.untilMs;
   }
 }
+
+/** Such an id means other devices in a right, a target, a filter or a URL. */
+const misleadingId = /[*{}\p{Cc}]|(?:^|\/)(?:\.\.?|[+#])(?:\/|$)/u;
 
 const hashKey = textToBytes('the secret of a product');
 

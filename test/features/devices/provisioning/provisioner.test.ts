@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { textToBytes } from '../../../../src/core/text.js';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
 import { productsOf } from '../../../../src/features/devices/api/node-products.js';
+import { loadProvisioner, withProvisioning } from '../../../../src/features/devices/api/provisioning.js';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
 import { readProductFiles } from '../../../../src/features/devices/products/product-files.js';
 import { auditOf } from '../../../../src/host/node-audit.js';
@@ -78,6 +80,44 @@ describe('provisioning', function suite() {
     assert.equal(await isAdmitted(site, `p/m:${secretIn((await client.say('p/m/ask/provision'))[0])}`), true);
     await site.pass(60_000);
     assert.deepEqual([site.reports, client.state], [['d {"t":1}'], 'away']);
+  });
+
+  it('creates no device whose id reads as a pattern or a path', async () => {
+    const site = await openSite();
+    await site.deploy(product());
+    await startBrokers(site, { logins: [{ kind: 'devices' }] });
+    await site.listen({ listen: 'http://a:7000', authenticate: 'directory' });
+    const provisioner = await site.load(loadProvisioner(site.node('a')));
+    const byKey = (id: string): Promise<string> =>
+      site.settle(provisioner.admitByKey({ key: 'p', secret: productSecret, id }, '10.0.0.1:1').enrol());
+    for (const id of ['*', '**', '{x}', '..', '.', '+', '#', 'a/*']) {
+      assert.equal((await knock(site, `p/${id}`)).state, 'away', id);
+      await assert.rejects(byKey(id), { code: 'unauthorized', message: /its id/ }, id);
+    }
+    assert.match(await request(site, 'POST /p/*/ask/provision', '', basic(`p/*:${productSecret}`)), /^40[13]/);
+    await byKey('Lamp #1.2');
+    const { devices } = await site.settle(site.node('a').devices.list());
+    assert.deepEqual(
+      devices.map(({ device }) => device),
+      ['p/Lamp #1.2'],
+    );
+  });
+
+  it('refuses a wrong secret in one way, whatever the directory knows of the device', async () => {
+    const site = await openSite();
+    const node = site.node('a');
+    await site.deploy(product());
+    await put(site, 'p/known');
+    await put(site, 'p/set', { secrets: { password: 'pw' } });
+    await put(site, 'p/off', { disabled: true });
+    const logIn = withProvisioning(node, node.devices.authenticate, 'with-tenants');
+    for (const password of [textToBytes('wrong'), undefined]) {
+      for (const user of ['p/new', 'p/known', 'p/set', 'p/off']) {
+        const attempt = { user, password, clientId: 'c', certificate: undefined, remote: '10.0.0.1:1' };
+        const admission = await site.settle(Promise.resolve(logIn(attempt)));
+        assert.deepEqual(admission, { kind: 'refused', reason: 'bad-credentials' }, user);
+      }
+    }
   });
 
   it('admits nobody through a hook that asks the directory', async () => {
