@@ -132,6 +132,8 @@ export interface WantedValues {
   readonly options?: Readonly<Record<string, WantOptions>>;
   /** When it last changed, in milliseconds since 1970. */
   readonly changedMs: number;
+  /** Only from `want` for a label: the given properties that no model has. Only devices whose product lists no properties get them. */
+  readonly unlisted?: readonly string[];
 }
 
 /** Selects devices. All given fields must match. */

@@ -16,6 +16,12 @@ export function toValues(given: unknown): Values {
   throw new ClusterError('invalid-value', `give the wanted values as a JSON object, such as '{"limit":80}'`);
 }
 
+/** The warning for a property that no model has. */
+export function unlistedToLine(property: string): string {
+  const name = JSON.stringify(property);
+  return `warning: no product has the property ${name}, so no device with a model gets it; remove it with {${name}:null}`;
+}
+
 /** Shows progress until no online device of a target is pending. Rejects if one has refused, or if the time is over. */
 export async function awaitSync(work: GuestWork, target: string, waitMs: number, count: Count): Promise<void> {
   const { terminal } = work;
@@ -44,7 +50,8 @@ export async function awaitSync(work: GuestWork, target: string, waitMs: number,
     if (sums.pending === 0) {
       work.print(sums, text);
       if (sums.refused === 0) return;
-      throw new ClusterError('remote', `${sums.refused} devices have refused; see scalebus device ls --wanted refused`);
+      const who = sums.refused === 1 ? 'one device has' : `${sums.refused} devices have`;
+      throw new ClusterError('remote', `${who} refused; see scalebus device ls --wanted refused`);
     }
     if (clock.now() >= endMs || terminal.signal.aborted) {
       throw new ClusterError('deadline-exceeded', `${text}; the cluster goes on without this command`);

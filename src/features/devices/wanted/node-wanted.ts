@@ -13,7 +13,15 @@ import { KnownWishes } from './known-wishes.js';
 import { changeWish, hasValues, noWish, type Wish, type WishChange } from './machine/wish.js';
 import type { RunningWanted } from './wanted-gate.js';
 import { WantedRecords } from './wanted-records.js';
-import { checkByModels, checkSize, type Target, toChange, toTarget } from './wish-checks.js';
+import {
+  checkByModels,
+  checkOwnName,
+  checkSize,
+  listUnlisted,
+  type Target,
+  toChange,
+  toTarget,
+} from './wish-checks.js';
 import { WishTable } from './wish-table.js';
 
 /** See `wantedCode`. */
@@ -62,6 +70,7 @@ class NodeWanted implements RunningWanted {
 
   async want(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
     const target = toTarget(given);
+    checkOwnName(target);
     const change = toChange(values, options);
     checkByModels(target, change.values, this.#products);
     const older = this.#parts.deps.holders.listWithoutWishes();
@@ -70,7 +79,9 @@ class NodeWanted implements RunningWanted {
       throw new ClusterError('incompatible', text);
     }
     if (target.kind === 'device') await this.#register(target.name);
-    return { target: target.name, ...(await this.#change(target, change)).wish };
+    const { wish } = await this.#change(target, change);
+    const unlisted = listUnlisted(target, change.values, this.#products);
+    return { target: target.name, ...wish, ...(unlisted.length > 0 && { unlisted }) };
   }
 
   async unwant(given: unknown): Promise<boolean> {

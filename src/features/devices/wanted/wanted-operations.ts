@@ -62,9 +62,10 @@ export const wantedOperations = [
       waitMs: flag('--wait <DURATION>', 'show progress until no device is pending, at most this long', duration()),
     }),
     run: async (work, { target, values, waitMs, ...given }) => {
-      const { toValues, awaitSync } = await import('./await-sync.js');
+      const { toValues, awaitSync, unlistedToLine } = await import('./await-sync.js');
       const wish = await work.ask(want, { target, values: toValues(work.toValue(values)), ...withoutUndefined(given) });
       work.print(wish, wishToLine(wish));
+      for (const property of wish.unlisted ?? []) work.terminal.note(unlistedToLine(property));
       if (waitMs !== undefined) await awaitSync(work, wish.target, waitMs, (filter) => work.ask(count, filter));
     },
   }),

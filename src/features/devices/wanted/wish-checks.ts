@@ -2,7 +2,7 @@ import { isLabelSelector } from '../../../cluster/access/scope.js';
 import { ClusterError } from '../../../core/errors.js';
 import { findJsonFault } from '../../../core/json-data.js';
 import { checkNumber, checkOptionNames, checkWord, describeGiven } from '../../../core/option-checks.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant, toOwnName } from '../../../core/tenant-names.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { WantOptions } from '../api.js';
 import type { Products } from '../api/node-products.js';
@@ -30,6 +30,12 @@ export function toTarget(given: unknown): Target {
   if (name !== undefined) return { kind: nameToRef(name).id === '*' ? 'product' : 'device', name };
   const text = `name a target as product/id, product/* or label=value, such as site=north, not ${describeGiven(given)}`;
   throw new ClusterError('invalid-value', text);
+}
+
+/** Throws `invalid-value` if the product or the label of a tenant reads as a name in the cluster. No resource can have such a name. */
+export function checkOwnName({ kind, name }: Target): void {
+  if (kind === 'device' || findTenant(toOwnName(name)) === undefined) return;
+  throw new ClusterError('invalid-value', 'give a product or a label that does not begin with tenant--');
 }
 
 /** Checks what a caller gave. Throws `invalid-value`, `invalid-options` or `too-large`. */
@@ -61,7 +67,7 @@ export function checkSize(values: Wish['values'], countMax: number = propertiesM
 /** Throws `invalid-value` if the model refuses a value. A label can have devices of any product, so one model that takes the value is enough. */
 export function checkByModels({ kind, name }: Target, values: Values, products: Products): void {
   const own = kind === 'label' ? undefined : products.find(nameToRef(name).product);
-  const all = kind === 'label' ? products.all().filter(({ model }) => findTenant(model.name) === findTenant(name)) : [];
+  const all = kind === 'label' ? listBeside(name, products) : [];
   for (const [property, value] of Object.entries(values)) {
     if (value === null) continue;
     const judges = own === undefined ? all.filter((product) => hasProperty(product, property)) : [own];
@@ -73,6 +79,18 @@ export function checkByModels({ kind, name }: Target, values: Values, products: 
     }
     if (why !== undefined) throw new ClusterError('invalid-value', why);
   }
+}
+
+/** The properties for a label that no model has. They are no error, because a device without a model gets them. */
+export function listUnlisted({ kind, name }: Target, values: Values, products: Products): readonly string[] {
+  const all = kind === 'label' ? listBeside(name, products) : [];
+  if (all.every(({ model }) => model.properties === undefined)) return [];
+  return Object.keys(values).filter((one) => values[one] !== null && !all.some((product) => hasProperty(product, one)));
+}
+
+/** The products whose devices can have a label. */
+function listBeside(label: string, products: Products): readonly Product[] {
+  return products.all().filter(({ model }) => findTenant(model.name) === findTenant(label));
 }
 
 /** Says whether the model of a product lists a property. */

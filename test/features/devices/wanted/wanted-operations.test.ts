@@ -58,4 +58,31 @@ describe('the wanted values of accounts', function accounts() {
       assert.deepEqual([await byOf(user, 'boiler/b1'), await want(user, 'boiler/b1')], [user, 200]);
     });
   }
+
+  it('do not reach a product through a device with the id *', async () => {
+    await site.read('root', 'devices/put', { device: 'boiler/*', entry: { labels: { site: 'north' } } });
+    assert.equal((await site.ask('fitter', 'devices/get?device=boiler/*')).status, 200);
+    assert.equal(await want('fitter', 'boiler/*'), 403);
+    const asRef = { target: { product: 'boiler', id: '*' }, values: { a: 1 } };
+    assert.notEqual((await site.relay('fitter', 'devices/want', asRef)).status, 200);
+    assert.equal(await site.read('root', 'devices/wanted?target=boiler/*'), '[]\n');
+  });
+
+  it('have no product or label that reads as that of another tenant', async () => {
+    for (const target of ['tenant--zeta.lamp/*', 'tenant--zeta.site=north']) {
+      assert.equal(await want('admin@acme', target), 400, target);
+    }
+    assert.equal(await want('root', 'tenant--zeta.lamp/*'), 200);
+  });
+
+  it('name the properties of a label that no model of their tenant has', async () => {
+    const wish = { target: 'floor=1', values: { target: 1, tagret: 1, gone: null } };
+    await site.apply(
+      'admin@acme',
+      '{ kind: product, name: fan, properties: { target: { type: number, write: true } } }',
+    );
+    await site.plant.pass(3000);
+    assert.match(await site.read('admin@acme', 'devices/want', wish), /"unlisted":\["tagret"\]/);
+    assert.doesNotMatch(await site.read('admin@zeta', 'devices/want', wish), /unlisted/);
+  });
 });
