@@ -159,7 +159,7 @@ function statsToStatus(stats: SimulationStats, perSecond: number, hasNewProblem:
 function summaryToLines(stats: SimulationStats & { readonly tookMs: number }): readonly string[] {
   const { lastProblem } = stats;
   return [
-    `devices: ${stats.online} of ${stats.devices} online after ${(stats.tookMs / 1000).toFixed(1)} s, ${stats.provisioned} provisioned`,
+    `devices: ${stats.online} of ${stats.devices} online at the end, ${stats.provisioned} provisioned; the run took ${(stats.tookMs / 1000).toFixed(1)} s`,
     `connections: ${stats.connects} made, ${stats.problems} failed or lost`,
     `sent: ${stats.reports} reports, ${stats.events} events; ${stats.dropped} messages dropped`,
     `received: ${stats.commands} commands, ${stats.writes} writes; ${stats.refusals} refused`,
