@@ -22,6 +22,7 @@ export interface ContactDeps {
   readonly heard: HeardSigns;
   readonly count: (event: string) => void;
   readonly settings: () => RolloutSettings;
+  readonly findSelecting: (info: DeviceInfo) => string | undefined;
   readonly onSign: (row: DeviceRow, sign: Sign) => void;
 }
 
@@ -64,7 +65,7 @@ export class DeviceContact {
     const isOurs = isOpen(row) || isSelected(settings, info);
     const leftBecause = isOurs && info.state !== 'unknown' ? undefined : await this.#findWhyLeft(info, isOurs);
     if (!isOurs || leftBecause !== undefined) return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
-    return this.#readFacts(row, info, values);
+    return { ...(await this.#readFacts(row, info, values)), newer: this.#deps.findSelecting(info) };
   }
 
   async #readFacts(row: DeviceRow, info: DeviceInfo, { properties, timesMs }: DeviceValues): Promise<DeviceFacts> {

@@ -8,6 +8,7 @@ import { zoneToOffsets } from '../../core/time/zone-offsets.js';
 import { topicSegment } from '../../core/topic.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { eachPage } from '../../host/operations/paging.js';
+import type { DeviceInfo } from '../devices/api.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
 import { devicesOf } from '../devices/api/directory.js';
 import type { Files } from '../files/api.js';
@@ -35,6 +36,8 @@ export interface LedDeps {
   /** Resolves when all that is decided now is stored. */
   readonly stored: () => Promise<void>;
   readonly findNewer: (rollout: LedRollout, device: string) => string | undefined;
+  /** The name of a newer rollout whose filter has the device. One that is done has no row for a new device. */
+  readonly findSelecting: (rollout: LedRollout, info: DeviceInfo) => string | undefined;
   readonly isBusy: (rollout: LedRollout, device: string) => boolean;
   readonly countEarlier: (rollout: LedRollout) => number;
 }
@@ -75,6 +78,7 @@ export class LedRollout {
     this.#contact = new DeviceContact({
       ...deps,
       settings: () => this.settings,
+      findSelecting: (info) => deps.findSelecting(this, info),
       onSign: (row, sign) => this.#onSign(row, sign),
     });
   }
@@ -171,15 +175,17 @@ export class LedRollout {
     const { clock } = this.#deps.host.parts;
     const { machine, settings } = this;
     this.#isListStale = false;
-    const { known, added, isWhole } = await this.#readList(settings, room).finally(() => {
+    const { known, added, newer, isWhole } = await this.#readList(settings, room).finally(() => {
       if (settings === this.settings) this.#listedAt = clock.now();
     });
     if (settings !== this.settings || !this.isAlive) return false;
-    await visitInTurns(clock, machine.rows.all, (row) => machine.onListed(row, known.get(row) ?? 'missing'));
+    await visitInTurns(clock, machine.rows.all, (row) =>
+      machine.onListed(row, known.get(row) ?? 'missing', newer.get(row.device)),
+    );
     await visitInTurns(clock, added, ([device, state]) => {
       if (machine.head.state === 'retired') return;
       this.weight += weightOf(device);
-      machine.onListed(machine.rows.add(device), state);
+      machine.onListed(machine.rows.add(device), state, newer.get(device));
     });
     this.isFull = !isWhole;
     if (settings === this.settings) machine.onListEnd(isWhole);
@@ -189,7 +195,7 @@ export class LedRollout {
   async #readList(settings: RolloutSettings, room: number): Promise<DeviceList> {
     const { product, labels, devices } = settings;
     const directory = devicesOf(this.#deps.host);
-    const list: DeviceList = { known: new Map(), added: [], isWhole: true };
+    const list: DeviceList = { known: new Map(), added: [], newer: new Map(), isWhole: true };
     const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
     const { clock, random } = this.#deps.host.parts;
     const pause = createYield(clock);
@@ -198,6 +204,8 @@ export class LedRollout {
       for (const info of page.devices.filter((one) => isSelected(settings, one))) {
         const state = info.state === 'online' ? 'online' : 'absent';
         const row = this.machine.rows.find(info.device);
+        const newer = this.#deps.findSelecting(this, info);
+        if (newer !== undefined) list.newer.set(info.device, newer);
         if (row !== undefined) list.known.set(row, state);
         else if ((left -= weightOf(info.device)) >= 0) addAtRandom(random, list.added, [info.device, state]);
         else list.isWhole = false;
@@ -273,5 +281,7 @@ function addAtRandom<Item>(random: Random, items: Item[], item: Item): void {
 interface DeviceList {
   readonly known: Map<DeviceRow, 'online' | 'absent'>;
   readonly added: (readonly [device: string, state: 'online' | 'absent'])[];
+  /** For each device that a newer rollout selects, the name of that rollout. */
+  readonly newer: Map<string, string>;
   isWhole: boolean;
 }

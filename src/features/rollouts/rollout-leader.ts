@@ -9,6 +9,7 @@ import type { RegistryLock } from '../../state/registry/api.js';
 import { registry } from '../../state/registry/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
+import { isSelected } from './device-contact.js';
 import { type LedDeps, LedRollout } from './led-rollout.js';
 import { isOpen } from './machine/device-rows.js';
 import type { Progress } from './machine/device-signs.js';
@@ -65,6 +66,12 @@ export class RolloutLeader {
           const state = replaces(machine.head, own.machine.head) ? machine.rows.find(device)?.state : undefined;
           return (state ?? 'skipped') !== 'skipped';
         });
+        return newer && toOwnName(newer.settings.name);
+      },
+      findSelecting: (own, info) => {
+        const newer = others(own).find(
+          ({ machine: { head } }) => replaces(head, own.machine.head) && isSelected(head.settings, info),
+        );
         return newer && toOwnName(newer.settings.name);
       },
       isBusy: (own, device) =>

@@ -90,6 +90,27 @@ describe('features/rollouts/rollout-leader', function leader() {
     assert.deepEqual([slow.version, away.version, away.orders.length], ['3', '3', 1]);
   });
 
+  it('leaves a new device to a newer rollout that is done, if it matches its filter', async () => {
+    const site = await RolloutSite.start();
+    const { plant, rollouts } = site;
+    const put = (id: string, place: string) =>
+      plant.settle(plant.node('a').devices.put(`lamp/${id}`, { labels: { site: place } }));
+    await put('a', 'north');
+    site.device('a').connect();
+    await site.apply();
+    await site.apply({ name: 'three', version: '3', labels: { site: 'north' } });
+    for (const id of ['b', 'c']) await put(id, 'north');
+    await put('d', 'south');
+    const [north, south] = [site.device('b').connect(), site.device('d').connect()];
+    await plant.settle(rollouts.resume('two'));
+    await plant.pass(8000);
+    const skipped = 'skipped the newer rollout three has it';
+    assert.deepEqual(await site.show(), ['done', 'a done', `b ${skipped}`, `c ${skipped}`, 'd done']);
+    await plant.settle(rollouts.resume('three'));
+    await plant.pass(8000);
+    assert.deepEqual([north.orders.length, north.version, south.version], [1, '3', '2']);
+  });
+
   it('takes new limits and labels while it runs, and counts the open orders of an earlier version @slow', async () => {
     const site = await RolloutSite.start();
     const devices = ['a', 'b', 'c', 'd'].map((id) => site.device(id, 'hangs').connect());

@@ -26,6 +26,8 @@ export interface DeviceFacts {
   readonly hasVersion: boolean;
   /** Why it no longer belongs to the rollout. */
   readonly leftBecause?: string | undefined;
+  /** The name of a newer rollout whose filter has it. */
+  readonly newer?: string | undefined;
   /** The oldest comes first. */
   readonly progress: readonly NotedProgress[];
   /** A node has not said what it has heard. */

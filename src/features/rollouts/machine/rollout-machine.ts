@@ -136,9 +136,9 @@ export class RolloutMachine {
   }
 
   /** A list of the directory has the device, or lacks it. It may be older than the last event, so it takes no device offline. */
-  onListed(row: DeviceRow, listed: 'online' | 'absent' | 'missing'): void {
+  onListed(row: DeviceRow, listed: 'online' | 'absent' | 'missing', newer?: string): void {
     if (row.state === 'skipped' && listed !== 'missing') this.rows.change(row, { state: 'waiting', reason: undefined });
-    if (row.state !== 'waiting' || this.#yieldsToNewer(row)) return;
+    if (row.state !== 'waiting' || this.#yieldsToNewer(row, newer)) return;
     // The directory may only have lost its record with a node, so a look decides.
     if (listed === 'missing') this.rows.change(row, { isOnline: false, dueMs: this.#world.nowMs() });
     else if (listed === 'online' && !row.isOnline) this.rows.change(row, { isOnline: true, dueMs: 0 });
@@ -313,7 +313,7 @@ export class RolloutMachine {
   #onWaitingLook(row: DeviceRow, facts: DeviceFacts | undefined): void {
     if (facts === undefined) return this.#rest(row);
     if (facts.leftBecause !== undefined) return this.#end(row, 'skipped', facts.leftBecause);
-    if (this.#yieldsToNewer(row)) return;
+    if (this.#yieldsToNewer(row, facts.newer)) return;
     // An event or a question during the look makes the next look come soon.
     if (!facts.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
     this.rows.change(row, { isOnline: true });
@@ -366,8 +366,8 @@ export class RolloutMachine {
     if (!row.isAsking) this.#orders.push(row);
   }
 
-  #yieldsToNewer(row: DeviceRow): boolean {
-    const newer = this.#world.findNewer(row.device);
+  #yieldsToNewer(row: DeviceRow, selecting?: string): boolean {
+    const newer = this.#world.findNewer(row.device) ?? selecting;
     if (newer !== undefined) this.#end(row, 'replaced', `the newer rollout ${newer} has it`);
     return newer !== undefined;
   }
