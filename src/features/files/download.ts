@@ -3,7 +3,7 @@ import { read } from '../../config/read.js';
 import { ClusterError } from '../../core/errors.js';
 import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
 import type { GetFileOptions } from './api.js';
-import { type FilesCaller, persist } from './files-caller.js';
+import { type FilesCaller, persist, persistBriefly } from './files-caller.js';
 import { sha256Field } from './inputs.js';
 import { callBytesMax, wires } from './wires.js';
 
@@ -19,7 +19,7 @@ export async function* download(
   const { offset: start = 0, length = Number.MAX_SAFE_INTEGER } = options;
   checkInteger('length', length, 0, Number.MAX_SAFE_INTEGER);
   const wanted = options.sha256 === undefined ? undefined : read(sha256Field, options.sha256, { path: ['sha256'] });
-  const { size, sha256 } = await persist(caller, wires.info, { name });
+  const { size, sha256 } = await persistBriefly(caller, wires.info, { name });
   if (sha256 !== (wanted ?? sha256)) throw new ClusterError('conflict', `file ${name} has another SHA-256, ${sha256}`);
   checkInteger('offset', start, 0, size);
   const end = Math.min(size, start + length);

@@ -1,7 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
-import { sleep } from '../../core/time/waiting.js';
+import { endsInTime, sleep } from '../../core/time/waiting.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 
 /** How a program or a command reaches the service of files. */
@@ -13,6 +13,8 @@ export interface FilesCaller {
   ) => Promise<WireOutput<W>>;
   readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
+  /** Gets the error of an attempt that is repeated. */
+  readonly onRetry?: (error: unknown) => void;
 }
 
 /** Longer than a stream and the registry need to replace a dead node. */
@@ -36,23 +38,26 @@ export function canPass(error: unknown): boolean {
   return passingCodes.has(code) || (code === 'stopped' && readField(error, 'node') !== undefined);
 }
 
-/** Runs work that may run twice, and again while the cluster replaces a node. */
+/** Runs work that may run twice, and again while the cluster replaces a node: until `endMs`, or for 30 s after the first failure. */
 export async function repeatWhileAway<Result>(
-  { clock, signal }: Pick<FilesCaller, 'clock' | 'signal'>,
+  { clock, signal, onRetry }: Pick<FilesCaller, 'clock' | 'signal' | 'onRetry'>,
   work: () => Promise<Result>,
+  endMs?: number,
 ): Promise<Result> {
-  let untilMs: number | undefined;
+  let untilMs = endMs;
   for (let pauses = 0; ; pauses += 1) {
     if (signal?.aborted === true) {
       throw new ClusterError('cancelled', 'the transfer was aborted', { cause: signal.reason });
     }
+    const pauseMs = retryDelayMs(backoff, pauses);
     try {
       return await work();
     } catch (error) {
       untilMs ??= clock.now() + patienceMs;
-      if (!canPass(error) || clock.now() >= untilMs) throw error;
+      if (!canPass(error) || clock.now() + pauseMs >= untilMs) throw error;
+      onRetry?.(error);
     }
-    await sleep(clock, retryDelayMs(backoff, pauses));
+    await sleep(clock, pauseMs);
   }
 }
 
@@ -65,4 +70,29 @@ export function persist<W extends Wire>(
 ): Promise<WireOutput<W>> {
   const { signal } = caller;
   return repeatWhileAway(caller, () => caller.call(wire, input, { timeoutMs, ...(signal && { signal }) }));
+}
+
+/** Like `persist`, for a method that moves no bytes. All attempts together have 30 s, and then the last error that a node gave counts. */
+export function persistBriefly<W extends Wire>(
+  caller: FilesCaller,
+  wire: W,
+  input: WireInput<W>,
+): Promise<WireOutput<W>> {
+  const { clock, signal } = caller;
+  const endMs = clock.now() + patienceMs;
+  let failure: unknown = new ClusterError(
+    'deadline-exceeded',
+    'the store of files has not answered in 30 s: see scalebus status',
+  );
+  const attempt = async (): Promise<WireOutput<W>> => {
+    // The timeout of the call comes after `endMs`, so that it does not hide the cause.
+    const answer = caller.call(wire, input, { timeoutMs: 2 * patienceMs, ...(signal && { signal }) });
+    if (!(await endsInTime(clock, Math.max(0, endMs - clock.now()), Promise.allSettled([answer])))) throw failure;
+    return answer;
+  };
+  const onRetry = (error: unknown): void => {
+    failure = error;
+    caller.onRetry?.(error);
+  };
+  return repeatWhileAway({ clock, signal, onRetry }, attempt, endMs);
 }

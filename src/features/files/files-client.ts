@@ -4,7 +4,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { Files } from './api.js';
-import { type FilesCaller, persist } from './files-caller.js';
+import { type FilesCaller, persistBriefly } from './files-caller.js';
 import { filesRef, type RunningFiles } from './files-ref.js';
 import { filesService, wires } from './wires.js';
 
@@ -31,9 +31,9 @@ export function createFilesClient(node: FeatureHost): Files {
       checkObject('options', 'give an object such as { offset }', options);
       yield* (await load()).download(caller(options.signal), name, options);
     },
-    list: async (prefix) => persist(caller(), wires.list, withoutUndefined({ prefix })),
-    info: async (name) => persist(caller(), wires.info, { name }),
+    list: async (prefix) => persistBriefly(caller(), wires.list, withoutUndefined({ prefix })),
+    info: async (name) => persistBriefly(caller(), wires.info, { name }),
     remove: (name) => call(wires.remove, { name }, { timeoutMs: 60_000 }),
-    sign: async (name, options) => persist(caller(), wires.sign, { ...options, name }),
+    sign: async (name, options) => persistBriefly(caller(), wires.sign, { ...options, name }),
   };
 }

@@ -5,7 +5,7 @@ import { ClusterError } from '../../core/errors.js';
 import { checkFunction, checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
 import { every } from '../../core/time/every.js';
 import type { FileInfo, PutFileOptions } from './api.js';
-import { type FilesCaller, persist } from './files-caller.js';
+import { type FilesCaller, persist, persistBriefly } from './files-caller.js';
 import { callBytesMax, finishMs, type NamedUpload, wires } from './wires.js';
 
 type Source = Uint8Array | AsyncIterable<Uint8Array>;
@@ -30,7 +30,11 @@ export async function upload(
   let stopHeartbeat: (() => void) | undefined;
   try {
     reader.begin();
-    const { upload: id, offset } = await persist(caller, wires.begin, withoutUndefined({ name, size, sha256, resume }));
+    const { upload: id, offset } = await persistBriefly(
+      caller,
+      wires.begin,
+      withoutUndefined({ name, size, sha256, resume }),
+    );
     const open = { name, upload: id };
     named = open;
     const beat = (): Promise<unknown> =>

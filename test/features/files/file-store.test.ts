@@ -305,3 +305,21 @@ describe('the store of files', function suite() {
     assert.equal((await sim.settle(streams.list())).length, 2);
   });
 });
+
+describe('files without a majority of the registry', function minority() {
+  this.timeout(60_000);
+
+  it('fail within 30 s, counted from the call', async () => {
+    await startThree();
+    await put('first', small);
+    sim.kill('b', 'silent');
+    sim.kill('c', 'silent');
+    const { clock } = sim.node('a').parts;
+    for (const work of [() => at('a').put('second', small), () => at('a').info('first'), () => at('a').list()]) {
+      const startMs = clock.now();
+      await assert.rejects(sim.settle<unknown>(work(), 200_000), { code: /^(?:quorum-lost|unavailable)$/ });
+      const tookMs = clock.now() - startMs;
+      assert.ok(tookMs > 25_000 && tookMs < 31_000, `${tookMs} ms`);
+    }
+  });
+});

@@ -10,6 +10,7 @@ import { filesService, partBytes } from '../wires.js';
 export async function createCaller(work: GuestWork): Promise<FilesCaller & { readonly writeBytes?: number }> {
   await work.require(filesService);
   const { clock, signal } = work.terminal;
+  const progress = createProgress(work.terminal);
   return {
     call: (wire, input, { timeoutMs, signal: ending }) => {
       const answer = work.ask(wire, input, { timeoutMs: Math.max(timeoutMs, work.timeoutMs) });
@@ -17,6 +18,7 @@ export async function createCaller(work: GuestWork): Promise<FilesCaller & { rea
     },
     clock,
     signal,
+    onRetry: (error) => progress(() => `trying again: ${errorText(error)}`),
     ...(work.usesLogin() && { writeBytes: 2 * partBytes }),
   };
 }
@@ -24,13 +26,16 @@ export async function createCaller(work: GuestWork): Promise<FilesCaller & { rea
 /** Returns a function that says now and then how many bytes are done. */
 export function showBytes(work: GuestWork, verb: string, size: number | undefined): (bytes: number) => void {
   const progress = createProgress(work.terminal);
-  const share = (bytes: number): string =>
-    size ? ` of ${toText(size)} MiB (${Math.floor((100 * bytes) / size)} %)` : ' MiB';
-  return (bytes) => progress(() => `${verb} ${toText(bytes)}${share(bytes)}`);
+  return (bytes) => progress(() => `${verb} ${shareToText(bytes, size)}`);
 }
 
-function toText(bytes: number): string {
-  return (bytes / 1024 ** 2).toFixed(1);
+/** Such as `1.5 of 2.0 MiB (75 %)`, in a unit that fits the size. */
+export function shareToText(bytes: number, size: number | undefined): string {
+  const power = [2, 1].find((exponent) => (size || bytes) >= 1024 ** exponent) ?? 0;
+  const toText = (count: number): string => (count / 1024 ** power).toFixed(power === 0 ? 0 : 1);
+  const unit = ['bytes', 'KiB', 'MiB'][power];
+  if (!size) return `${toText(bytes)} ${unit}`;
+  return `${toText(bytes)} of ${toText(size)} ${unit} (${Math.floor((100 * bytes) / size)} %)`;
 }
 
 /** Hashes a local file. */
