@@ -21,6 +21,9 @@ const roundMs = 2000;
 /** All members must have had the same key for this time. A node that has just started may not have met the others yet. */
 const settleMs = 30_000;
 const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
+const notErased: Obstacle = ['their old values have not been erased from the disk yet', wait];
+/** A part that starts needs a round or two to look at its secrets. A longer wait means that it has found some to convert. */
+const quietRoundsMax = 3;
 const mendLinks = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
 /** Encrypts what is plain or has an earlier key, and then erases the old values from the logs of this node. */
@@ -37,12 +40,17 @@ export class SecretConverter {
   /** All had converted in the last round too, so the copies on this node have had time to follow. */
   #wasConverted = false;
   #isRunning = false;
+  /** The node has started with an empty folder and one key, and nothing has shown a secret without that key. So waiting is no risk. */
+  #isClean: boolean;
+  #quietRounds = 0;
   #clearConcern: (() => void) | undefined;
 
   constructor(host: FeatureHost, parts: ConverterParts) {
     this.#host = host;
     this.#parts = parts;
     const erased = host.storage?.state.table(secretsTable).get('erased');
+    this.#isClean =
+      host.storage !== undefined && [...host.storage.state.tables()].length === 0 && parts.keys.ids.length === 1;
     this.#erased = erased && bytesToText(erased);
     if (this.#erased !== undefined) parts.agreement.onCompleted(this.#erased);
     parts.keys.isNew = this.#erased !== parts.key;
@@ -87,8 +95,9 @@ export class SecretConverter {
     if (late.length > 0) return this.#explainLate(late);
     this.#wasConverted = true;
     const news = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
+    if (news.length > 0) this.#isClean = false;
     if (this.#erased === key && news.length === 0) return undefined;
-    if (!isSettled || !wasConverted) return ['their old values have not been erased from the disk yet', wait];
+    if (!isSettled || !wasConverted) return notErased;
     await this.#erase();
     for (const [name, mark = ''] of news) this.#erasedAfter.set(name, mark);
     return undefined;
@@ -136,8 +145,11 @@ export class SecretConverter {
     const help = '1 when all secrets are encrypted with the data key of this node, and it has erased their old values';
     const { metrics } = this.#host.parts;
     metrics.gauge('scalebus_secrets_encrypted', help, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
-    if (obstacle === undefined) return this.#clearConcern?.();
-    const [message, remedy] = obstacle;
+    this.#quietRounds = obstacle === notErased ? 0 : this.#quietRounds + 1;
+    if (obstacle?.[1] !== wait || this.#quietRounds > quietRoundsMax) this.#isClean = false;
+    if (obstacle === undefined || this.#isClean) return this.#clearConcern?.();
+    const [message, usual] = obstacle;
+    const remedy = usual === wait && this.#parts.keys.ids.length === 1 ? 'wait until this is gone on all nodes' : usual;
     const subject = `secrets of node ${this.#host.name}`;
     this.#clearConcern = concernsOf(this.#host).raise({ kind: 'at-risk', subject, message, remedy });
   }

@@ -6,7 +6,7 @@ import { openEntry, sealEntry } from '../../../src/features/devices/directory/se
 import { concernsOf } from '../../../src/host/concerns.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { absenceMs } from '../../../src/state/secrets/key-agreement.js';
+import { absenceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
@@ -92,8 +92,15 @@ class Vault extends SimCluster {
     return all.filter(({ subject }) => subject.startsWith('secrets')).map(({ message }) => message);
   }
 
+  /** False while a node with a key and a folder has not erased its logs once. */
+  hasErased(name: string): boolean {
+    const { storage } = this.node(name).parts;
+    if (storage === undefined || dataKeysOf(this.node(name)).ids.length === 0) return true;
+    return (storage.state.table(secretsTable).get('erased')?.length ?? 0) > 0;
+  }
+
   async complete(): Promise<void> {
-    await this.until(() => this.concerns().length === 0, 60_000);
+    await this.until(() => this.concerns().length === 0 && this.running.every((name) => this.hasErased(name)), 60_000);
     await this.pass(1000);
   }
 }
@@ -127,6 +134,29 @@ describe('the data key @slow', () => {
     assert.deepEqual(await vault.settle(resources.diff([{ file: 'x', text: accountOf('PLANTED-1') }])), []);
     assert.equal(await vault.settle(devices.put('boiler/b1', { secrets: { password: 'PLANTED-2' } })), 'unchanged');
     assert.deepEqual((await vault.settle(devices.get('boiler/b1'))).secretNames, ['password']);
+  });
+
+  it('raises no concern on a new node that has had it from the start', async () => {
+    const vault = new Vault(1, ['a']);
+    await vault.settle(vault.begin('a', { dataKey: first }));
+    const seen = new Set(vault.concerns());
+    await vault.plant('PLANTED-1');
+    await vault.until(() => {
+      for (const concern of vault.concerns()) seen.add(concern);
+      return vault.hasErased('a');
+    }, 60_000);
+    assert.deepEqual([[...seen], vault.find('PLANTED')], [[], []]);
+  });
+
+  it('raises a concern at once on a folder that has had no key, and names no earlier keys', async () => {
+    const vault = await Vault.of({ a: {} });
+    await vault.plant('PLANTED-1');
+    await vault.settle(vault.stop('a'));
+    await vault.settle(vault.begin('a', { dataKey: first }));
+    const concern = concernsOf(vault.node('a'))
+      .list()
+      .find(({ subject }) => subject === 'secrets of node a');
+    assert.equal(concern?.remedy, 'wait until this is gone on all nodes');
   });
 
   it('changes node by node, and then nothing on the disks needs the earlier key', async () => {
@@ -256,8 +286,7 @@ describe('the data key @slow', () => {
       const vault = await Vault.of({ a: { dataKey: first }, b: {} });
       vault.network.faults.isolate('x');
       await vault.settle(vault.start('x', { data: 'data', dataKey }));
-      const ofX = concernsOf(vault.node('x'));
-      await vault.until(() => !ofX.list().some(({ subject }) => subject.startsWith('secrets')));
+      await vault.until(() => vault.hasErased('x'));
       vault.network.faults.heal();
       await vault.until(() => vault.running.every((name) => vault.node(name).members().length === 3));
       await vault.pass(5000);
