@@ -81,7 +81,7 @@ describe('the Python device of the guide', function guide() {
     await shows(/"secretNames":\["password"\].*"state":"in-sync".*"target":70.*"firmware":"2.0"/);
     assert.ok(readFileSync(join(folder, 'firmware.bin')).equals(firmware));
     assert.doesNotMatch(readFileSync(join(folder, 'state.json'), 'utf8'), /from-the-factory|null/);
-    assert.doesNotMatch(shell.output, /Traceback/);
+    assert.doesNotMatch(shell.output, /Traceback|DeprecationWarning/);
     return { running, line };
   }
 
