@@ -2,6 +2,9 @@ import type { CancelToken } from '../../core/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';
 import type { Duration } from '../../config/units.js';
+import type { WantOptions, WantedState } from './api/wanted-state.js';
+
+export type { WantOptions, WantedState } from './api/wanted-state.js';
 
 /** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
 export interface Devices extends SecretRotations {
@@ -103,9 +106,6 @@ export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
   readonly wanted?: DeviceWanted;
 }
 
-/** `in-sync`: the device has all wanted values. `refused`: the device, its protocol or its model has said no. */
-export type WantedState = 'in-sync' | 'pending' | 'refused';
-
 /** The values that one device should have: its own, and those of its labels and its product. */
 export interface DeviceWanted {
   /** Grows when the values change. */
@@ -114,14 +114,6 @@ export interface DeviceWanted {
   readonly state: WantedState;
   /** The reason of `refused`. */
   readonly why?: string;
-}
-
-/** When a device counts as having the values of one call of `want`. */
-export interface WantOptions {
-  /** A reported number may differ by this much, for devices that round. @defaultValue 0 */
-  readonly tolerance?: number;
-  /** With `delivery`, a property that the device has never reported counts when its `write` has succeeded. @defaultValue 'report' */
-  readonly confirm?: 'report' | 'delivery';
 }
 
 /** What was set for one device, product or label. */

@@ -1,3 +1,7 @@
+import type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
+
+export type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
+
 /** The firmware rollouts of the cluster. A document of the kind `rollout` starts one. An unknown name gives `not-found`. */
 export interface Rollouts {
   /** All rollouts, sorted by name. */
@@ -16,20 +20,6 @@ export interface Rollouts {
   /** The status, and then each change, at most twice a second. It ends when the rollout is done, halted or cancelled. */
   watch(name: string, options?: { readonly signal?: AbortSignal }): AsyncIterable<RolloutStatus>;
 }
-
-/** `halted`: too many devices have failed. `done`: each device is done, failed or skipped. */
-export type RolloutState = 'running' | 'paused' | 'halted' | 'cancelled' | 'done';
-
-/** `waiting` and `absent` have no order yet. `done`: it has reported the version. `skipped`: this rollout leaves it alone. */
-export type RolloutDeviceState =
-  | 'waiting'
-  | 'absent'
-  | 'ordered'
-  | 'downloading'
-  | 'installing'
-  | 'done'
-  | 'failed'
-  | 'skipped';
 
 /** How far a rollout is. */
 export interface RolloutStatus {

@@ -1,27 +1,14 @@
 import type { ExtensionPoint } from '../../../host/feature.js';
 import type { DeviceRef } from './device.js';
+import type { FirmwareOrder } from './firmware-order.js';
+
+export type { FirmwareOrder } from './firmware-order.js';
 
 /** A part of a file. It is shorter than was asked only at the end of the file. */
 export interface FilePart {
   readonly bytes: Uint8Array;
   readonly offset: number;
   readonly fileBytes: number;
-}
-
-/** The update that a device is told to install. */
-export interface FirmwareOrder {
-  /** The same whenever this order is repeated. */
-  readonly id: string;
-  /** The name of the file. */
-  readonly title: string;
-  readonly version: string;
-  readonly size: number;
-  /** In hexadecimal. */
-  readonly sha256: string;
-  /** For a download by HTTP, if the cluster serves files that way. */
-  readonly url?: string;
-  /** For the question `file`. */
-  readonly ticket: string;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { utf8Length } from '../../../core/text.js';
-import type { RolloutDeviceState } from '../api.js';
+import type { RolloutDeviceState } from '../api/rollout-states.js';
 
 /** `replaced`: a newer rollout has the device. Unlike `skipped`, that is final. */
 export type RowState = Exclude<RolloutDeviceState, 'absent'> | 'replaced';

@@ -1,4 +1,4 @@
-import type { RolloutState } from '../api.js';
+import type { RolloutState } from '../api/rollout-states.js';
 
 /** The messages in which devices get an order and tell their progress. */
 export type FirmwareProtocol = 'json' | 'jetlinks' | 'thingsboard' | 'tasmota' | 'shelly';

@@ -3,7 +3,7 @@ import { toJson } from '../../../../core/plain-json.js';
 import { drawUnit, type Random } from '../../../../core/random.js';
 import { bytesToText } from '../../../../core/text.js';
 import { retryDelayMs } from '../../../../core/time/backoff.js';
-import type { FirmwareOrder } from '../../api/device-services.js';
+import type { FirmwareOrder } from '../../api/firmware-order.js';
 import type { DeviceBehavior, DevicePlan, Moment, SimulatedEvent, SimulatedFailure } from './device-plan.js';
 import { DeviceUpdate, findOrder, type UpdateEffects, type UpdateProgress } from './device-update.js';
 import { DeviceValues, type Outcome } from './device-values.js';

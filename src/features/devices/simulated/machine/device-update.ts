@@ -1,7 +1,7 @@
 import { readField } from '../../../../core/errors.js';
 import type { Random } from '../../../../core/random.js';
 import { retryDelayMs } from '../../../../core/time/backoff.js';
-import type { FirmwareOrder } from '../../api/device-services.js';
+import type { FirmwareOrder } from '../../api/firmware-order.js';
 import type { DevicePlan, RunningHash } from './device-plan.js';
 
 /** The data of the event `firmware`. */

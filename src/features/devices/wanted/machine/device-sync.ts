@@ -1,7 +1,7 @@
 import { withoutUndefined } from '../../../../core/option-checks.js';
 import type { Random } from '../../../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
-import type { WantedState } from '../../api.js';
+import type { WantedState } from '../../api/wanted-state.js';
 import { isReached, optionsOf, type Values, type Wish } from './wish.js';
 
 /** What all wishes together want of one device. */

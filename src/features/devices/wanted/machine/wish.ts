@@ -1,6 +1,6 @@
 import { withoutUndefined } from '../../../../core/option-checks.js';
 import { hasFields } from '../../../../core/value-paths.js';
-import type { WantOptions } from '../../api.js';
+import type { WantOptions } from '../../api/wanted-state.js';
 
 /** Properties with their values. */
 export type Values = Readonly<Record<string, unknown>>;
