@@ -48,6 +48,13 @@ export class ContentStream {
     return next - 1;
   }
 
+  /** The home and its copies; `undefined` while one of them is missing or behind. */
+  async findHolders(): Promise<ReadonlySet<string> | undefined> {
+    const { home, copy = home, copyNodes = [], definition } = await (await this.#streams.open(this.name)).info();
+    const holders = new Set([home, copy, ...copyNodes]);
+    return holders.size < (definition.copies ?? 1) ? undefined : holders;
+  }
+
   /** Stores parts, or a seal, from an index on. Rejects with `damaged` if one of them has got another place. */
   async append(first: number, values: readonly (Uint8Array | Seal)[]): Promise<void> {
     const stream = await this.#streams.open(this.name);

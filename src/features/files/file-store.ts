@@ -12,6 +12,7 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { FileInfo, SignedFile } from './api.js';
 import { type Catalog, noUpload, type Pending, type StoredFile, untilCommitted } from './catalog.js';
 import { ContentStream, contentStreamStart } from './content-stream.js';
+import type { DiskReserve } from './disk-reserve.js';
 import { toBaseName } from './file-names.js';
 import { findFileUrl } from './file-url.js';
 import { canPass } from './files-caller.js';
@@ -25,6 +26,7 @@ import { callBytesMax, type NamedUpload, type OpenUpload, partBytes, type Upload
 export interface FileStoreParts {
   readonly catalog: Catalog;
   readonly sweeper: Sweeper;
+  readonly reserve: DiskReserve;
   readonly streams: NodeStreams;
   readonly rpc: RpcApi;
   readonly clock: Clock;
@@ -100,7 +102,7 @@ export class FileStore {
   async begin(given: unknown): Promise<OpenUpload> {
     const { name, size, sha256, resume = false } = read(inputs.begin, given);
     if (resume && sha256 === undefined) throw optionError('sha256', 'give it with resume', sha256);
-    const { catalog, sweeper, streams, clock } = this.#parts;
+    const { catalog, sweeper, reserve, streams, clock } = this.#parts;
     const keepMs = resume ? resumableMs : silenceMs;
     const wish = { name, sha256, keepMs, size: size ?? 0, hasSize: size !== undefined, touchedMs: clock.wallMs() };
     sweeper.wake();
@@ -111,7 +113,9 @@ export class FileStore {
     const stream = this.#streamOf(upload.content);
     const create = async (): Promise<OpenUpload> => {
       await stream.create(streams.parts.usualCopies?.() === undefined ? { copies: 2 } : {});
-      return { upload: upload.content, offset: (await stream.readEnd()).size };
+      const { size: offset } = await stream.readEnd();
+      await reserve.check(Math.max(0, (size ?? 0) - offset), stream);
+      return { upload: upload.content, offset };
     };
     // Nobody can go on with a usual upload whose id was not told.
     return this.#orDiscard(upload, create, (error) => resume && canPass(error));
@@ -131,7 +135,7 @@ export class FileStore {
     await this.#orDiscard(upload, async () => {
       if (end > upload.size && upload.hasSize === true) throw wrongContent(`it has more than ${upload.size} bytes`);
       if (end > upload.size) await this.#parts.catalog.grow(upload, end);
-      await stream.append(first, bytesToParts(bytes));
+      await this.#parts.reserve.append(stream, first, bytesToParts(bytes));
     });
     return { offset: end };
   }

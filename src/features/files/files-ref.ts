@@ -1,5 +1,6 @@
 import type { FeatureRef } from '../../host/feature.js';
 import type { Files } from './api.js';
+import type { DiskClaims } from './disk-claims.js';
 import type { download } from './download.js';
 import type { FileStore } from './file-store.js';
 import type { HubCopies } from './hub-copies.js';
@@ -9,6 +10,7 @@ import type { upload } from './upload.js';
 /** The files of a running node. */
 export interface RunningFiles {
   readonly store: FileStore;
+  readonly claims: DiskClaims;
   readonly contents: SignedContents;
   /** Only a node of an edge has them. */
   readonly copies: HubCopies | undefined;

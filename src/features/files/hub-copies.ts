@@ -12,6 +12,7 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { HubAccess } from '../edge/api/hub-files.js';
 import { hubCopyStreamStart } from './api/hub-copy-streams.js';
 import { ContentStream } from './content-stream.js';
+import type { DiskReserve } from './disk-reserve.js';
 import { canPass } from './files-caller.js';
 import { Lanes } from './lanes.js';
 import { checkTicket, createTicket, noContent, readTicket } from './tickets.js';
@@ -23,6 +24,7 @@ export interface HubCopiesParts {
   readonly streams: NodeStreams;
   readonly hub: () => NonNullable<HubAccess['files']>;
   readonly bytesMax: number;
+  readonly reserve: DiskReserve;
   readonly clock: Clock;
   readonly secrets: Secrets;
   readonly logger: Logger;
@@ -156,7 +158,10 @@ export class HubCopies {
     const refusal = this.#findRefusal(content);
     if (refusal !== undefined) throw refusal;
     const seal = await this.#parts.hub().describe(ticket);
-    if (!this.#copies.has(content)) await this.#makeRoom(seal);
+    if (!this.#copies.has(content)) {
+      await this.#makeRoom(seal);
+      await this.#parts.reserve.check(seal.size);
+    }
     const name = `${hubCopyStreamStart}${content}.${hashText(this.#parts.self) >>> 0}`;
     Object.assign(this.#copies.get(content) ?? this.#add(content, name), { seal, size: seal.size });
     return seal;
@@ -228,7 +233,7 @@ export class HubCopies {
     show(Math.min(from, count - 1));
     const wanted = { ticket: this.#createTicket(copy, seal), from };
     for await (const part of from < count ? this.#parts.hub().read(wanted, copy.end.signal) : []) {
-      await stream.append(from, [part]);
+      await this.#parts.reserve.append(stream, from, [part]);
       from += 1;
       show(Math.min(from, count - 1));
     }

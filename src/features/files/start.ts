@@ -6,6 +6,8 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { hubAccessOf } from '../edge/api/hub-files.js';
 import { Catalog } from './catalog.js';
+import { DiskClaims } from './disk-claims.js';
+import { DiskReserve } from './disk-reserve.js';
 import { download } from './download.js';
 import { FileStore } from './file-store.js';
 import { fileUrlContract } from './file-url.js';
@@ -37,10 +39,13 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
   const catalog = new Catalog(host.api(registry), secrets, (name) => findQuotas(host, name));
   const isInCharge = (): boolean => host.storage !== undefined && host.api(registry).isPresent;
   const sweeper = new Sweeper({ ...shared, catalog, isInCharge });
-  const copies = host.options.edge && createCopies(host, streams);
+  const claims = new DiskClaims(clock, host.storage?.readRoom);
+  const reserve = new DiskReserve({ ...shared, self: host.name, claims });
+  const copies = host.options.edge && createCopies(host, streams, reserve);
   await copies?.start();
   return {
-    store: new FileStore({ ...shared, catalog, sweeper }),
+    store: new FileStore({ ...shared, catalog, sweeper, reserve }),
+    claims,
     contents,
     copies,
     upload,
@@ -54,7 +59,7 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
   };
 }
 
-function createCopies(host: FilesHost, streams: NodeStreams): HubCopies {
+function createCopies(host: FilesHost, streams: NodeStreams, reserve: DiskReserve): HubCopies {
   const { clock, logger, secrets } = host.environment;
   const hub = () => {
     const { files } = hubAccessOf(host);
@@ -62,7 +67,7 @@ function createCopies(host: FilesHost, streams: NodeStreams): HubCopies {
     return files;
   };
   const bytesMax = host.options.files?.hubBytesMax ?? usualHubBytes;
-  return new HubCopies({ self: host.name, streams, hub, bytesMax, clock, logger, secrets });
+  return new HubCopies({ self: host.name, streams, hub, bytesMax, reserve, clock, logger, secrets });
 }
 
 function findQuotas({ options, parts }: FilesHost, name: string): Quotas {

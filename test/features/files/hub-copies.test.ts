@@ -107,6 +107,22 @@ describe('the files of a hub at its edge', function suite() {
     await assert.rejects(send('OtaUrl', (await store('large', makeBytes(2 * mebibyte + 1))).url), /hubBytesMax/);
   });
 
+  it('leave a reserve on the disk of the edge, also if it fills during the transfer', async () => {
+    const first = await start();
+    const second = await store('two', bytes);
+    const { faults, names } = pair.cluster.disk('edge');
+    const refusal = { code: 'disk-full', message: /the disk of node edge .* reserve/ };
+    const leave = (freeBytes: number): void => void (faults.totalBytes = names.usedBytes + freeBytes);
+    leave(bytes.length + 50_000);
+    await assert.rejects(order(first), /the disk of node edge/);
+    await assert.rejects(fetchParts(first.ticket), refusal);
+    leave(100 * mebibyte);
+    watchLink(() => leave(100_000));
+    await assert.rejects(fetchParts(second.ticket), refusal);
+    await pair.cluster.pass(1000);
+    assert.equal(await countCopies(), 0);
+  });
+
   it('cross the link in no stream, in either direction', async () => {
     await fetchParts((await start()).ticket);
     for (const [from, edge, to] of [

@@ -1,0 +1,43 @@
+import type { Clock } from '../../core/clock.js';
+import type { DiskRoom } from '../../io/storage/disk-watch.js';
+import type { RoomWish } from './wires.js';
+
+/** A claim ends by itself after this time, because its writer may have died. */
+const claimMs = 60_000;
+
+/** The room for files on the disk of this node. It counts the bytes that are on their way, so that many writers cannot take the same room. */
+export class DiskClaims {
+  readonly #clock: Clock;
+  readonly #readRoom: (() => Promise<DiskRoom>) | undefined;
+  readonly #claims = new Map<string, { readonly bytes: number; readonly untilMs: number }>();
+
+  constructor(clock: Clock, readRoom: (() => Promise<DiskRoom>) | undefined) {
+    this.#clock = clock;
+    this.#readRoom = readRoom;
+  }
+
+  /** Resolves with the bytes that the disk lacks for a wish, or with 0. */
+  async claim({ id, bytes }: RoomWish): Promise<number> {
+    const nowMs = this.#clock.now();
+    // Before the look at the disk, which may not yet show the bytes of a claim that ends meanwhile.
+    let neededBytes = bytes;
+    for (const [key, other] of this.#claims) {
+      if (other.untilMs <= nowMs) this.#claims.delete(key);
+      else if (key !== id) neededBytes += other.bytes;
+    }
+    if (id !== undefined) this.#claims.set(id, { bytes, untilMs: nowMs + claimMs });
+    const room = await this.#readRoom?.();
+    // A full disk refuses each write itself, and only that moves its streams to nodes with room.
+    if (room === undefined || room.untilFullBytes < 0) return 0;
+    return Math.max(0, neededBytes - spareBytesOf(room));
+  }
+
+  async release(id: string): Promise<void> {
+    this.#claims.delete(id);
+  }
+}
+
+/** Other streams drop records on a `short` disk. Files end as far before that level as `full` is behind it: at 8 %, or 1.75 GiB. */
+function spareBytesOf({ untilShortBytes, untilFullBytes }: DiskRoom): number {
+  return untilShortBytes - (untilFullBytes - untilShortBytes);
+}

@@ -1,0 +1,89 @@
+import { outsideCalls } from '../../cluster/rpc/call-scope.js';
+import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { within } from '../../core/time/waiting.js';
+import type { ContentStream } from './content-stream.js';
+import type { DiskClaims } from './disk-claims.js';
+import { fileRoomContract, type RoomWish } from './wires.js';
+
+/** What the disks are asked with. */
+export interface DiskReserveParts {
+  readonly self: string;
+  readonly claims: DiskClaims;
+  readonly rpc: RpcManager;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const answerMs = 2000;
+const mebibyte = 1024 * 1024;
+
+/**
+ * Keeps files out of the last room of each disk that holds them. The registry needs that room, and only the registry can end an upload.
+ * A node that does not answer, or has an earlier release, is left out.
+ */
+export class DiskReserve {
+  readonly #parts: DiskReserveParts;
+
+  constructor(parts: DiskReserveParts) {
+    this.#parts = parts;
+  }
+
+  /** Rejects with `disk-full` if a holder of the stream has no room for `bytes` more. Without a stream it asks this node. */
+  async check(bytes: number, stream?: ContentStream): Promise<void> {
+    await this.#claim(stream === undefined ? [this.#parts.self] : await this.#findHolders(stream), { bytes });
+  }
+
+  /** Stores parts from an index on, or rejects with `disk-full`. */
+  async append(stream: ContentStream, first: number, parts: readonly Uint8Array[]): Promise<void> {
+    const id = `${stream.name}/${first}`;
+    const nodes = await this.#findHolders(stream);
+    try {
+      await this.#claim(nodes, { id, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
+      await stream.append(first, parts);
+    } finally {
+      for (const node of nodes) void this.#ask(node, (disk) => disk.release(id));
+    }
+  }
+
+  /** While a copy is missing, any node may get it. */
+  async #findHolders(stream: ContentStream): Promise<readonly string[]> {
+    const { self, rpc } = this.#parts;
+    const holders = await stream.findHolders();
+    const nodes = new Set([self, ...rpc.instances(fileRoomContract.name).map(({ node }) => node)]);
+    return [...nodes].filter((node) => holders?.has(node) ?? true);
+  }
+
+  async #claim(nodes: readonly string[], wish: RoomWish): Promise<void> {
+    const lacks = await Promise.all(
+      nodes.map(async (node) => (await this.#ask(node, (disk) => disk.claim(wish))) ?? 0),
+    );
+    const most = Math.max(0, ...lacks);
+    if (most === 0) return;
+    const [node, size] = [nodes[lacks.indexOf(most)], Math.ceil(most / mebibyte)];
+    const text = `the disk of node ${node} lacks at least ${size} MiB, because files leave a reserve: remove files, or free space there`;
+    throw new ClusterError('disk-full', text);
+  }
+
+  async #ask<Answer>(
+    node: string,
+    question: (disk: Pick<DiskClaims, 'claim' | 'release'>) => Promise<Answer>,
+  ): Promise<Answer | undefined> {
+    const { self, claims, rpc, clock, logger } = this.#parts;
+    const [client, options] = [rpc.client(fileRoomContract), { node, timeoutMs: answerMs }];
+    const remote = {
+      claim: (wish: RoomWish) => client.claim(wish, options),
+      release: (id: string) => client.release(id, options),
+    };
+    try {
+      // A release does not end with the call that has written.
+      const asking = outsideCalls(() => question(node === self ? claims : remote));
+      return await within(clock, answerMs, asking, `the disk of node ${node} does not answer`);
+    } catch (error) {
+      logger.debug('the room for files on a node is not known', { node, error });
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../src/core/errors.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { inPieces, makeBytes, mebibyte } from './file-fixture.js';
+
+const three = ['a', 'b', 'c'];
+const diskBytes = 12 * mebibyte;
+const huge = makeBytes(diskBytes + mebibyte);
+let sim: SimCluster;
+
+async function start(limited: readonly string[]): Promise<void> {
+  sim = new SimCluster(1, three);
+  await sim.settle(Promise.all(three.map((name) => sim.start(name, withCopies(three)))));
+  await sim.pass(3000);
+  for (const name of limited) sim.disk(name).faults.totalBytes = diskBytes;
+}
+
+/** Says whether a disk got so full that other streams would drop records. */
+async function getsShort(work: Promise<unknown>): Promise<boolean> {
+  let [isDone, isShort] = [false, false];
+  void Promise.allSettled([work]).then(() => (isDone = true));
+  await sim.until(() => {
+    isShort ||= three.some((name) => sim.disk(name).freeBytes < diskBytes * 0.05);
+    return isDone;
+  }, 200_000);
+  return isShort;
+}
+
+async function checkRecovered(): Promise<void> {
+  await sim.pass(5000);
+  for (const name of three) assert.ok(sim.disk(name).names.usedBytes < mebibyte, `the bytes are gone at ${name}`);
+  await sim.settle(sim.node('b').registry.put('/after', 'works'));
+  await sim.settle(sim.node('b').files.put('small', makeBytes(1000)));
+}
+
+describe('the reserve that files leave on the disks', function suite() {
+  this.timeout(60_000);
+
+  for (const [limited, message] of [
+    [three, /file huge was not stored: the disk of node [abc] /],
+    [['b'], /the disk of node b /],
+    [['c'], /the disk of node c /],
+  ] as const) {
+    it(`ends an upload of unknown size before it fills ${limited.join(', ')} @slow`, async () => {
+      await start(limited);
+      const putting = sim.node('a').files.put('huge', inPieces(huge));
+      assert.equal(await getsShort(putting), false);
+      await assert.rejects(putting, { code: 'disk-full', message });
+      await checkRecovered();
+    });
+  }
+
+  it('refuses a known size before the first byte', async () => {
+    await start(['c']);
+    let sent = 0;
+    const putting = sim.node('a').files.put('huge', huge, { onProgress: (count) => void (sent = count) });
+    await assert.rejects(sim.settle(putting), { code: 'disk-full', message: /the disk of node c / });
+    assert.equal(sent, 0);
+    await checkRecovered();
+  });
+
+  it('holds for many uploads at once through all nodes @slow', async () => {
+    await start(three);
+    const puts = three.flatMap((node) =>
+      Array.from({ length: 6 }, (_, at) => sim.node(node).files.put(`${node}${at}`, inPieces(huge))),
+    );
+    const ending = Promise.allSettled(puts);
+    assert.equal(await getsShort(ending), false);
+    const codes = (await ending).map((result) => readField(readField(result, 'reason'), 'code'));
+    assert.deepEqual(new Set(codes), new Set(['disk-full']));
+    await checkRecovered();
+  });
+
+  it('lets an upload go on without a holder that does not answer @slow', async () => {
+    await start(three);
+    const source = inPieces(huge.subarray(0, 4 * mebibyte), (offset) => {
+      if (offset > 2 * mebibyte && sim.running.includes('c')) sim.kill('c', 'silent');
+    });
+    assert.equal((await sim.settle(sim.node('a').files.put('one', source), 200_000)).size, 4 * mebibyte);
+  });
+});
