@@ -95,6 +95,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/files/main.ts', args),
   },
   {
+    name: 'fleet',
+    summary: '10,000 MQTT devices, or a given number, are configured and updated by three real nodes',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/fleet/main.ts', args),
+  },
+  {
     name: 'rollouts',
     summary: 'a rollout to 10,000 simulated devices, or to a given number, whose leader is killed twice',
     smoke: false,
