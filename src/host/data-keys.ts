@@ -1,5 +1,6 @@
 import { base64ToBytes, bytesToBase64 } from '../core/base64.js';
 import { ClusterError } from '../core/errors.js';
+import { Listeners } from '../core/listeners.js';
 import type { Logger } from '../core/logger.js';
 import type { Cipher, Secrets } from '../core/secrets.js';
 import { bytesToText, textToBytes } from '../core/text.js';
@@ -37,6 +38,8 @@ export class DataKeys {
   readonly holders: Set<SecretHolder> = new Set();
   /** Each removes values that were replaced from a log of this node. */
   readonly erasers: Set<() => Promise<void>> = new Set();
+  /** A holder tells them when it gets a value that is not encrypted with the first key. */
+  readonly oldValues: Listeners<void> = new Listeners();
   /** A node without a key has none. */
   choice: KeyChoice | undefined;
   /** The node has started with a data key for which it has not finished a conversion. */

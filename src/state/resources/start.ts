@@ -83,6 +83,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   dataKeys.holders.add({ isConverted: (key) => mirror.isSealedWith(key), convert: (key) => editor.convert(key) });
   const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });
   mirror.changes.add(() => {
+    const [key] = dataKeys.ids;
+    if (key !== undefined && !mirror.log.isSealedWith(key)) dataKeys.oldValues.tell();
     search(mirror.log.resources).catch((error: unknown) =>
       logger.debug('a resource was not searched for secrets', { error }),
     );

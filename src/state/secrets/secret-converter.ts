@@ -56,10 +56,18 @@ export class SecretConverter {
     parts.keys.isNew = this.#erased !== parts.key;
     this.#cancel = every(host.parts.clock, roundMs, () => void this.#run());
     this.#report(['this node has not looked at its secrets yet', wait]);
+    parts.keys.oldValues.add(() => this.#onOldValue());
   }
 
   stop(): void {
     this.#cancel();
+  }
+
+  /** With an external registry, all nodes can be new. Then no other node says that it has plain text. */
+  #onOldValue(): void {
+    if (!this.#isClean) return;
+    this.#isClean = false;
+    this.#report([`they are being encrypted with the data key ${this.#parts.key}`, wait]);
   }
 
   async #run(): Promise<void> {

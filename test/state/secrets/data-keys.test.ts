@@ -159,6 +159,16 @@ describe('the data key @slow', () => {
     assert.equal(concern?.remedy, 'wait until this is gone on all nodes');
   });
 
+  it('raises a concern on a new node before plain resources of the registry reach its disk', async () => {
+    const vault = await Vault.of({ a: {} });
+    await vault.applyAccount('PLANTED-1');
+    await vault.restart('a', { dataKey: first });
+    await vault.settle(vault.begin('b', { dataKey: first }));
+    await vault.until(() => vault.find('PLANTED').includes('b %24state'));
+    const listed = concernsOf(vault.node('b')).list();
+    assert.ok(listed.some(({ subject }) => subject === 'secrets of node b'));
+  });
+
   it('changes node by node, and then nothing on the disks needs the earlier key', async () => {
     const vault = await Vault.of({ a: { dataKey: first }, b: { dataKey: first } });
     await vault.plant('PLANTED-1');
