@@ -143,7 +143,7 @@ export class DeviceContact {
     this.#reports.set(row, subscription);
   }
 
-  /** Many devices do not know the question, so a failure is no fault. The hub has no latest values of the devices of an edge. */
+  /** Many devices do not know the question, so a failure is no fault. The hub can lack the latest values of the devices of an edge. */
   async #askVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
     const { protocol, property } = this.#deps.settings();
     const send = this.sender(device);
