@@ -14,7 +14,7 @@ export interface Files {
   list(prefix?: string): Promise<readonly FileInfo[]>;
   /** Returns false if there was no such file. */
   remove(name: string): Promise<boolean>;
-  /** Lets whoever has the result read the present content of the file, for a limited time. */
+  /** Makes a ticket and an address that open the present content of the file for a limited time, without a login. */
   sign(name: string, options?: { readonly expiresIn?: Duration }): Promise<SignedFile>;
 }
 
