@@ -239,7 +239,7 @@ describe('simulated devices', function () {
       const server = createServer().listen(0, '127.0.0.1').unref();
       await new Promise((resolve) => server.on('listening', resolve));
       const simulation = await simulateDevices({ product: { name: 'p' }, brokers: '127.0.0.1:' + server.address().port, count: 100 });
-      try { for (;;) openSync('/dev/null'); } catch {}
+      try { for (;;) openSync('/dev/null'); } catch (error) { if (error.code !== 'EMFILE') throw error; }
       await simulation.ended().catch((error) => console.error(error.message));
       process.exit();`;
     assert.match(limited(brokers.file('limit.mjs', program)), /may open no more files: raise the limit with ulimit -n/);

@@ -44,7 +44,7 @@ describe('the notes of secrets', () => {
     assert.deepEqual(valid({ ...change({ password: 'a' }, rotate('b', 10, 100)), password: 'c' }, 20), ['c']);
   });
 
-  it('issue nothing for a device that is disabled, has a parent, or has any other secret', () => {
+  it('issue nothing for a device that is disabled, has a parent, or has a secret already', () => {
     for (const entry of [{ disabled: true }, { parent: 'p/g' }, { secrets: { secureKey: 'k' } }]) {
       assert.equal(typeof changeSecrets({ entry }, issue('a')), 'string');
     }
