@@ -7,11 +7,14 @@ const checkout = resolve(import.meta.dirname, '..');
 
 /** Builds the page of the console from `web/`. Returns each file by name, as gzip in Base64. */
 export async function buildPage(): Promise<Record<string, string>> {
-  const licence = readFileSync(join(checkout, 'node_modules/preact/LICENSE'), 'utf8');
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     absWorkingDir: join(checkout, 'web'),
     entryPoints: ['main.tsx', 'style.css', 'icon.svg'],
     entryNames: '[name]-[hash]',
+    chunkNames: '[name]-[hash]',
+    // Editors and charts are large, so the browser loads them when a view uses them.
+    splitting: true,
+    metafile: true,
     loader: { '.svg': 'copy' },
     outdir: 'out',
     write: false,
@@ -19,12 +22,22 @@ export async function buildPage(): Promise<Record<string, string>> {
     minify: true,
     format: 'esm',
     target: ['chrome123', 'firefox124', 'safari17.5'],
-    footer: { js: `/*! Contains Preact. ${licence} */` },
+    footer: { js: '/*! The licences of the libraries in this file are in licences.txt. */' },
     logLevel: 'warning',
   });
   const files = new Map(outputFiles.map(({ path, text }) => [basename(path), text]));
   let html = readFileSync(join(checkout, 'web/index.html'), 'utf8');
   for (const name of files.keys()) html = html.replace(`"${name.replace(/-\w+\./, '.')}"`, `"${name}"`);
   files.set('index.html', html);
+  files.set('licences.txt', readLicences(Object.keys(metafile.inputs)));
   return Object.fromEntries([...files].map(([name, text]) => [name, gzipSync(text, { level: 9 }).toString('base64')]));
+}
+
+/** The licence of each package that one of these files belongs to. */
+function readLicences(inputs: readonly string[]): string {
+  const names = new Set(inputs.flatMap((path) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []));
+  return [...names]
+    .toSorted()
+    .map((name) => `${name}\n\n${readFileSync(join(checkout, 'node_modules', name, 'LICENSE'), 'utf8')}`)
+    .join('\n\n');
 }

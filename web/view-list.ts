@@ -1,22 +1,8 @@
 import type { VNode } from 'preact';
 import type { AdminArea } from '../src/cluster/access/api.js';
 import type { ViewProps } from './data/cluster.js';
-import { Alarms } from './views/alarms.js';
-import { Audit } from './views/audit.js';
-import { Bridges } from './views/bridges.js';
-import { Devices } from './views/devices.js';
-import { Explain } from './views/explain.js';
-import { Objects } from './views/objects.js';
+import { lazy } from './ui/lazy.js';
 import { Overview } from './views/overview.js';
-import { Registry } from './views/registry.js';
-import { Resources } from './views/resources.js';
-import { Rules } from './views/rules.js';
-import { Services } from './views/services.js';
-import { Sessions } from './views/sessions.js';
-import { Streams } from './views/streams.js';
-import { Tap } from './views/tap.js';
-import { Topics } from './views/topics.js';
-import { Topology } from './views/topology.js';
 
 /** An entry of the navigation. */
 export interface View {
@@ -56,7 +42,7 @@ export const views: readonly View[] = [
     about: 'The links between nodes, and where events wait.',
     command: 'top',
     icon: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM10 8l-4 8M14 8l4 8M9 19h6',
-    Content: Topology,
+    Content: lazy(async () => (await import('./views/topology.js')).Topology),
   },
   {
     group: 'Cluster',
@@ -66,7 +52,7 @@ export const views: readonly View[] = [
     about: 'What can be called, and on which nodes.',
     command: 'services',
     icon: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.1M8 17h.1',
-    Content: Services,
+    Content: lazy(async () => (await import('./views/services.js')).Services),
   },
   {
     group: 'Events',
@@ -76,7 +62,7 @@ export const views: readonly View[] = [
     about: 'The busiest topics and subscriptions of each node.',
     command: 'top',
     icon: 'M4 9h16M4 15h16M10 4L8 20M16 4l-2 16',
-    Content: Topics,
+    Content: lazy(async () => (await import('./views/topics.js')).Topics),
   },
   {
     group: 'Events',
@@ -85,7 +71,7 @@ export const views: readonly View[] = [
     about: 'Events of all nodes, as they are published.',
     command: 'tap PATTERN',
     icon: 'M3 12h4l3-8 4 16 3-8h4',
-    Content: Tap,
+    Content: lazy(async () => (await import('./views/tap.js')).Tap),
   },
   {
     group: 'Events',
@@ -95,7 +81,7 @@ export const views: readonly View[] = [
     about: 'Who would receive an event on a topic, and why not?',
     command: 'explain TOPIC',
     icon: 'M12 3a9 9 0 1 0 .01 0M9.5 9.5a2.5 2.5 0 1 1 2.5 2.5v1.5M12 17h.1',
-    Content: Explain,
+    Content: lazy(async () => (await import('./views/explain.js')).Explain),
   },
   {
     group: 'Events',
@@ -105,7 +91,7 @@ export const views: readonly View[] = [
     about: 'Recorded events, and how far each consumer is behind.',
     command: 'stream ls',
     icon: 'M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',
-    Content: Streams,
+    Content: lazy(async () => (await import('./views/streams.js')).Streams),
   },
   {
     group: 'Events',
@@ -116,7 +102,7 @@ export const views: readonly View[] = [
     command: 'bridge ls',
     icon: 'M4 8h16l-4-4M20 16H4l4 4',
     needs: ['bridges', 'There is no bridge. Add a resource of the kind bridge.'],
-    Content: Bridges,
+    Content: lazy(async () => (await import('./views/bridges.js')).Bridges),
   },
   {
     group: 'Devices',
@@ -127,7 +113,7 @@ export const views: readonly View[] = [
     command: 'device ls',
     icon: 'M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3',
     needs: ['devices', 'No node accepts devices. Start one with --mqtt HOST:PORT.'],
-    Content: Devices,
+    Content: lazy(async () => (await import('./views/devices.js')).Devices),
   },
   {
     group: 'Devices',
@@ -138,7 +124,7 @@ export const views: readonly View[] = [
     command: 'client ls',
     icon: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4',
     needs: ['mqtt', 'No node runs an MQTT broker. Start one with --mqtt HOST:PORT.'],
-    Content: Sessions,
+    Content: lazy(async () => (await import('./views/sessions.js')).Sessions),
   },
   {
     group: 'Devices',
@@ -149,7 +135,7 @@ export const views: readonly View[] = [
     command: 'rule ls',
     icon: 'M13 3L5 14h6l-1 7 9-11h-7z',
     needs: ['rules', 'No node runs rules. Start one with --rule FILE, or with --registry to edit rules here.'],
-    Content: Rules,
+    Content: lazy(async () => (await import('./views/rules.js')).Rules),
   },
   {
     group: 'Devices',
@@ -160,7 +146,7 @@ export const views: readonly View[] = [
     command: 'alarm ls',
     icon: 'M4 17h16l-2-3V9A6 6 0 0 0 6 9v5zM10 21h4',
     needs: ['alarms', 'No rule raises alarms. Give a rule the field alarm.'],
-    Content: Alarms,
+    Content: lazy(async () => (await import('./views/alarms.js')).Alarms),
   },
   {
     group: 'Administration',
@@ -171,7 +157,7 @@ export const views: readonly View[] = [
     command: 'get',
     icon: 'M5 3h9l5 5v13H5zM9 13h6M9 17h6M14 3v5h5',
     needs: ['resources', noRegistry],
-    Content: Resources,
+    Content: lazy(async () => (await import('./views/resources.js')).Resources),
   },
   {
     group: 'Administration',
@@ -182,7 +168,7 @@ export const views: readonly View[] = [
     command: 'registry ls',
     icon: 'M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0',
     needs: ['resources', noRegistry],
-    Content: Registry,
+    Content: lazy(async () => (await import('./views/registry.js')).Registry),
   },
   {
     group: 'Administration',
@@ -192,7 +178,7 @@ export const views: readonly View[] = [
     about: 'Keyed objects and the nodes that own them.',
     command: 'objects ls',
     icon: 'M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10',
-    Content: Objects,
+    Content: lazy(async () => (await import('./views/objects.js')).Objects),
   },
   {
     group: 'Administration',
@@ -201,6 +187,6 @@ export const views: readonly View[] = [
     area: 'audit',
     about: 'Who has changed what in a console or on the command line.',
     icon: 'M12 3l8 3v6c0 5-4 8-8 9-4-1-8-4-8-9V6zM9 12l2 2 4-4',
-    Content: Audit,
+    Content: lazy(async () => (await import('./views/audit.js')).Audit),
   },
 ];

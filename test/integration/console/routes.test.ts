@@ -22,7 +22,11 @@ describe('the addresses of the console', function routes() {
     const names = Array.from((await client.text('..')).matchAll(/(?:src|href)="(.*?)"/g), ([, name]) => name);
     assert.equal(names.length, 3);
     let bytes = 0;
-    for (const name of ['', ...names]) {
+    // The loop also reaches the files that it adds: those that a script imports before it runs.
+    const files = new Set(['', ...names]);
+    for (const name of files) {
+      const imports = (await client.text(`../${name}`)).matchAll(/(?:from|import)"\.\/(.*?)"/g);
+      for (const [, imported] of imports) files.add(imported);
       const { status, headers } = await client.send(`../${name}`);
       assert.deepEqual([status, headers.get('content-encoding')], [200, 'gzip']);
       assert.match(headers.get('content-security-policy') ?? '', /^default-src 'none'; script-src 'self';/);

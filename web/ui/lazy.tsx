@@ -1,0 +1,29 @@
+import type { ComponentType, VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { Notice } from './basics.js';
+
+/** A component whose code is loaded when it is first shown. */
+export function lazy<Props extends object>(load: () => Promise<ComponentType<Props>>): (props: Props) => VNode {
+  let Loaded: ComponentType<Props> | undefined;
+  return function Lazy(props) {
+    const [state, setState] = useState<'loading' | 'loaded' | 'failed'>('loading');
+    const begin = async (): Promise<void> => {
+      try {
+        Loaded ??= await load();
+        setState('loaded');
+      } catch (error) {
+        reportError(error);
+        setState('failed');
+      }
+    };
+    useEffect(() => void begin(), []);
+    if (Loaded !== undefined) return <Loaded {...props} />;
+    // A browser does not ask again for a module that has failed, and an upgrade of the node renames the files.
+    if (state === 'failed') return <Notice text="This part of the page did not load. Load the page again." />;
+    return (
+      <p class="empty" aria-busy="true">
+        Loading…
+      </p>
+    );
+  };
+}
