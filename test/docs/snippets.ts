@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -27,7 +28,18 @@ export interface Block {
   readonly place: string;
   /** `ts run=hello/1`. */
   readonly info: string;
+  /** What `name=…` behind the fence says. It is no part of `info`. */
+  readonly name: string | undefined;
   readonly text: string;
+}
+
+const namePattern = / name=(\S+)/;
+
+/** The text of the block that has `name=NAME` behind its fence. A test picks its examples so, because a page can change its order. */
+export function readNamedBlock(document: string, name: string): string {
+  const [block, second] = findAllBlocks(document).filter((one) => one.name === name);
+  assert.ok(block !== undefined && second === undefined, `${document} needs exactly one block with name=${name}`);
+  return block.text;
 }
 
 /** Every fenced block of a document given from the root. */
@@ -39,7 +51,8 @@ export function findAllBlocks(document: string): Block[] {
     if (fence === null) open?.lines.push(line);
     else if (open === undefined) open = { place: `${document}:${index + 1}`, info: fence[1]?.trim() ?? '', lines: [] };
     else {
-      blocks.push({ place: open.place, info: open.info, text: open.lines.join('\n') });
+      const name = namePattern.exec(open.info)?.[1];
+      blocks.push({ place: open.place, info: open.info.replace(namePattern, ''), name, text: open.lines.join('\n') });
       open = undefined;
     }
   }
@@ -62,7 +75,7 @@ function findBlocks(document: string, start: RegExp): Snippet[] {
   let open: { readonly line: number; readonly group: string | undefined; readonly code: string[] } | undefined;
   for (const [index, line] of lines.entries()) {
     if (open === undefined) {
-      const fence = start.exec(line);
+      const fence = start.exec(line.replace(namePattern, ''));
       if (fence !== null) open = { line: index + 1, group: fence[1], code: [] };
     } else if (line === '```') {
       found.push({ document, line: open.line, group: open.group, code: open.code.join('\n') });
