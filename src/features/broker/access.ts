@@ -42,7 +42,10 @@ export type BrokerLoginAnswer = BrokerAdmission | { readonly kind: 'next' };
 export const nextLogin: BrokerLoginAnswer = { kind: 'next' };
 
 /** The answer for a wrong password. */
-export const badCredentials: BrokerAdmission = { kind: 'refused', reason: 'bad-credentials' };
+export const badCredentials: Extract<BrokerAdmission, { readonly kind: 'refused' }> = {
+  kind: 'refused',
+  reason: 'bad-credentials',
+};
 
 /** The rights of a superuser, whom the ACL file does not limit. */
 export const allRights: BrokerRights = { mayPublish: () => true, maySubscribe: () => true, mayRead: () => true };

@@ -37,7 +37,7 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
   if (login.kind === 'devices') {
     const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };
     const revocations = deviceRevocationsOf(deps.node);
-    return withTenantDevices(createDeviceLogin(devices), { devices, revocations, access: parts.access });
+    return withTenantDevices(createDeviceLogin(devices), devices.authenticate, { revocations, access: parts.access });
   }
   if (login.kind === 'certificate') return byCertificate;
   followLabels(deps.node);

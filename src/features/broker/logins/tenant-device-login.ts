@@ -2,42 +2,55 @@ import type { Access } from '../../../cluster/access/api.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
 import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
-import type { Devices } from '../../devices/api.js';
+import type { Admission, Authenticate } from '../../devices/api/device.js';
 import { badCredentials } from '../access.js';
-import { admissionToGrants, keepPass, type Login } from '../access/admitted.js';
+import { admissionToGrants, keepPass, type Login, type Verdict } from '../access/admitted.js';
 import { hasOwnTopics } from './has-own-topics.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 
 /** What the login of a tenant's device needs. `revocations` are those of the devices. */
 export interface TenantDeviceDeps {
-  readonly devices: Pick<Devices, 'authenticate'>;
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
 }
 
 /** Adds the devices of tenants to the login `devices`. Their user is the name that they have in the cluster. */
-export function withTenantDevices(login: Login, { devices, access, revocations }: TenantDeviceDeps): Login {
+export function withTenantDevices(login: Login, authenticate: Authenticate, deps: TenantDeviceDeps): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
     const name = findTenant(user);
     if (name === undefined) return login(attempt);
-    const tenant = access.findTenant(name);
-    if (tenant === undefined || !hasOwnTopics(user)) return badCredentials;
-    const [since, ofTenant] = [revocations.count, access.signalOfTenant(name)];
-    const admission = await devices.authenticate(attempt);
-    if (admission.kind === 'refused') return admission;
-    const { pass } = admission;
-    const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), ofTenant);
-    const facts = { name: user, scope: { tenant }, revoked };
-    if (pass?.enrol !== undefined) return admitEnrolling(facts, enrolTopicsOf(user), pass);
-    const root = `${toOwnName(user)}/`;
-    const isOwn = (topic: string): boolean => topic.startsWith(root);
-    const grants = admissionToGrants({
-      allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
-      mayPublish: isOwn,
-      maySubscribe: isOwn,
-      mayRead: isOwn,
+    if (!hasOwnTopics(user)) return badCredentials;
+    return admitTenantDevice(deps, name, async () => {
+      const admission = await authenticate(attempt);
+      return admission.kind === 'refused' ? admission : { ...admission, user };
     });
-    return { kind: 'admitted', principal: keepPass(new Principal({ ...facts, grants }), pass) };
   };
+}
+
+/** Keeps the device that `check` admits inside the tenant `name`, and on its own topics. The admission MUST name the device as `user`. */
+export async function admitTenantDevice(
+  { access, revocations }: TenantDeviceDeps,
+  name: string,
+  check: () => Promise<Admission>,
+): Promise<Verdict> {
+  const tenant = access.findTenant(name);
+  if (tenant === undefined) return badCredentials;
+  const [since, ofTenant] = [revocations.count, access.signalOfTenant(name)];
+  const admission = await check();
+  if (admission.kind === 'refused') return admission;
+  const { pass, user = '' } = admission;
+  if (findTenant(user) !== name || !hasOwnTopics(user)) return badCredentials;
+  const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), ofTenant);
+  const facts = { name: user, scope: { tenant }, revoked };
+  if (pass?.enrol !== undefined) return admitEnrolling(facts, enrolTopicsOf(user), pass);
+  const root = `${toOwnName(user)}/`;
+  const isOwn = (topic: string): boolean => topic.startsWith(root);
+  const grants = admissionToGrants({
+    allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
+    mayPublish: isOwn,
+    maySubscribe: isOwn,
+    mayRead: isOwn,
+  });
+  return { kind: 'admitted', user, principal: keepPass(new Principal({ ...facts, grants }), pass) };
 }

@@ -1,14 +1,16 @@
+import { readLoginName } from '../../../core/tenant-names.js';
 import { textToBytes } from '../../../core/text.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { guessesOf } from '../../../host/node-guesses.js';
-import { devicesOf } from '../../devices/api/directory.js';
+import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.js';
 import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
 import { hasProvisioning } from '../../devices/api/provisioning.js';
-import { type BrokerAuthenticate, type BrokerLoginAnswer, type BrokerRights, nextLogin } from '../access.js';
-import type { Login } from '../access/admitted.js';
+import { badCredentials, type BrokerRights, nextLogin } from '../access.js';
+import type { Login, LoginAnswer, Verdict } from '../access/admitted.js';
 import { admitEnrolling } from './enrolling-client.js';
 import { hasOwnTopics } from './has-own-topics.js';
 import type { LoginDeps } from './login-deps.js';
+import { admitTenantDevice } from './tenant-device-login.js';
 
 /** The logins whose user name is a token. */
 export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];
@@ -24,7 +26,7 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   // All devices of ThingsBoard have the same topics, so they may read only those on which the broker passes nothing from client to client.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
   const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
-  const byToken = checkTokens(node, (device) => {
+  const byToken = checkTokens(node, givesOwnTopics, (device) => {
     if (!givesOwnTopics) return shared;
     const isOwner = hasOwnTopics(device);
     const isBelow = (topic: string): boolean => isOwner && topic.startsWith(`${device}/`);
@@ -40,12 +42,12 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
 }
 
 /** The user name is the secret `accessToken` of a device, and there is no password. */
-function checkTokens(node: HostNode, rightsOf: (device: string) => BrokerRights): BrokerAuthenticate {
+function checkTokens(node: HostNode, takesTenants: boolean, rightsOf: (device: string) => BrokerRights): Login {
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
     if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
     const secret = textToBytes(user);
-    const check = async (): Promise<BrokerLoginAnswer> => {
+    const check = async (): Promise<LoginAnswer> => {
       const admission = await devicesOf(node).authenticate({
         ...attempt,
         user: undefined,
@@ -53,7 +55,9 @@ function checkTokens(node: HostNode, rightsOf: (device: string) => BrokerRights)
         isToken: true,
       });
       if (admission.kind === 'admitted') return { ...admission, ...rightsOf(admission.user ?? '') };
-      return admission.reason === 'bad-credentials' ? nextLogin : admission;
+      // Only now, because the token of another device may have an `@` too, and no tenant may take its place.
+      const verdict = takesTenants && isWrong(admission) ? await checkTenantToken(node, user) : admission;
+      return isWrong(verdict) ? nextLogin : verdict;
     };
     // With a certificate, the name may be meant for the next login. So it has a count of its own, and is never held back.
     const names = certificate?.authorized === true ? certificate.names : undefined;
@@ -66,6 +70,16 @@ function checkTokens(node: HostNode, rightsOf: (device: string) => BrokerRights)
     });
   };
 }
+
+/** The device of a tenant adds the tenant to its token, as an account does to its name: `TOKEN@acme`. */
+async function checkTenantToken(node: HostNode, user: string): Promise<Verdict> {
+  const { tenant, account: token } = readLoginName(user);
+  if (tenant === undefined) return badCredentials;
+  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node) };
+  return admitTenantDevice(deps, tenant, async () => (await loadDevices(node)).admitByToken(token, tenant));
+}
+
+const isWrong = (verdict: Verdict): boolean => verdict.kind === 'refused' && verdict.reason === 'bad-credentials';
 
 const isOfThingsBoard = (topic: string): boolean =>
   /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[tar]|fw)(?:\/|$))/.test(topic);

@@ -49,8 +49,8 @@ export class DeviceSearch {
   }
 
   /** The devices that have this token. */
-  async findByToken(token: string): Promise<readonly DeviceRef[]> {
-    const key = tokenKey(this.#deps.secrets, token);
+  async findByToken(token: string, tenant: string | undefined): Promise<readonly DeviceRef[]> {
+    const key = tokenKey(this.#deps.secrets, token, tenant);
     const hits = await this.#find([key], () => this.#askForToken(key));
     return [...new Set(hits.map(({ name }) => name))].map(nameToRef);
   }

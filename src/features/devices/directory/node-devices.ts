@@ -299,7 +299,7 @@ export class NodeDevices implements Devices {
   }
 
   async authenticate({ user, password = emptyBytes, isToken }: ConnectAttempt): Promise<Admission> {
-    if (isToken === true && password.length > 0) return this.#admitByToken(bytesToText(password));
+    if (isToken === true && password.length > 0) return this.admitByToken(bytesToText(password));
     const name = findName(user);
     if (name === undefined) return { kind: 'refused', reason: 'not-authorized' };
     const { verdict, proof } = await this.#prove(nameToRef(name), 'password', bytesToText(password));
@@ -341,8 +341,11 @@ export class NodeDevices implements Devices {
     this.#owner.stop();
   }
 
-  async #admitByToken(token: string): Promise<Admission> {
-    const found = await this.#search.findByToken(token).catch((error: unknown) => reportRetry(this.#context, error));
+  /** With `tenant` it finds only the devices of that tenant, and the caller MUST keep the client inside it. */
+  async admitByToken(token: string, tenant?: string): Promise<Admission> {
+    const found = await this.#search
+      .findByToken(token, tenant)
+      .catch((error: unknown) => reportRetry(this.#context, error));
     if (found === undefined) return { kind: 'refused', reason: 'unavailable' };
     const [device, other] = found;
     if (device === undefined) return { kind: 'refused', reason: 'bad-credentials' };

@@ -1,6 +1,6 @@
 import { bytesToBase64 } from '../../../core/base64.js';
 import type { Secrets } from '../../../core/secrets.js';
-import { findTenant } from '../../../core/tenant-names.js';
+import { findTenant, toLoginName } from '../../../core/tenant-names.js';
 import { textToBytes } from '../../../core/text.js';
 import { listOld } from '../machine/secret-notes.js';
 import { nameToRef } from './device-name.js';
@@ -34,9 +34,12 @@ export function childKey(parent: string, id: string): string {
   return JSON.stringify([parent, id]);
 }
 
-/** The key of a token. It is a hash, so that no token travels or stays in memory. */
-export function tokenKey(secrets: Secrets, token: string): string {
-  return bytesToBase64(secrets.hmac(textToBytes(tokenSecret), textToBytes(token)));
+/**
+ * The key of a token. It is a hash, so that no token travels or stays in memory. Each tenant has keys of its own, so that its tokens cannot
+ * show or lock out those of others.
+ */
+export function tokenKey(secrets: Secrets, token: string, tenant: string | undefined): string {
+  return bytesToBase64(secrets.hmac(textToBytes(toLoginName(tenant, tokenSecret)), textToBytes(token)));
 }
 
 /** Finds the records of this node by something else than their name. It costs nothing until the first question. */
@@ -126,12 +129,12 @@ export class RecordIndex {
     const parent = entry?.parent ?? claim?.via;
     if (parent !== undefined) keys.set(childKey(parent, nameToRef(name).id), entry?.parent !== undefined);
     if (entry?.secrets === undefined || !secretNamesOf(entry.secrets).includes(tokenSecret)) return keys;
-    // The devices of a tenant cannot log in by a token, and must not lock out another device that has the same one.
-    if (findTenant(name) !== undefined) return keys;
     try {
       const { secrets = {} } = openEntry(this.#context.dataKeys, name, entry);
       const old = listOld(secrets, tokenSecret, this.#context.clock.wallMs()).map(({ secret }) => secret);
-      for (const token of [secrets[tokenSecret] ?? [], old].flat()) keys.set(tokenKey(this.#secrets, token), true);
+      for (const token of [secrets[tokenSecret] ?? [], old].flat()) {
+        keys.set(tokenKey(this.#secrets, token, findTenant(name)), true);
+      }
     } catch (error) {
       // The keys report a missing key themselves, and the other records must still be found.
       this.#context.logger.debug('the token of a device cannot be decrypted', { device: name, error });

@@ -114,9 +114,6 @@ export class Provisioner {
     const owner = `provisioning of ${nameToRef(name).product}`;
     const entry = { user: name, from: remoteToHost(remote), action: 'devices/provision', subject: name };
     try {
-      if (secretName === tokenSecret && findTenant(name) !== undefined) {
-        throw new ClusterError('invalid-value', 'the device of a tenant cannot log in by a token: ask for a password');
-      }
       const isUnknown = (await this.#check(claim)) === 'unknown';
       if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
       const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);

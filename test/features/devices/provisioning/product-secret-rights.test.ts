@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
-import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
-import { basic, knock, openSite, product, productSecret, secretIn } from './provisioning-site.js';
+import { join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
+import { basic, openSite, product, productSecret, secretIn } from './provisioning-site.js';
 
 const stranger = `p/new:${productSecret}`;
 
@@ -80,13 +80,5 @@ describe('a client with only the secret of a product', function suite() {
       secretIn(await request(site, 'POST /api/v1/provision', JSON.stringify(body)));
       assert.deepEqual((await site.settle(site.node('a').devices.get(`${name}/d`))).secretNames, ['accessToken']);
     }
-  });
-
-  it('gets no token for the device of a tenant, which could not log in with it', async () => {
-    const site = await openSite();
-    await site.deploy(`${acme}\n---\n${product('q')}\ntenant: acme`);
-    await startBrokers(site, { logins: [{ kind: 'devices' }, { kind: 'device-tokens' }] });
-    const client = await knock(site, 'tenant--acme.q/d');
-    assert.match((await client.say('q/d/ask/provision', { token: true })).join(), /invalid-value.*ask for a password/);
   });
 });
