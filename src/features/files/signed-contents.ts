@@ -24,6 +24,12 @@ export interface SignedContentsParts {
   readonly secrets: Secrets;
 }
 
+/** Where the parts of a content come from. `check` runs before each read, also from the cache. */
+interface PartSource {
+  readonly check?: (isNextPart: boolean) => Promise<void>;
+  readonly load: (index: number) => Promise<Uint8Array>;
+}
+
 /** 16 MiB, so that a fleet reads the disk once for a usual firmware. */
 const cachedPartsMax = 64;
 const cachedSealsMax = 5000;
@@ -37,6 +43,8 @@ export class SignedContents {
   readonly #parts: SignedContentsParts;
   readonly #seals = new BoundedMap<string, Promise<Seal>>(cachedSealsMax);
   readonly #cached = new BoundedMap<string, Promise<Uint8Array>>(cachedPartsMax);
+  /** For each large content, the reader that has asked last. */
+  readonly #lastReaders = new BoundedMap<string, OpenContent>(cachedPartsMax);
   readonly #lanes = new Lanes(laneCount);
 
   constructor(parts: SignedContentsParts) {
@@ -57,17 +65,37 @@ export class SignedContents {
       return found;
     });
     checkTicket(secrets, ticket, seal.key, clock.wallMs());
-    let lastIndex: number | undefined;
+    return this.#read(ticket.content, seal, {
+      async check(isNextPart) {
+        // The cache outlives a removed file.
+        if (isNextPart) await streams.forgetRemoved(stream.name);
+        if (!stream.isKnown) throw noContent();
+      },
+      load: (index) => this.#lanes.run(ticket.content, () => stream.readPart(index).catch(hideStream)),
+    });
+  }
+
+  /**
+   * A lone reader of a content that is larger than the cache leaves no parts there. They would push out all others and be gone before their
+   * next use, and the collector would free them only after several times the size of the cache.
+   */
+  #read(content: string, seal: Seal, { check, load }: PartSource): OpenContent {
+    const isLarge = seal.size > cachedPartsMax * partBytes;
+    let [lastIndex, isAlone] = [-1, true];
     const readPart = async (index: number): Promise<Uint8Array> => {
-      // The cache outlives a removed file.
-      if (index !== (lastIndex ?? index)) await streams.forgetRemoved(stream.name);
+      const isNextPart = lastIndex >= 0 && index !== lastIndex;
+      if (isLarge) {
+        isAlone &&= lastIndex < 0 || this.#lastReaders.get(content) === opened;
+        this.#lastReaders.set(content, opened);
+        if (isNextPart && isAlone) this.#cached.delete(`${content} ${lastIndex}`);
+        isAlone ||= isNextPart;
+      }
       lastIndex = index;
-      if (!stream.isKnown) throw noContent();
-      return remember(this.#cached, `${ticket.content} ${index}`, () =>
-        this.#lanes.run(ticket.content, () => stream.readPart(index).catch(hideStream)),
-      );
+      await check?.(isNextPart);
+      return remember(this.#cached, `${content} ${index}`, () => load(index));
     };
-    return { ...seal, readPart };
+    const opened = { ...seal, readPart };
+    return opened;
   }
 
   /** All nodes of an edge ask the same node for one content, so it crosses the link once. */
@@ -77,9 +105,8 @@ export class SignedContents {
     const node = nodes[findRendezvous(content, nodes)];
     if (node === undefined) throw noContent();
     const [client, options] = [rpc.client(hubCopiesContract), { node, timeoutMs: edgeCallMs }];
-    const readPart = (index: number): Promise<Uint8Array> =>
-      remember(this.#cached, `${content} ${index}`, () => client.part({ content, index }, options));
-    return { ...(await client.open(question, options)), readPart };
+    const seal = await client.open(question, options);
+    return this.#read(content, seal, { load: (index) => client.part({ content, index }, options) });
   }
 }
 

@@ -96,6 +96,16 @@ describe('the port for files', function suite() {
     assert.ok(textOf(client).length < bytes.length);
   });
 
+  it('keeps the parts of a firmware while a larger file passes @slow', async () => {
+    await sim.settle(sim.node('a').files.put('large', makeBytes(17 * mebibyte, 2)));
+    const large = await sim.settle(sim.node('a').files.sign('large'));
+    await fetchInSim(sim, 'device', url);
+    assert.equal((await fetchInSim(sim, 'device', large.url ?? '')).body.length, 17 * mebibyte);
+    // Only the cache can have the firmware now.
+    sim.network.faults.partition(['a'], ['front', 'device']);
+    assert.equal(hashOf((await fetchInSim(sim, 'device', url)).body), hashOf(bytes));
+  });
+
   it('keeps to its limits of downloads, and spreads those that wait for one part over many turns @slow', async () => {
     const { contents } = await hostOf(sim.node('front')).use(filesRef);
     const open = contents.open.bind(contents);
