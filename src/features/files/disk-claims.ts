@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/clock.js';
-import type { DiskRoom } from '../../io/storage/disk-watch.js';
+import { type DiskRoom, roomForFiles } from '../../io/storage/disk-watch.js';
 import type { RoomWish } from './wires.js';
 
 /** A claim ends by itself after this time, because its writer may have died. */
@@ -29,15 +29,10 @@ export class DiskClaims {
     const room = await this.#readRoom?.();
     // A full disk refuses each write itself, and only that moves its streams to nodes with room.
     if (room === undefined || room.untilFullBytes < 0) return 0;
-    return Math.max(0, neededBytes - spareBytesOf(room));
+    return Math.max(0, neededBytes - roomForFiles(room));
   }
 
   async release(id: string): Promise<void> {
     this.#claims.delete(id);
   }
-}
-
-/** Other streams drop records on a `short` disk. Files end as far before that level as `full` is behind it: at 8 %, or 1.75 GiB. */
-function spareBytesOf({ untilShortBytes, untilFullBytes }: DiskRoom): number {
-  return untilShortBytes - (untilFullBytes - untilShortBytes);
 }

@@ -66,6 +66,11 @@ export class DiskWatch {
   }
 }
 
+/** Other streams drop records on a `short` disk. Files end as far before that level as `full` is behind it: at 8 %, or 1.75 GiB. */
+export function roomForFiles({ untilShortBytes, untilFullBytes }: DiskRoom): number {
+  return untilShortBytes - (untilFullBytes - untilShortBytes);
+}
+
 /** Shares suit small disks, and fixed amounts large ones: 2 % of 4 TB are no shortage. */
 function roomOf({ freeBytes, totalBytes }: DiskSpace): DiskRoom {
   return {

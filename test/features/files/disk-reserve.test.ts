@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/core/errors.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
-import { inPieces, makeBytes, mebibyte } from './file-fixture.js';
+import { hashAll, hashOf, inPieces, makeBytes, mebibyte } from './file-fixture.js';
 
 const three = ['a', 'b', 'c'];
+const voters = three.map((name) => `${name}:7700`);
 const diskBytes = 12 * mebibyte;
 const huge = makeBytes(diskBytes + mebibyte);
 let sim: SimCluster;
@@ -69,6 +71,23 @@ describe('the reserve that files leave on the disks', function suite() {
     const codes = (await ending).map((result) => readField(readField(result, 'reason'), 'code'));
     assert.deepEqual(new Set(codes), new Set(['disk-full']));
     await checkRecovered();
+  });
+
+  it('holds for the copy that replaces a lost one, which is made when there is room @slow', async () => {
+    sim = new SimCluster(1, three);
+    await sim.settle(Promise.all(three.map((name) => sim.start(name, { data: '/data', registry: { voters } }))));
+    await sim.pass(3000);
+    await sim.settle(sim.node('a').files.put('huge', huge));
+    const hasFile = (name: string): boolean => sim.disk(name).names.usedBytes > huge.length;
+    const [lost = '', kept = '', spare = ''] = three.toSorted((left, right) => +hasFile(right) - +hasFile(left));
+    sim.disk(spare).faults.totalBytes = diskBytes;
+    sim.kill(lost, 'reset');
+    assert.equal(await getsShort(sleep(sim.node(kept).parts.clock, 120_000)), false);
+    assert.ok(sim.disk(spare).names.usedBytes > diskBytes / 2, 'the copy has begun');
+    await sim.settle(sim.node(spare).registry.put('/after', 'works'));
+    assert.equal(await sim.settle(hashAll(sim.node(spare).files.get('huge'))), hashOf(huge));
+    sim.disk(spare).faults.totalBytes = 10 * diskBytes;
+    await sim.until(() => hasFile(spare), 200_000);
   });
 
   it('lets an upload go on without a holder that does not answer @slow', async () => {

@@ -1,3 +1,4 @@
+import { isFileStream } from '../../../cluster/access/system-names.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import {
@@ -8,6 +9,7 @@ import {
   type TermHistory,
 } from '../machine/term-history.js';
 import { toNextId } from '../machine/removal-history.js';
+import { roomForFiles } from '../../../io/storage/disk-watch.js';
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
@@ -171,7 +173,7 @@ export class HeldStream {
   /** Comes after an update. Returns true if this node is a complete copy now. */
   noteIfComplete(): boolean {
     const last = this.#row.terms.at(-1);
-    const isComplete = copiesOfTerm(last).includes(this.#parts.self) && (last?.first ?? 0) <= this.log.next;
+    const isComplete = this.#isCopy() && (last?.first ?? 0) <= this.log.next;
     this.isProven ||= isComplete;
     if (isComplete) this.hasLostEnd = false;
     return isComplete;
@@ -299,6 +301,7 @@ export class HeldStream {
     const { stream, definition } = this.#row;
     // First, because a full disk refuses the rest until it has deleted these records.
     this.#homeFirst = first;
+    await this.#checkReserve(batches);
     // Terms are safe before their records come, or these would count as records of the term before.
     if (terms !== undefined && isFirst) {
       await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [
@@ -332,6 +335,24 @@ export class HeldStream {
     await logs.remove(logName(stream));
     store.write([...listStateDeletions(store, stream), { table: heldTable, key: stream }]);
     await store.stored();
+  }
+
+  /** True if the last term counts on this node. */
+  #isCopy(): boolean {
+    return copiesOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
+  }
+
+  /** An upload asks its holders for room, but nobody has asked a node that gets the file later. A file deletes no records to make room. */
+  async #checkReserve(batches: CopyUpdate['batches']): Promise<void> {
+    if (!isFileStream(this.#row.stream) || this.#isCopy()) return;
+    const { readRoom, self } = this.#parts;
+    const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
+    const room = bytes === 0 ? undefined : await readRoom?.();
+    if (room === undefined || roomForFiles(room) >= bytes) return;
+    throw new ClusterError(
+      'disk-full',
+      `the disk of node ${self} has no room for a copy, because files leave a reserve`,
+    );
   }
 
   /** A copy deletes only what its home has deleted. With less, it would lose the rest for all readers when it takes over. */
