@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { drawLabel, Programs } from '../integration/process-fixture.js';
+
+describe('the example for Fastify @slow', function fastify() {
+  this.timeout(180_000);
+  let programs: Programs;
+  before(() => void (programs = new Programs()));
+  after(() => programs.stop());
+
+  it('calls a service, publishes an event, shows the metrics, and ends in order at SIGTERM', async () => {
+    const app = programs.runFile('app', ['examples/fastify/main.ts'], { PORT: '0', CLUSTER_LABEL: drawLabel() });
+    const [, url = ''] = await app.until(/^listening at (\S+)\n/m, 0, 120_000);
+
+    assert.deepEqual(await (await fetch(`${url}/prices/tea`)).json(), { cents: 350 });
+    const unknown = await fetch(`${url}/prices/jam`);
+    assert.deepEqual([unknown.status, await unknown.json()], [404, { error: 'not-found' }]);
+
+    assert.equal((await fetch(`${url}/orders/tea`, { method: 'POST' })).status, 204);
+    await app.until(/^ordered: tea$/m);
+    assert.match(await (await fetch(`${url}/metrics`)).text(), /^scalebus_rpc_calls_total [1-9]/m);
+
+    app.kill('SIGTERM');
+    assert.equal(await app.exit(), 0);
+    assert.equal(app.errors, '');
+  });
+});
