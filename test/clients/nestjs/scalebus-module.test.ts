@@ -58,6 +58,15 @@ describe('the NestJS module', () => {
     assert.equal(node.state, 'stopped');
   });
 
+  it('starts the handlers after all hooks onModuleInit', async () => {
+    const { bus } = cluster.node('app');
+    const receivers: number[] = [];
+    const probe = (): void => void receivers.push(bus.publish('/device/b1/online', {}).local);
+    await start(Handlers, { provide: 'probe', useValue: { onModuleInit: () => Promise.resolve().then(probe) } });
+    probe();
+    assert.deepEqual(receivers, [0, 1]);
+  });
+
   for (const scope of [Scope.REQUEST, Scope.TRANSIENT]) {
     it(`refuses a handler with the scope ${Scope[scope]}`, async () => {
       await assert.rejects(start({ provide: Handlers, useClass: Handlers, scope }), /Handlers .* default scope/);

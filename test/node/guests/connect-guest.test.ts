@@ -95,6 +95,25 @@ describe('a guest', () => {
     assert.equal(n2.bus.publish('/from/n2', 3).nodes, 0);
   });
 
+  it('loses the oldest events when more than 4096 wait for it', async () => {
+    const { cluster, guest, n1 } = await makeWorld();
+    const values: unknown[] = [];
+    const listening = (async () => {
+      for await (const { value } of guest.subscribe(['/a'])) {
+        values.push(value);
+        if (value === 5999) break;
+      }
+    })();
+    await cluster.pass(500);
+    for (let value = 0; value < 6000; value += 1) n1.bus.publish('/a', value);
+    await cluster.settle(listening);
+    assert.ok(values.length < 6000);
+    assert.deepEqual(
+      values.slice(-4096),
+      Array.from({ length: 4096 }, (_, index) => 6000 - 4096 + index),
+    );
+  });
+
   it('leaves no subscription behind when its link ends', async () => {
     const { cluster, guest, n1 } = await makeWorld();
     const listening = assertEnds(guest.subscribe(['/a']));
