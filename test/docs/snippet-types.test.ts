@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { findAllBlocks, findDocuments } from './snippets.js';
+import { type Block, findAllBlocks, findDocuments } from './snippets.js';
 
 const blocks = findDocuments().flatMap(findAllBlocks);
 const snippets = blocks.filter(({ info }) => /^ts\b/.test(info));
@@ -21,7 +21,11 @@ describe('the blocks of the documents', () => {
 
   it('compile in a strict project, where a mistake would not @slow', async function compile() {
     this.timeout(120_000);
-    const mistake = { place: 'a mistake', text: "import { createNode } from 'scalebus';\ncreateNode({ nmae: 'x' });" };
+    const mistake = {
+      place: 'a mistake',
+      name: undefined,
+      text: "import { createNode } from 'scalebus';\ncreateNode({ nmae: 'x' });",
+    };
     const faults = await faultsOf([...snippets, mistake]);
     assert.deepEqual(
       faults.filter((fault) => !fault.startsWith('a mistake')),
@@ -32,12 +36,14 @@ describe('the blocks of the documents', () => {
 });
 
 /** Faults of texts as files of one project that has the package installed. */
-async function faultsOf(texts: readonly { readonly place: string; readonly text: string }[]): Promise<string[]> {
+async function faultsOf(texts: readonly Omit<Block, 'info'>[]): Promise<string[]> {
   const { API } = await import('typescript-native/sync');
   const compiler = new API();
   const folder = resolve(mkdtempSync('test/programs-'));
   try {
     for (const [index, { text }] of texts.entries()) writeFileSync(join(folder, `${index}.ts`), text);
+    // The files of a tutorial import each other by their names.
+    for (const { name, text } of texts) if (name?.endsWith('.mts') === true) writeFileSync(join(folder, name), text);
     // Libraries that examples name and that this project does not have.
     writeFileSync(join(folder, 'guests.d.ts'), "declare module 'prom-client';");
     const config = {

@@ -1,0 +1,12 @@
+import { createNode } from 'scalebus';
+import { order } from './contracts.mjs';
+
+const node = createNode({ name: 'billing' });
+await node.start();
+process.once('SIGINT', () => void node.stop());
+
+const orders = await node.streams.open('orders');
+orders.consumer('billing').handle(({ topic, value }) => {
+  const { item, count } = order.parse(value);
+  console.log(`invoice for ${topic}: ${count} ${item}`);
+});
