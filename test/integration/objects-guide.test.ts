@@ -4,12 +4,12 @@ import { stripVTControlCharacters } from 'node:util';
 import { createProgram } from '../../src/cli/commands.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { lineToPattern } from '../docs/run-snippets.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { eventually, Programs } from './process-fixture.js';
 
-const [code = '', first = '', printed = '', second = ''] = findAllBlocks('docs/guide/objects.md').map(
-  ({ text }) => text,
+const [code = '', first = '', printed = '', second = ''] = ['orders', 'pay', 'paid', 'pay-again'].map((name) =>
+  readNamedBlock('docs/guide/objects.md', name),
 );
 
 /** Runs the commands at one node, and returns what they print. */

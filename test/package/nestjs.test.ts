@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
-const blocks = findAllBlocks('docs/guide/nestjs.md');
-const programs = blocks.filter(({ info }) => info === 'ts check');
-const outputs = blocks.filter(({ info }) => info === 'text');
+const page = 'docs/guide/nestjs.md';
+const examples = ['module', 'transport'];
 const compiler = 'npx tsc --ignoreConfig --strict --skipLibCheck --target es2022 --types node';
 const decorators = '--experimentalDecorators --emitDecoratorMetadata';
 
@@ -28,15 +27,15 @@ describe('the NestJS guide', function nestGuide() {
     it(`runs with NestJS ${version} as .${extension}`, async () => {
       const packages = ['common', 'core', 'microservices'].map((name) => `@nestjs/${name}@${version}`);
       await folder.type(`npm install --legacy-peer-deps ${packages.join(' ')}`);
-      assert.equal(programs.length, 2);
-      for (const [index, { text }] of programs.entries()) {
+      for (const name of examples) {
+        const text = readNamedBlock(page, name);
         // The nodes must not join other nodes of this machine.
-        folder.write(`${index}.${extension}`, text.replace('({ name:', '({ port: 0, seeds: [], name:'));
+        folder.write(`${name}.${extension}`, text.replace('({ name:', '({ port: 0, seeds: [], name:'));
       }
       await folder.type(`${compiler} ${decorators} --module node16 *.${extension}`);
-      for (const [index, { text }] of outputs.entries()) {
-        const printed = await folder.type(`node ${index}.${extension.replace('ts', 'js')}`);
-        assert.ok(printed.includes(text), printed);
+      for (const name of examples) {
+        const printed = await folder.type(`node ${name}.${extension.replace('ts', 'js')}`);
+        assert.ok(printed.includes(readNamedBlock(page, `${name}-output`)), printed);
       }
     });
   }

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
 import { installedFolder, installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
-const guide = readFileSync(join(rootFolder, 'docs/guide/getting-started.md'), 'utf8');
 const tools = join(rootFolder, 'node_modules/.bin');
 
 /** A node that gets its own event, takes devices and runs a rule: the parts that are loaded only when they are used. */
@@ -122,7 +122,7 @@ describe('the package in a project', function projects() {
   });
 
   it('runs from one file that esbuild wrote, with the options of the guide', async () => {
-    const commands = [...guide.matchAll(/^npx esbuild .*$/gm)].map(([line]) => line.replaceAll(/ +#.*/g, ''));
+    const commands = readNamedBlock('docs/guide/getting-started.md', 'esbuild').split('\n');
     assert.equal(commands.length, 2);
     folder.write('main.ts', imports + program(drawLabel()));
     const empty = new UserFolder();

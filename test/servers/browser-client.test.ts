@@ -1,13 +1,13 @@
 import { deepEqual, ok } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { chromium } from 'playwright-core';
 import { createConsole, createNode } from '../../src/index.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { skipWithout } from './needs.js';
 
 describe('scalebus/browser in Chromium', () => {
@@ -23,7 +23,7 @@ describe('scalebus/browser in Chromium', () => {
     });
     const script = outputFiles[0]?.text ?? '';
     ok(gzipSync(script).length < 8000);
-    let html = /<!doctype html>.*?<\/script>/s.exec(readFileSync('docs/guide/clients.md', 'utf8'))?.[0] ?? '';
+    let html = readNamedBlock('docs/guide/clients.md', 'page');
     const site = createServer(({ url }, response) => {
       response
         .setHeader('content-type', url === '/' ? 'text/html' : 'text/javascript')

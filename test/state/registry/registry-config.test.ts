@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readRegistryConfig, type RegistryOptions } from 'scalebus';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 
 async function read(content: string | Uint8Array): Promise<RegistryOptions> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));
@@ -16,10 +16,10 @@ async function read(content: string | Uint8Array): Promise<RegistryOptions> {
 }
 
 describe('the registry block of an application.yaml', () => {
-  it('is read as the guide shows it', async () => {
-    const blocks = findAllBlocks('docs/guide/your-zookeeper.md').filter(({ info }) => info === 'yaml');
-    const types = await Promise.all(blocks.map(async ({ text }) => (await read(text)).type));
-    assert.deepEqual(types, ['zookeeper', 'etcd', 'mysql', 'postgresql']);
+  it('is read as the reference shows it', async () => {
+    for (const type of ['zookeeper', 'etcd', 'mysql', 'postgresql']) {
+      assert.equal((await read(readNamedBlock('docs/reference/registry-servers.md', type))).type, type);
+    }
   });
 
   it('keeps a password as it was typed', async () => {

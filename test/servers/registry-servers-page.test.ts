@@ -5,14 +5,13 @@ import { join } from 'node:path';
 import { createNode, readRegistryConfig } from 'scalebus';
 import { quickJava } from '../../bench/harness/java-flags.js';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, type Program, Programs } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 
-const blocks = findAllBlocks('docs/guide/your-zookeeper.md');
-const textsOf = (kind: string): string[] => blocks.filter(({ info }) => info === kind).map(({ text }) => text);
+const page = 'docs/reference/registry-servers.md';
 
-describe('the guide "Use your ZooKeeper"', () => {
+describe('the page about the registry in other servers', () => {
   it('works as typed, and the keys move on to MariaDB and to a voter', async function guide() {
     this.timeout(180_000);
     const missing = findMissingStore('zookeeper') ?? findMissingStore('mysql');
@@ -42,13 +41,13 @@ describe('the guide "Use your ZooKeeper"', () => {
         ['mysql', 'new.yaml'],
       ] as const) {
         servers.push(...(await startStore(store, 1, quickJava)));
-        const text = textsOf('yaml').find((block) => block.includes(`type: ${store}`)) ?? '';
+        const text = readNamedBlock(page, store);
         writeFileSync(join(folder, name), text.replace(/2181|3306/, String(servers.at(-1)?.port)));
         await untilReady(join(folder, name));
       }
-      const [node, put, get, copy] = textsOf('sh').flatMap((text) => text.trim().split('\n'));
+      const [node, put, get] = readNamedBlock(page, 'use').split('\n');
       await type(node).until(/^node /m);
-      const copying = type(copy);
+      const copying = type(readNamedBlock(page, 'copy'));
       await copying.until(/keys are equal/);
       await outputOf(type(put));
       assert.equal(await outputOf(type(get)), 'hello\n');
