@@ -1,9 +1,10 @@
 import { deepEqual, match } from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { KeptTerminal } from './cli-fixture.js';
 
 describe('scalebus protocol and product', () => {
@@ -19,14 +20,13 @@ describe('scalebus protocol and product', () => {
     const terminal = new KeptTerminal();
     return [await createProgram(terminal).run(args), [...terminal.lines, ...terminal.notes].join('\n')] as const;
   };
-  const block = (page: string, kind: string) =>
-    new RegExp(`\`\`\`${kind}\n(.*?)\n\`\`\``, 's').exec(readFileSync(`docs/reference/${page}.md`, 'utf8'))?.[1] ?? '';
+  const block = (page: string, name: string) => readNamedBlock(`docs/reference/${page}.md`, name);
 
   it('prints what the reference shows', async () => {
     const args = ['--topic', 'meters/m1/data', '--hex', '08 fd 01', '--command', 'relay', '--input', 'false'];
-    deepEqual(await run('protocol', 'try', save('meter.yaml', block('profiles', 'yaml')), ...args), [
+    deepEqual(await run('protocol', 'try', save('meter.yaml', block('profiles', 'profile')), ...args), [
       0,
-      block('profiles', 'text'),
+      block('profiles', 'tried'),
     ]);
   });
 
@@ -54,7 +54,10 @@ describe('scalebus protocol and product', () => {
       0,
       '{"kind":"online","device":"shelly/s"}',
     ]);
-    const product = save('again.yaml', (await run('product', 'show', save('boiler.yaml', block('models', 'yaml'))))[1]);
+    const product = save(
+      'again.yaml',
+      (await run('product', 'show', save('boiler.yaml', block('models', 'product'))))[1],
+    );
     const args = ['--topic', 'boiler/b1/report', '--text', '{"temperature":900}', '--product', product];
     match((await run('protocol', 'try', 'json', ...args)).join(), /^1,.*\ninvalid temperature is 900/);
   });

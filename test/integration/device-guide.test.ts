@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, type Program, Programs, rootFolder } from './process-fixture.js';
 
+const readBlock = (name: string): string => readNamedBlock('docs/guide/devices.md', name);
+const readLines = (name: string): string[] => readBlock(name).split('\n');
+
 /** Does what the guide says, in its order: every command line, the device, the rule, and what they print. */
-describe('the guide from a device to a rule, word for word', function guide() {
+describe('the guide to connecting devices, word for word', function guide() {
   this.timeout(120_000);
-  const blocks = findAllBlocks('docs/guide/device-to-rule.md');
   const env: Record<string, string> = { SCALEBUS_LABEL: drawLabel() };
   const folder = mkdtempSync(join(rootFolder, 'test', 'programs-'));
   const programs = new Programs();
-  const commands = new Set(blocks.filter(({ info }) => info === 'sh').flatMap(({ text }) => text.split('\n')));
+  const commands = new Set(['start', 'look', 'wrong-command', 'run-rule'].flatMap(readLines));
 
   after(async () => {
     await programs.stop();
@@ -19,24 +21,29 @@ describe('the guide from a device to a rule, word for word', function guide() {
   });
 
   it('shows an alarm, an answer and a fan that is on', async () => {
-    const gateway = run('npx scalebus node --name gateway --mqtt 127.0.0.1:1883', '127.0.0.1:0');
+    writeFileSync(join(folder, 'boiler.yaml'), readBlock('product'));
+    const gateway = run(readBlock('start'), '127.0.0.1:0');
     const [, node = ''] = await gateway.until(/^node gateway (\S+)$/m);
     const [, address = ''] = await gateway.until(/^mqtt (\S+)$/m);
     Object.assign(env, { SCALEBUS_NODE: node, SCALEBUS_SEEDS: node });
-    const code = blocks.find(({ text }) => text.includes('const boiler'))?.text ?? '';
+    const code = readBlock('device');
     // Faster than in the guide.
     const boiler = programs.run('boiler', code.replace('127.0.0.1:1883', address).replace(', 1000)', ', 100)'));
-    const [first = '', second = ''] = outputs(0);
+    const [first = '', second = ''] = readLines('seen');
     const reports = run("npx scalebus sub '/device/**' --count 2");
     assert.equal(await reports.exit(), 0, reports.errors);
     assert.match(reports.out, toPattern(second));
     const request = run(`npx scalebus request /device/boiler/b1/command/fan '{"on":false}'`);
     assert.equal(await request.exit(), 0, request.errors);
     assert.match(request.out, toPattern(first));
+    const wrong = run(readBlock('wrong-command'));
+    assert.notEqual(await wrong.exit(), 0);
+    assert.match(wrong.errors, /maybe/);
     const watch = run("npx scalebus sub '/alarm/*' '/answer/*'");
-    writeFileSync(join(folder, 'cool.yaml'), blocks.find(({ info }) => info === 'yaml')?.text ?? '');
+    writeFileSync(join(folder, 'cool.yaml'), readBlock('rule'));
     run('npx scalebus node --name rules --rule cool.yaml');
-    for (const line of outputs(1)) await watch.until(toPattern(line.replace(/"temperature":\d+/, '"temperature":...')));
+    for (const line of readLines('alarms'))
+      await watch.until(toPattern(line.replace(/"temperature":\d+/, '"temperature":...')));
     await boiler.until(/^fan on$/m);
     assert.equal(gateway.errors, '');
   });
@@ -47,13 +54,9 @@ describe('the guide from a device to a rule, word for word', function guide() {
     const words = Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
     const args = words.slice(2).map((word) => {
       if (word === '127.0.0.1:1883') return mqtt ?? word;
-      return word === 'cool.yaml' ? join(folder, word) : word;
+      return word.endsWith('.yaml') ? join(folder, word) : word;
     });
     return programs.runCommand(line, args, env);
-  }
-
-  function outputs(index: number): string[] {
-    return blocks.filter(({ info }) => info === 'text')[index]?.text.split('\n') ?? [];
   }
 });
 

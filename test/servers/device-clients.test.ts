@@ -6,15 +6,15 @@ import { until } from '../../bench/harness/clock.js';
 import { freePort } from '../../bench/harness/ports.js';
 import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, createNode, startListener } from '../../src/index.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { rootFolder } from '../integration/process-fixture.js';
 import { replyTo } from '../features/devices/network/listeners/site.js';
 import { skipWithout } from './needs.js';
 import { ShellJobs } from './shell-jobs.js';
 
 const guideLines = (program: string, address: string): string[] =>
-  findAllBlocks('docs/guide/devices.md')
-    .flatMap(({ text }) => text.split('\n'))
+  ['http', 'coap', 'dtls']
+    .flatMap((name) => readNamedBlock('docs/reference/other-protocols.md', name).split('\n'))
     .filter((line) => line.startsWith(`${program} `))
     .map((line) => line.replace(/127\.0\.0\.1:\d+/, address).replace('coap-client ', 'coap-client-notls '));
 

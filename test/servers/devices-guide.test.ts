@@ -3,20 +3,33 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../../bench/harness/clock.js';
 import { freePort } from '../../bench/harness/ports.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 import { ShellJobs } from './shell-jobs.js';
 import { builtCommand } from '../integration/built-package.js';
 
+/** The blocks in the order in which a reader types them, saves them under their names, or sees them printed. */
+const steps = [
+  ['type', 'code-key'],
+  ['type', 'start'],
+  ['save', 'lines.yaml'],
+  ['type', 'send-line'],
+  ['see', 'line-seen'],
+  ['save', 'meter.mjs'],
+  ['type', 'try'],
+  ['see', 'tried'],
+  ['save', 'meters.csv'],
+  ['save', 'meters.yaml'],
+  ['type', 'play-meter'],
+  ['see', 'meter-seen'],
+  ['type', 'command'],
+  ['see', 'received'],
+] as const;
+
 /** Runs the TCP sections as they stand. Only the ports differ. */
-describe('the guide to devices, word for word', function guide() {
+describe('the page on devices with other protocols, word for word', function guide() {
   this.timeout(180_000);
-  const all = findAllBlocks('docs/guide/devices.md');
-  const blocks = all.slice(
-    0,
-    all.findIndex(({ info }) => info.startsWith('ts')),
-  );
   let folder: string;
   let shell: ShellJobs;
 
@@ -34,13 +47,12 @@ describe('the guide to devices, word for word', function guide() {
   it('leads from a captured frame to a command', async function test() {
     skipWithout(this, ['which', 'nc']);
     const ports = [await freePort(), await freePort()];
-    const files = ['lines.yaml', 'meter.mjs', 'meters.csv', 'meters.yaml'];
-    for (const { info, text: given } of blocks) {
+    for (const [action, name] of steps) {
+      const given = readNamedBlock('docs/reference/other-protocols.md', name);
       const text = given.replaceAll(/\b700([01])\b/g, (_, index) => String(ports[Number(index)]));
-      if (info === 'sh') for (const line of text.split('\n')) await type(line);
-      else if (info !== 'text' || text.startsWith('product,')) {
-        writeFileSync(join(folder, files.shift() ?? ''), `${text}\n`);
-      } else for (const part of text.split(/\.\.\.|\n/)) await printed(part);
+      if (action === 'type') for (const line of text.split('\n')) await type(line);
+      else if (action === 'save') writeFileSync(join(folder, name), `${text}\n`);
+      else for (const part of text.split(/\.\.\.|\n/)) await printed(part);
     }
     assert.equal(
       readFileSync(join(folder, 'meter.mjs'), 'utf8'),

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../../bench/harness/ports.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { buildTimeoutMs, builtCommand } from '../integration/built-package.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
@@ -14,8 +14,9 @@ import { ShellJobs } from './shell-jobs.js';
 
 /** Debian installs Paho for its own Python. */
 const python = '/usr/bin/python3';
-const blocks = findAllBlocks('docs/guide/write-a-device.md').map(({ text }) => text);
-const [device = '', product = '', config = '', rollout = '', starting = '', using = ''] = blocks;
+const readBlock = (name: string): string => readNamedBlock('docs/guide/write-a-device.md', name);
+const [device, product, config] = [readBlock('device'), readBlock('product'), readBlock('config')];
+const [rollout, starting, using] = [readBlock('rollout'), readBlock('start'), readBlock('use')];
 const firmware = randomBytes(300_000);
 
 /** Runs the page as it stands. Only the ports differ. */

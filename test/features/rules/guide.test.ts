@@ -11,19 +11,19 @@ import { resolveMqttOptions } from '../../../src/features/broker/gateway/mqtt-op
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { faultToText } from '../../../src/features/rules/rule-fault.js';
 import { Simulator } from '../../../src/testing/simulator.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 
-const guide = readFileSync('docs/guide/device-to-rule.md', 'utf8');
+const page = 'docs/guide/devices.md';
+const guide = readFileSync(page, 'utf8');
 
-describe('the guide from a device to a rule', () => {
+describe('the guide to connecting devices', () => {
   it('shows a rule that compiles', () => {
-    const rules = blocks('yaml');
-    assert.equal(rules.length, 1);
-    for (const text of rules) assert.deepEqual(faultsOf(text), []);
+    assert.deepEqual(faultsOf(readNamedBlock(page, 'rule')), []);
   });
 
   it('shows the very line that its rule is refused with', () => {
-    const [rule = ''] = blocks('yaml');
-    const expected = blocks('text').at(-1) ?? '';
+    const rule = readNamedBlock(page, 'rule');
+    const expected = readNamedBlock(page, 'mistake');
     assert.deepEqual(faultsOf(rule.replace('where: value.', 'where: velue.')), [expected.trim()]);
   });
 
@@ -42,17 +42,13 @@ describe('the guide from a device to a rule', () => {
     }
   });
 
-  it('names the limits that hold', () => {
+  it('leads to a reference with the limits that hold', () => {
     const options = resolveMqttOptions({ listen: { host: '127.0.0.1', port: 1883 } });
-    assert.ok(guide.includes(`packet size (${options.packetBytesMax / 1024} KiB`));
-    assert.ok(guide.includes(`CONNECT (${options.connectBytesMax / 1024} KiB)`));
+    const reference = readFileSync('docs/reference/devices.md', 'utf8');
+    assert.ok(reference.includes(`| \`packetMax\` | size | \`${options.packetBytesMax / 1024}KiB\` |`));
+    assert.ok(reference.includes(`| \`connectMax\` | size | \`${options.connectBytesMax / 1024}KiB\` |`));
   });
 });
-
-function blocks(language: string): string[] {
-  const fence = '```';
-  return [...guide.matchAll(new RegExp(`${fence}${language}\n([\\s\\S]*?)${fence}`, 'g'))].map(([, body = '']) => body);
-}
 
 function faultsOf(text: string): string[] {
   const result = compileRules([{ file: 'cool.yaml', text }], new Simulator({ seed: 1 }));

@@ -1,6 +1,5 @@
 import { deepEqual, equal, match, notEqual, rejects } from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
 import {
   type ClusterNode,
@@ -12,6 +11,7 @@ import {
   type MqttBrokerOptions,
 } from '../../../src/index.js';
 import { isJetLinksSignature } from '../../../src/features/broker/logins/jetlinks-login.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { largeBirth } from '../../features/devices/protocols/sparkplug-payloads.js';
 import { eventually } from '../process-fixture.js';
 
@@ -162,7 +162,7 @@ describe('existing devices on a broker', () => {
   });
 
   it('checks values and commands by the product of the reference, while it is applied', async () => {
-    const text = /```yaml\n(.*?)```/s.exec(readFileSync('docs/reference/models.md', 'utf8'))?.[1] ?? '';
+    const text = readNamedBlock('docs/reference/models.md', 'product');
     await rejects(
       node.resources.apply([{ file: 'b.yaml', text: text.replace('150', 'hot') }]),
       /b.yaml:6:58: properties.temperature.max/,

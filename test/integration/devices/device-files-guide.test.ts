@@ -6,13 +6,15 @@ import { tryImport } from '../../../src/features/devices/commands/import-devices
 import type { Work } from '../../../src/host/commands/command.js';
 import type { ClusterNode } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { collect } from '../../features/devices/directory/fleet-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
 
-const blocks = findAllBlocks('docs/guide/device-files.md').map(({ text }) => text);
-const [csv = '', dryRun = '', plan = '', exports = '', table = '', jsonLine = ''] = blocks;
+const readBlock = (name: string): string => readNamedBlock('docs/guide/device-state.md', name);
+const [csv, dryRun, plan] = [readBlock('csv-with-settings'), readBlock('dry-run'), readBlock('plan')];
+const [exports, table] = [readBlock('export'), readBlock('exported')];
+const jsonLine = readNamedBlock('docs/reference/device-directory.md', 'json-line');
 
 describe('import and export of devices', function () {
   this.timeout(120_000);

@@ -2,15 +2,14 @@ import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { createProgram } from '../../../src/cli/commands.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from '../real-brokers.js';
 
-const [, , file = '', directory = '', commands = ''] = findAllBlocks('docs/guide/device-state.md').map(
-  ({ text }) => text,
-);
+const readBlock = (name: string): string => readNamedBlock('docs/guide/device-state.md', name);
+const [file, directory, commands] = [readBlock('csv'), readBlock('directory'), readBlock('commands')];
 
-describe('the guide to devices in a cluster', function () {
+describe('the guide to managing devices', function () {
   this.timeout(240_000);
   const brokers = new RealBrokers();
 

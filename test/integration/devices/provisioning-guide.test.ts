@@ -3,11 +3,11 @@ import { createProgram } from '../../../src/cli/commands.js';
 import { textToBytes } from '../../../src/core/text.js';
 import { productsOf } from '../../../src/features/devices/api/node-products.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { eventually } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
 
-const commands = findAllBlocks('docs/guide/provisioning.md').find(({ text }) => text.includes('device rotate'));
+const commands = readNamedBlock('docs/guide/provisioning.md', 'rotate');
 
 describe('the commands that rotate secrets', function () {
   this.timeout(120_000);
@@ -20,7 +20,7 @@ describe('the commands that rotate secrets', function () {
     await node.devices.put('boiler/b1', { secrets: { password: 'old' } });
     await node.devices.put('boiler/b2', { secrets: { accessToken: 'OLD' } });
     const printed: string[] = [];
-    for (const line of commands?.text.split('\n') ?? []) {
+    for (const line of commands.split('\n')) {
       const terminal = new KeptTerminal();
       const args = [...line.split(' ').slice(1), '--node', node.address, '--timeout', '60000'];
       assert.equal(await createProgram(terminal).run(args), 0, terminal.notes.join('\n'));

@@ -16,12 +16,13 @@ import {
 } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { lineToPattern } from '../../docs/run-snippets.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { builtCommand, builtEntryUrl } from '../built-package.js';
 import { eventually } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
 
-const [model = '', typed = '', printed = ''] = findAllBlocks('docs/guide/simulate.md').map(({ text }) => text);
+const readBlock = (name: string): string => readNamedBlock('docs/guide/simulate.md', name);
+const [model, typed, printed] = [readBlock('product'), readBlock('run'), readBlock('summary')];
 const file = randomBytes(100_000);
 const sha256 = createHash('sha256').update(file).digest('hex');
 const order = { id: 'o1', title: 'f', version: '2.0', size: file.length, sha256, ticket: 't' };

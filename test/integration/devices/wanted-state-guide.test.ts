@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { createProgram } from '../../../src/cli/commands.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { RealBrokers } from '../real-brokers.js';
 
-const [commands = ''] = findAllBlocks('docs/guide/wanted-state.md').map(({ text }) => text);
+const commands = readNamedBlock('docs/guide/wanted-state.md', 'commands');
 
 describe('the guide to wanted state', function guide() {
   this.timeout(240_000);

@@ -11,7 +11,7 @@ import { filesRef } from '../../../src/features/files/files-ref.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { type ClusterNode, createNode } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { hashAll, hashOf, makeBytes, mebibyte } from '../../features/files/file-fixture.js';
 import { pem } from '../access/site.js';
 import { type Client, Consoles, key } from '../console/console-fixture.js';
@@ -64,7 +64,7 @@ describe('the guide to files', function guide() {
   for (const user of [undefined, 'writer', 'admin@acme']) {
     it(`runs its commands with ${user ?? 'the key of the cluster'}`, async () => {
       const token = user && (await createToken(user));
-      const block = findAllBlocks('docs/guide/files.md').find(({ text }) => text.includes('file put'))?.text ?? '';
+      const block = readNamedBlock('docs/guide/files.md', 'commands');
       const [put = '', ls = '', got = '', sign = '', rm = ''] =
         block.match(/(?<=^npx scalebus )file.*?(?= +#|$)/gm) ?? [];
       assert.match(await type(put, token), new RegExp(`^boiler/1.2.bin +${bytes.length} bytes.*${sha256}$`));

@@ -7,14 +7,11 @@ import { connect } from '../../../src/clients/browser/index.js';
 import { createProgram } from '../../../src/cli/commands.js';
 import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { type Client, Consoles, key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 
-/** The block of the guide that has this text. */
-function findBlock(part: string): string {
-  return findAllBlocks('docs/guide/history.md').find(({ text }) => text.includes(part))?.text ?? assert.fail(part);
-}
+const readBlock = (name: string): string => readNamedBlock('docs/guide/history.md', name);
 
 describe('the guide to the history', function guide() {
   this.timeout(240_000);
@@ -45,7 +42,7 @@ describe('the guide to the history', function guide() {
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', devices: true });
     await broker.start();
     await node.devices.put('boiler/b1', { labels: { site: 'north' } });
-    await apply(`${findBlock('kind: history')}\n---\n${findBlock('kind: rule')}`);
+    await apply(`${readBlock('resource')}\n---\n${readBlock('rule')}`);
     const device = await mqtt.connectAsync(broker.urls[0] ?? '', { clientId: 'b1', reconnectPeriod: 0 });
     const report = '{"temperature":31,"motor":{"speed":1400},"phases":[1,2],"total":18446744073709551615}';
     await device.publishAsync('boiler/b1/report', report, { qos: 1 });
@@ -56,14 +53,11 @@ describe('the guide to the history', function guide() {
   });
 
   it('shows the reports of MQTT devices, what a rule derives from them, and their connects', async () => {
-    assert.match(
-      await type(findBlock('readings query --device')),
-      /boiler\/b1 +temperature +31\n.*"motor.speed":1400/s,
-    );
-    assert.match(await type(findBlock('--by label:site')), /north +temperature +31 +31/);
+    assert.match(await type(readBlock('first-question')), /boiler\/b1 +temperature +31\n.*"motor.speed":1400/s);
+    assert.match(await type(readBlock('by-site')), /north +temperature +31 +31/);
     assert.match(await type('npx scalebus readings ls --property watts'), /meter\/m1 +\{"watts":460\}/);
     assert.match(await type('npx scalebus timeline --device boiler/b1'), /connection +online/);
-    assert.match(await type(findBlock('scalebus timeline')), /no entries match/);
+    assert.match(await type(readBlock('timeline')), /no entries match/);
     assert.match(
       await type('npx scalebus readings histories'),
       /^default +readings 30d.*\nmeters +readings 400d.*meter$/,
@@ -91,7 +85,7 @@ describe('the guide to the history', function guide() {
   });
 
   it('gives Grafana a table', async () => {
-    const address = findBlock('${__timeFrom}').replace('${__timeFrom}', `${Date.now() - 3_600_000}`);
+    const address = readBlock('grafana').replace('${__timeFrom}', `${Date.now() - 3_600_000}`);
     const { rows } = await client.json<{ rows: { timeMs: number; group: string; mean: number | null }[] }>(
       address.replace('${__timeTo}', `${Date.now()}`).replace(/^.*\/api\//, ''),
     );
@@ -114,10 +108,7 @@ describe('the guide to the history', function guide() {
 
   it('exports files, which bring back a deleted history', async () => {
     const whole = await type('npx scalebus readings ls --product boiler');
-    assert.match(
-      await type(findBlock('readings export')),
-      /wrote 5 readings of 2 devices.*5 readings would be stored/s,
-    );
+    assert.match(await type(readBlock('export')), /wrote 5 readings of 2 devices.*5 readings would be stored/s);
     await type('npx scalebus readings export boilers.parquet --product boiler');
     for (const file of ['boilers.csv', 'boilers.parquet']) {
       await type('npx scalebus readings rm boiler/b1\nnpx scalebus readings rm boiler/b2');
@@ -134,7 +125,7 @@ describe('the guide to the history', function guide() {
         .map((name) => join(data, name))
         .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() && readFileSync(file).includes('Anna'));
     await node.history.write([{ device: 'watch/w1', timeMs: Date.now(), properties: { wearer: 'Anna' } }]);
-    assert.match(await type(findBlock('readings compact')), /^compacted default, meters$/);
+    assert.match(await type(readBlock('compact')), /^compacted default, meters$/);
     assert.notDeepEqual(findFiles(), []);
     await node.history.remove('watch/w1');
     assert.deepEqual(await node.history.compact(), ['default', 'meters']);
@@ -158,7 +149,7 @@ describe('the guide to the history', function guide() {
 
   it('imports the good rows of a file, and names the line of each other one', async () => {
     const today = new Date().toISOString().slice(0, 10);
-    const text = findBlock('device,time,temperature').replace('2026-01-31', today).replace('2026-01-31', '2001-01-01');
+    const text = readBlock('table').replace('2026-01-31', today).replace('2026-01-31', '2001-01-01');
     writeFileSync(join(folder, 'old.csv'), `${text}\nboiler/b3,soon,1,on`);
     assert.match(
       await type('npx scalebus readings import old.csv'),
@@ -283,7 +274,7 @@ describe('the guide to the history', function guide() {
 
   it('deletes the history with a device only when it is asked to', async () => {
     await node.devices.remove('boiler/b2');
-    assert.match(await type(findBlock('device rm')), /removed boiler\/b1 and its history/);
+    assert.match(await type(readBlock('remove')), /removed boiler\/b1 and its history/);
     const { items } = await node.history.points({ devices: ['boiler/b1', 'boiler/b2'] });
     assert.deepEqual(
       items.map(({ device }) => device),
