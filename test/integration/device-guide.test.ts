@@ -42,8 +42,9 @@ describe('the guide to connecting devices, word for word', function guide() {
     const watch = run("npx scalebus sub '/alarm/*' '/answer/*'");
     writeFileSync(join(folder, 'cool.yaml'), readBlock('rule'));
     run('npx scalebus node --name rules --rule cool.yaml');
-    for (const line of readLines('alarms'))
+    for (const line of readLines('alarms')) {
       await watch.until(toPattern(line.replace(/"temperature":\d+/, '"temperature":...')));
+    }
     await boiler.until(/^fan on$/m);
     assert.equal(gateway.errors, '');
   });
