@@ -179,3 +179,27 @@ export function Show<T>({
     </>
   );
 }
+
+/** What an empty page shows: why it is empty, and what to do. Give `action` only if the session may use it. */
+export function NextStep({
+  text,
+  action,
+  command,
+}: {
+  text: string;
+  action?: { readonly label: string; readonly href: string } | undefined;
+  /** A whole line for a terminal. */
+  command?: string | undefined;
+}): VNode {
+  return (
+    <div class="next-step">
+      <p>{text}</p>
+      {action !== undefined && (
+        <a class="button primary" href={action.href}>
+          {action.label}
+        </a>
+      )}
+      {command !== undefined && <code>{command}</code>}
+    </div>
+  );
+}
