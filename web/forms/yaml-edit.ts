@@ -1,0 +1,298 @@
+/**
+ * Changes YAML by cutting into its text, so that all other lines stay as they are. No edit loses a comment: one from a removed line gets a
+ * line of its own. A value with the tag `!hidden` or `!file` is read and written as a text that begins with its tag.
+ */
+import {
+  type CST,
+  Document,
+  isCollection,
+  isMap,
+  isScalar,
+  isSeq,
+  type ParsedNode,
+  parseDocument,
+  Parser,
+  type ScalarTag,
+  visit,
+} from 'yaml';
+
+/** The way to a value: names in maps, and indexes in lists. */
+export type Path = readonly (string | number)[];
+
+/** The value of a text with one document. An empty text is an empty map. */
+export function readYaml(text: string): { value: unknown } | { error: string } {
+  try {
+    return { value: parse(text).toJS() ?? {} };
+  } catch (error) {
+    return { error: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+/** The value at a path, or `undefined`. */
+export function valueAt(value: unknown, path: Path): unknown {
+  return path.reduce((outer, name) => (isObject(outer) && Object.hasOwn(outer, name) ? outer[name] : undefined), value);
+}
+
+/**
+ * Sets a value, and makes the maps and lists on its way. `undefined` removes it, and the index after the last appends. A new name goes before
+ * the first of `before` that its map has, or else to the end. Throws if the text has a mistake, or if an alias would lose its anchor.
+ */
+export function setInYaml(text: string, path: Path, value: unknown, before: readonly string[] = []): string {
+  return edit(text, (plain) => set(plain, path, value, before));
+}
+
+/** Moves an item of a list, with the comments directly above it. Throws as `setInYaml` does. */
+export function moveInYaml(text: string, listPath: Path, from: number, to: number): string {
+  return edit(text, (plain) => {
+    const document = parse(plain);
+    const list = valueAt(document.toJS(), listPath);
+    if (!Array.isArray(list) || from === to || !(from in list) || !(to in list)) return plain;
+    const { node, rest } = walk(plain, document.contents, listPath);
+    if (rest.length > 0 || !isSeq(node)) return set(plain, listPath, moved(list, from, to));
+    const spans = entriesOf(plain, node).map((entry) => (node.flow === true ? entry : withComments(plain, entry)));
+    const texts = spans.map(({ start, end }) => plain.slice(start, end));
+    const sorted = moved(texts, from, to);
+    return spans.reduceRight((all, { start, end }, at) => splice(all, start, end, sorted[at] ?? ''), plain);
+  });
+}
+
+interface Span {
+  readonly start: number;
+  readonly end: number;
+}
+
+/** A pair of a map, or an item of a list. */
+interface Entry extends Span {
+  readonly name: string | number;
+  /** After its colon or dash. */
+  readonly head: number;
+  readonly node: ParsedNode | null;
+}
+
+/** The deepest node on a path that the text has. */
+interface Place {
+  readonly node: ParsedNode | null;
+  readonly rest: Path;
+  readonly entry?: Entry;
+  readonly siblings: readonly Entry[];
+  readonly isInFlow: boolean;
+  /** The nearest entry outside of brackets. Comments that lose their line go above it. */
+  readonly blockStart: number;
+}
+
+const tagged = /^(!hidden|!file)(?: (.+))?$/;
+const customTags = ['!hidden', '!file'].map((tag): ScalarTag => ({
+  tag,
+  resolve: (text) => (text === '' ? tag : `${tag} ${text}`),
+}));
+
+function parse(text: string): Document.Parsed {
+  const document = parseDocument(text, { keepSourceTokens: true, customTags, logLevel: 'error' });
+  const [error] = document.errors;
+  if (error === undefined) return document;
+  if (error.code === 'MULTIPLE_DOCS') throw new Error('The text has several documents.');
+  throw new Error(error.message.replace(/:\n.*/s, '.'));
+}
+
+function edit(text: string, change: (text: string) => string): string {
+  const hasReturns = text.includes('\r\n');
+  const changed = change(hasReturns ? text.replaceAll('\r\n', '\n') : text);
+  const read = readYaml(changed);
+  if ('error' in read) throw new Error(`Make this change in the text. ${read.error}`);
+  return hasReturns ? changed.replaceAll('\n', '\r\n') : changed;
+}
+
+function set(text: string, path: Path, value: unknown, before: readonly string[] = []): string {
+  const document = parse(text);
+  const all: unknown = document.toJS();
+  const old = valueAt(all, path);
+  if (JSON.stringify(old) === JSON.stringify(value)) return text;
+  const place = walk(text, document.contents, path);
+  const { node, rest } = place;
+  const reached = path.slice(0, path.length - rest.length);
+  const isFilled = isCollection(node) && node.items.length > 0;
+  if (rest.length > 0) {
+    return isFilled && isSeq(node) === (typeof rest[0] === 'number')
+      ? add(text, place, withValue(undefined, rest, value), before)
+      : replace(text, place, withValue(valueAt(all, reached), rest, value));
+  }
+  if (value === undefined) return remove(text, place, path);
+  const canMerge = isFilled && isObject(old) && isObject(value) && Array.isArray(old) === Array.isArray(value);
+  return canMerge ? merge(text, path, old, value) : replace(text, place, value);
+}
+
+/** Changes only the parts that differ. It removes last, and from the end, so that indexes stay right. */
+function merge(text: string, path: Path, old: Values, value: Values): string {
+  const gone = Object.keys(old).filter((name) => valueAt(value, [name]) === undefined);
+  return [...Object.keys(value).filter((name) => value[name] !== undefined), ...gone.toReversed()].reduce(
+    (all, name) => set(all, [...path, Array.isArray(old) ? Number(name) : name], valueAt(value, [name])),
+    text,
+  );
+}
+
+function walk(text: string, root: ParsedNode | null, path: Path): Place {
+  let place: Place = { node: root, rest: path, siblings: [], isInFlow: false, blockStart: root?.range[0] ?? 0 };
+  for (const name of path) {
+    const siblings = entriesOf(text, place.node);
+    const entry = siblings.find((one) => one.name === (isMap(place.node) ? String(name) : name));
+    if (entry === undefined) break;
+    const isInFlow = place.isInFlow || isFlow(place.node);
+    const blockStart = isInFlow ? place.blockStart : entry.start;
+    place = { node: entry.node, rest: place.rest.slice(1), entry, siblings, isInFlow, blockStart };
+  }
+  return place;
+}
+
+function entriesOf(text: string, node: ParsedNode | null): Entry[] {
+  if (isMap<ParsedNode, ParsedNode | null>(node)) {
+    return node.items.map(({ key, value, srcToken }) => {
+      const start = findToken(srcToken?.start, 'anchor', 'tag', 'explicit-key-ind') ?? key.range[0];
+      const head = (findToken(srcToken?.sep, 'map-value-ind') ?? key.range[1] - 1) + 1;
+      const name = String(isScalar(key) ? key.value : key);
+      return { name, start, head, end: Math.max(head, endOf(text, value)), node: value };
+    });
+  }
+  if (!isSeq<ParsedNode>(node)) return [];
+  const tokens: readonly CST.CollectionItem[] = node.srcToken && 'items' in node.srcToken ? node.srcToken.items : [];
+  const dashes = tokens.flatMap(({ start }) => findToken(start, 'seq-item-ind') ?? []);
+  return node.items.map((item, name) => {
+    const dash = dashes[name];
+    const start = dash ?? findToken(tokens[name]?.start, 'anchor', 'tag') ?? item.range[0];
+    const head = dash === undefined ? start : dash + 1;
+    return { name, start, head, end: Math.max(head, endOf(text, item)), node: item };
+  });
+}
+
+function findToken(tokens: readonly CST.SourceToken[] | undefined, ...types: string[]): number | undefined {
+  return tokens?.find(({ type }) => types.includes(type))?.offset;
+}
+
+/** The range of a node may include the spaces and comments after it. */
+function endOf(text: string, node: ParsedNode | null): number {
+  if (node === null) return 0;
+  if (isCollection(node) && !isFlow(node)) return entriesOf(text, node).at(-1)?.end ?? 0;
+  return text.slice(0, node.range[1]).trimEnd().length;
+}
+
+function replace(text: string, { node, entry, isInFlow, blockStart }: Place, value: unknown): string {
+  if (entry === undefined) {
+    const [start, end] = [node?.range[0] ?? 0, endOf(text, node)];
+    if (start < end) return cut(text, { start, end }, write(value, false), start);
+    return `${text}${text === '' || text.endsWith('\n') ? '' : '\n'}${write(value, false)}\n`;
+  }
+  const span = { start: entry.head, end: entry.end };
+  const anchor = node?.anchor === undefined ? '' : `&${node.anchor} `;
+  if (isInFlow || anchor !== '') {
+    const gap = entry.head === entry.start ? '' : text[entry.head - 1] === ':' || !isInFlow ? ' ' : ': ';
+    return cut(text, span, `${gap}${anchor}${write([value], true)}`, blockStart);
+  }
+  const written = typeof entry.name === 'number' ? write([value], false).slice(1) : write({ k: value }, false).slice(2);
+  return cut(text, span, indent(written, columnOf(text, entry.start)), blockStart);
+}
+
+/** `added` is a map or a list with the new entry. */
+function add(text: string, { node }: Place, added: unknown, before: readonly string[]): string {
+  const entries = entriesOf(text, node);
+  const next = entries.findIndex(({ name }) => before.includes(String(name)));
+  const { start = 0, end = 0 } = entries.at(next > 0 ? next - 1 : next) ?? {};
+  const isFirst = next === 0;
+  if (isFlow(node)) {
+    const written = write(added, true);
+    return isFirst ? splice(text, start, start, `${written}, `) : splice(text, end, end, `, ${written}`);
+  }
+  const [written, column] = [write(added, false), columnOf(text, start)];
+  if (isFirst) return splice(text, start, start, indent(`${written}\n`, column));
+  return splice(text, lineEnd(text, end), lineEnd(text, end), indent(`\n${written}`, column));
+}
+
+function remove(text: string, { entry, siblings, isInFlow, blockStart }: Place, path: Path): string {
+  if (entry === undefined) return set(text, [], {});
+  const at = siblings.indexOf(entry);
+  const [previous, next] = [siblings[at - 1], siblings[at + 1]];
+  if (siblings.length === 1 && (path.length > 1 || isInFlow || typeof entry.name === 'number')) {
+    return replace(text, walk(text, parse(text).contents, path.slice(0, -1)), typeof entry.name === 'number' ? [] : {});
+  }
+  const start = entry.start - columnOf(text, entry.start);
+  if (!isInFlow && text.slice(start, entry.start).trim() === '') {
+    return cut(text, { start, end: lineEnd(text, entry.end) + 1 }, '', start);
+  }
+  const span = next ? { start: entry.start, end: next.start } : { start: previous?.end ?? entry.start, end: entry.end };
+  return cut(text, span, '', blockStart);
+}
+
+/** Replaces a span, and writes its comments above the line of `above`. */
+function cut(text: string, { start, end }: Span, written: string, above: number): string {
+  const lineStart = above - columnOf(text, above);
+  const spaces = /^ */.exec(text.slice(lineStart))?.[0] ?? '';
+  const comments = commentsOf([...new Parser().parse(text)])
+    .filter(({ offset }) => offset >= start && offset < end)
+    .toSorted((left, right) => left.offset - right.offset);
+  const lines = comments.map(({ source }) => `${spaces}${source}\n`).join('');
+  return splice(splice(text, start, end, written), lineStart, lineStart, lines);
+}
+
+function commentsOf(token: unknown): { offset: number; source: string }[] {
+  if (!isObject(token)) return [];
+  if (token['type'] === 'comment') return [{ offset: Number(token['offset']), source: String(token['source']) }];
+  return Object.values(token).flatMap(commentsOf);
+}
+
+function withComments(text: string, { start, end }: Span): Span {
+  const column = columnOf(text, start);
+  const above = new RegExp(`(?<=^|\\n)(?: {${column}}#.*\\n)+ {${column}}$`).exec(text.slice(0, start));
+  return { start: above === null ? start : above.index + column, end: lineEnd(text, end) };
+}
+
+/** With `isInside` it gives what stands between the brackets. A text takes one line, because a block would swallow the comments after it. */
+function write(value: unknown, isInside: boolean): string {
+  const document = new Document(value, { flow: isInside, aliasDuplicateObjects: false });
+  visit(document, {
+    Scalar(key, node) {
+      if (typeof node.value !== 'string') return;
+      const [, tag, rest] = (key !== 'key' && tagged.exec(node.value)) || [];
+      if (tag !== undefined) Object.assign(node, { tag, value: rest ?? '' });
+      else if (node.value.includes('\n')) node.type = 'QUOTE_DOUBLE';
+    },
+  });
+  const options = { lineWidth: 0, blockQuote: false, doubleQuotedMinMultiLineLength: Infinity };
+  const text = document.toString(options).trimEnd();
+  return isInside ? text.slice(1, -1).trim() : text;
+}
+
+type Values = Readonly<Record<string | number, unknown>>;
+
+function withValue(outer: unknown, [name, ...rest]: Path, value: unknown): unknown {
+  if (name === undefined) return value;
+  const inner = withValue(valueAt(outer, [name]), rest, value);
+  if (typeof name === 'string') return { ...(isObject(outer) && !Array.isArray(outer) ? outer : {}), [name]: inner };
+  return (Array.isArray(outer) ? outer : []).toSpliced(name, 1, ...(inner === undefined ? [] : [inner]));
+}
+
+function moved<T>(list: readonly T[], from: number, to: number): T[] {
+  return list.toSpliced(from, 1).toSpliced(to, 0, ...list.slice(from, from + 1));
+}
+
+function isObject(value: unknown): value is Values {
+  return typeof value === 'object' && value !== null;
+}
+
+function isFlow(node: ParsedNode | null): boolean {
+  return isCollection(node) && node.flow === true;
+}
+
+function splice(text: string, start: number, end: number, written: string): string {
+  return text.slice(0, start) + written + text.slice(end);
+}
+
+function indent(text: string, column: number): string {
+  return text.replaceAll('\n', `\n${' '.repeat(column)}`);
+}
+
+function columnOf(text: string, offset: number): number {
+  return offset - text.slice(0, offset).lastIndexOf('\n') - 1;
+}
+
+function lineEnd(text: string, offset: number): number {
+  const end = text.indexOf('\n', offset);
+  return end < 0 ? text.length : end;
+}
