@@ -1,5 +1,5 @@
 /** The files that people write, with their declarations. */
-import type { Field } from '../config/field.js';
+import type { Field, Group } from '../config/field.js';
 import { fieldToSchema, type JsonSchema, selectedBy } from '../config/json-schema.js';
 import { choice, either, fields, list, map, name, text } from '../config/kinds.js';
 import type { DocumentKind } from '../host/resource-kind.js';
@@ -43,8 +43,9 @@ export async function createSchemas(): Promise<Readonly<Record<string, JsonSchem
   );
 }
 
-function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema {
-  const common = fields({
+/** The fields that documents of all kinds have. */
+export function commonFieldsOf(kinds: ReadonlyMap<string, DocumentKind>): Group {
+  return fields({
     /** What the document describes. */
     kind: choice([...kinds.keys()], { required: true }),
     /** The name of the resource: up to 100 letters, digits, `.`, `_`, `@` or `-`. */
@@ -56,6 +57,10 @@ function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema
     /** The tenant that an account, role, product, stream, history, rule or rollout belongs to. */
     tenant: text(tenantName),
   });
+}
+
+function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema {
+  const common = commonFieldsOf(kinds);
   const given = Object.fromEntries(Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]));
   const allOf = [...kinds].map(([kind, { fields: own }], index) =>
     selectedBy('kind', kind, withProperties(own, `#/allOf/${index}/else`, given)),

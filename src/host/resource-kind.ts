@@ -46,6 +46,21 @@ export interface RunningResource {
 /** Resources start in this order, and stop in the opposite order. */
 export type ResourceStage = 'settings' | 'storage' | 'work' | 'listener';
 
+/** What a test has found at one server. It holds no secrets. */
+export interface ServerTest {
+  readonly server: string;
+  readonly isReached: boolean;
+  /** Why it has failed, or what the test could not show. */
+  readonly note?: string;
+  readonly tookMs: number;
+}
+
+/** The same with its resource, and with the node that has tried. */
+export interface ConnectionTest extends ServerTest {
+  readonly id: string;
+  readonly node: string;
+}
+
 /** How documents of one kind are checked and run. Each call has ten seconds. */
 export interface ResourceKind {
   /** @defaultValue 'work' */
@@ -59,6 +74,8 @@ export interface ResourceKind {
   needs?(document: ResourceDocument): readonly string[];
   /** What no other document of this kind and tenant may have, of those that one node checks for an `apply`. Each text begins with its field, as in `port: 1883`. */
   claims?(document: ResourceDocument): readonly string[];
+  /** @internal Tries each server of a document. It MUST NOT write there, or disturb the running resource of this name. */
+  test?(document: ResourceDocument): Promise<readonly ServerTest[]>;
   /** After an error nothing may stay open: the start is tried again. The code `unavailable` means that it waits for something. */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
 }

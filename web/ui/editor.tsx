@@ -1,74 +1,65 @@
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ResourceDifference } from '../../src/state/resources/api.js';
 import { post } from '../data/api.js';
 import { diffLines } from '../data/diff-lines.js';
 import { toVisible } from '../data/format.js';
+import type { FormSchema } from '../forms/form-schema.js';
 import { Badge, Code, Notice } from './basics.js';
 import { Dialog, useWork } from './forms.js';
+import { lazy } from './lazy.js';
 
-interface EditorProps {
+/** A mistake in a text. Lines and columns begin at 1. */
+export interface TextFault {
+  readonly line: number;
+  readonly column?: number;
+  readonly message: string;
+}
+
+/** What an editor shows. */
+export interface EditorProps {
   readonly label: string;
   readonly text: string;
   /** Without it the text can only be read. */
   readonly onInput?: ((text: string) => void) | undefined;
   readonly wrongLines?: readonly number[];
+  /** Like `wrongLines`, with the words that the editor shows at each place. */
+  readonly faults?: readonly TextFault[];
+  /** With it, the editor completes names and words. */
+  readonly schema?: FormSchema | undefined;
 }
 
-/** Edits YAML. It is a plain text area over a coloured copy, so keyboard and screen reader work as everywhere. */
-export function Editor({ label, text, onInput, wrongLines = [] }: EditorProps): VNode {
-  return (
-    <div class="editor">
-      <div>
-        <pre aria-hidden="true">
-          {text.split('\n').map((line, index) => {
-            const [, comment, key, rest] = /^(\s*#.*)?([\s-]*[\w.]+:(?= |$))?(.*)$/s.exec(line) ?? [];
-            return (
-              <span key={index} class={wrongLines.includes(index + 1) ? 'wrong' : ''}>
-                <i>{comment}</i>
-                <b>{key}</b>
-                {rest}
-              </span>
-            );
-          })}
-        </pre>
-        <textarea
-          id="editor"
-          aria-label={label}
-          value={text}
-          readOnly={onInput === undefined}
-          wrap="off"
-          spellcheck={false}
-          onInput={(event) => onInput?.(event.currentTarget.value)}
-        />
-      </div>
-    </div>
-  );
+const CodeEditor = lazy(async () => (await import('../forms/code-editor.js')).CodeEditor);
+
+/** Edits YAML. The Tab key leaves it, like every other input. */
+export function Editor(props: EditorProps): VNode {
+  return <CodeEditor {...props} />;
 }
 
 /** Puts the cursor at the end of a line of the editor. */
 export function goToLine(line: number): void {
-  const area = document.querySelector<HTMLTextAreaElement>('#editor');
-  const end = area?.value.split('\n', line).join('\n').length ?? 0;
-  area?.setSelectionRange(end, end);
-  area?.focus();
+  document.querySelector('#editor')?.dispatchEvent(new CustomEvent('go-to-line', { detail: line }));
 }
 
-const drafts = new Map<string, string>();
+const drafts = new Map<string, { readonly text: string; readonly began: string }>();
 
-/** The text in an editor. Changes outlast a visit to another view or a new login, and the browser warns before they are lost. */
+/**
+ * The text in an editor. Changes outlast a visit to another view or a new login, and the browser warns before they are lost. `began` is what
+ * `origin` was at the first change.
+ */
 export function useDraft(
   id: string,
   stored: string,
-): readonly [text: string, setText: (text: string | undefined) => void] {
+  origin = stored,
+): readonly [text: string, setText: (text: string | undefined) => void, began: string] {
   const [draft, setDraft] = useState(drafts.get(id));
   const setText = (text: string | undefined): void => {
     if (text === undefined || text === stored) drafts.delete(id);
-    else drafts.set(id, text);
+    else drafts.set(id, { text, began: drafts.get(id)?.began ?? origin });
     setDraft(drafts.get(id));
   };
   useEffect(() => addEventListener('beforeunload', warnOfDrafts), []);
-  return [draft ?? stored, setText];
+  return [draft?.text ?? stored, setText, draft?.began ?? origin];
 }
 
 function warnOfDrafts(event: Event): void {
@@ -77,62 +68,89 @@ function warnOfDrafts(event: Event): void {
 
 const lineClasses = { ' ': '', '+': 'good', '-': 'bad' };
 
-/** Shows what a text would change, and applies it after that. `onDone` also follows Discard, then without an id. */
-export function Apply({
-  area,
-  text,
-  onDone,
-}: {
-  area: 'rules' | 'resources';
-  text: string;
-  onDone: (id?: string) => void;
-}): VNode {
-  const [changes, setChanges] = useState<readonly ResourceDifference[]>([]);
+interface ApplyProps {
+  readonly area: 'rules' | 'resources';
+  readonly text: string;
+  /** It also follows Discard, then without an id. */
+  readonly onDone: (id?: string) => void;
+  /** The resource that is edited, and its text when the user began. Both are empty for a new one. */
+  readonly began?: { readonly id: string; readonly text: string };
+  /** Further buttons. */
+  readonly children?: ComponentChildren;
+}
+
+/** Says what the user would replace without having seen it. */
+function findLoss({ id, before }: ResourceDifference, began: ApplyProps['began']): string[] {
+  if (began === undefined || before === (id === began.id ? began.text : '')) return [];
+  if (id !== began.id) return [`${id} exists already. Your text replaces it.`];
+  const deed = before === '' ? 'deleted' : 'changed';
+  return [`Somebody has ${deed} ${id} since you began. Your text undoes that.`];
+}
+
+/** Shows what a text would change, and applies it after that. The cluster refuses it if a resource is no longer as it was shown. */
+export function Apply({ area, text, onDone, began, children }: ApplyProps): VNode {
+  const [reviewed, setReviewed] = useState<{ text: string; changes: readonly ResourceDifference[]; losses: string[] }>();
   const [result, setResult] = useState('');
   const { isBusy, error, start } = useWork();
+  const [asked, setAsked] = useState('');
   const review = async (): Promise<void> => {
     setResult('');
-    const found = await post(`${area}/diff`, { text });
-    setChanges(found);
-    if (found.length === 0) setResult('The cluster has this text already.');
+    setAsked(text);
+    const changes = await post(`${area}/diff`, { text });
+    if (changes.length === 0) setResult('The cluster has this text already.');
+    else setReviewed({ text, changes, losses: changes.flatMap((change) => findLoss(change, began)) });
   };
+  const { changes = [], losses = [] } = reviewed ?? {};
   const apply = async (): Promise<void> => {
-    setResult(`Applied as revision ${(await post(`${area}/apply`, { text })).revision}.`);
+    const before = Object.fromEntries(changes.map((change) => [change.id, change.before]));
+    const { revision } = await post(`${area}/apply`, { text: reviewed?.text ?? text, before });
+    setResult(revision === 0 ? 'Applied.' : `Applied as revision ${revision}.`);
     onDone(changes[0]?.id);
   };
   return (
     <footer class="stack">
-      <Notice text={error} />
+      <Notice text={asked === text ? error : ''} />
       <Notice tone="good" text={result} />
       <div class="row end">
+        {children}
         <button onClick={() => onDone()}>Discard changes</button>
         <button class="primary" aria-disabled={isBusy} onClick={() => start(review)}>
           Review and apply
         </button>
       </div>
-      {changes.length > 0 && (
+      {reviewed !== undefined && (
         <Dialog
-          label="Apply"
+          label={losses.length === 0 ? 'Apply' : 'Overwrite'}
+          isDangerous={losses.length > 0}
           question="The running cluster takes over these changes at once."
           run={apply}
-          onClose={() => setChanges([])}
+          onClose={() => setReviewed(undefined)}
         >
+          <Notice tone="warn" text={losses.join('\n')} />
           {changes.map(({ id, action, before, after }) => (
             <div key={id} class="stack">
               <p>
                 <Badge of={action} /> <Code of={id} />
               </p>
-              <pre class="diff">
-                {diffLines(before, after).map((line, index) => (
-                  <span key={index} class={lineClasses[line.mark]}>
-                    {line.mark} {toVisible(line.text, 2000)}
-                  </span>
-                ))}
-              </pre>
+              <Difference before={before} after={after} />
+              {before === after && <p class="muted">Only a secret or an attached file changes.</p>}
             </div>
           ))}
         </Dialog>
       )}
     </footer>
+  );
+}
+
+/** The lines of two texts, with a mark at those that differ. */
+export function Difference({ before, after }: { before: string; after: string }): VNode {
+  return (
+    <pre class="diff">
+      {diffLines(before, after).map((line, index) => (
+        <span key={index} class={lineClasses[line.mark]}>
+          {line.mark} {toVisible(line.text, 2000)}
+        </span>
+      ))}
+    </pre>
   );
 }

@@ -22,6 +22,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     // Before the rules that send to it.
     stage: 'storage',
     check: async (document) => checkCopies(host, document, await read(document)),
+    test: async (document) => (await load()).test(await read(document)),
     start: async (document) => {
       await run(document);
       const bridges = await load();

@@ -22,6 +22,8 @@ import { BridgePeers, sendHere, type SentMessage } from './bridge-peers.js';
 import { bridgesContract } from './operations.js';
 import { createFileTools } from './file-tools.js';
 import { createQueues } from './stream-queues.js';
+import { testServers } from './test-servers.js';
+import type { ServerTest } from '../../host/resource-kind.js';
 
 interface NodeBridgesDeps {
   readonly node: HostNode;
@@ -76,6 +78,12 @@ export class NodeBridges {
     const warn =
       source.warn ?? ((doubt) => logger.warn('a bridge has a doubtful text', { bridge: source.name, doubt }));
     return readBridge(source, ends, createFileTools(clock, functions, isApplied, warn));
+  }
+
+  /** Tries each server of a file that is not applied. */
+  test(file: BridgeFile): Promise<readonly ServerTest[]> {
+    const running = this.#running.get(file.name)?.bridge.file;
+    return testServers(file, this.#shared, running && { file: running, readInfo: () => this.peers.info(file.name) });
   }
 
   /** Starts a bridge, or gives it a new version. */

@@ -1,12 +1,14 @@
 import { call } from '../../cluster/rpc/contract.js';
 import { fields } from '../../config/kinds.js';
+import { ClusterError } from '../../core/errors.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import { required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import { test } from '../../state/resources/api/resource-changes.js';
 import type { BridgeInfo, BridgePage } from './api.js';
-import { bridgeToLine, bridgeToLines } from './commands/bridge-lines.js';
+import { bridgeToLine, bridgeToLines, testToLine } from './commands/bridge-lines.js';
 
 const absent = { code: 'not-found', text: 'no node runs a bridge; add one with scalebus apply' } as const;
 const service = { name: 'scalebus.bridges', version: '1.0.0', absent } as const;
@@ -50,6 +52,18 @@ export const operations = [
     http: 'GET /api/bridges/info',
     right: ['view', 'bridges'],
     cli: { usage: 'bridge info <name>', lines: bridgeToLines },
+  }),
+  defineCommand({
+    usage: 'bridge test <file>',
+    summary: 'connect to each server of the bridges in a file, and write nothing',
+    run: async ({ ask, print, variable, timeoutMs }, { file }) => {
+      const { readResourceFiles } = await import('../../state/resources/api/resource-files.js');
+      const sources = await readResourceFiles([file], variable('SCALEBUS_CODE_KEY'));
+      const results = await ask(test, sources, { timeoutMs: Math.max(timeoutMs, 30_000) });
+      for (const result of results) print(result, testToLine(result));
+      const failed = results.filter(({ isReached }) => !isReached).length;
+      if (failed > 0) throw new ClusterError('remote', `${failed} of ${results.length} servers have failed the test`);
+    },
   }),
   defineOperation({
     ...change,

@@ -1,4 +1,5 @@
 /** The fields that every bridge has. Those of each end are in `ends/options.ts`. */
+import type { Field, Group, Shape } from '../../config/field.js';
 import {
   boolean,
   choice,
@@ -12,9 +13,10 @@ import {
   map,
   size,
 } from '../../config/kinds.js';
+import { must } from '../../core/assert.js';
 import { retry } from '../../config/retry-field.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
-import { endForwardFields, endFields, endSubscriptionFields } from './ends/options.js';
+import { endForwardFields, endFields, endSubscriptionFields, groupsOfEnds } from './ends/options.js';
 import {
   anyText,
   bridgeSecret,
@@ -231,3 +233,17 @@ export const bridgeResource = fields({
   ...deliveryFields.shape,
   ...endFields.shape,
 });
+
+/** The fields of a bridge of one built-in type. */
+export function bridgeFieldsOf(type: string): Group {
+  const { top, forward, subscription } = must(groupsOfEnds[type], 'the fields of a built-in end');
+  const join = (groups: readonly Group[]): Shape => Object.fromEntries(groups.flatMap(({ shape }) => Object.entries(shape)));
+  const toList = (groups: readonly Group[]): Field => list(either([anyText, fields(join(groups))]), { single: true });
+  return fields({
+    type: bridgeResource.shape.type,
+    ...serverFields.shape,
+    forwards: toList([forwardFields, ...forward]),
+    ...(subscription && { subscription: toList([subscriptionFields, ...subscription]) }),
+    ...join([...top, deliveryFields]),
+  });
+}

@@ -11,7 +11,7 @@ import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { ResourceDifference } from '../../state/resources/api.js';
-import { apply, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
+import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
 import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from './cluster/rule-answers.js';
 import { alarmToLine } from './commands/alarm-lines.js';
@@ -203,7 +203,7 @@ export const operations = [
   defineOperation({
     ...manage,
     summary: 'write resources of the kind rule',
-    input: fields({ text }),
+    input: fields({ text, before: beforeInput }),
     http: 'POST /api/rules/apply',
     tenants: 'by-view',
     recorded: { isCommit: true },

@@ -12,6 +12,8 @@ export interface ResourceSource {
   readonly files?: Readonly<Record<string, ResourceFile>>;
   /** All its documents belong to this tenant, whatever they say, and select no nodes. */
   readonly tenant?: string | undefined;
+  /** The texts that resources must still have, by `kind/name`, as `get` and `diff` show them. An empty one must not exist. Else the error is `conflict`. */
+  readonly before?: Readonly<Record<string, string>> | undefined;
 }
 
 /** A mistake in a document. Lines and columns begin at 1. */

@@ -1,5 +1,5 @@
 import { call } from '../../cluster/rpc/contract.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
 import { checkInteger, withoutUndefined } from '../../core/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
 import { type GuestWork, type Work } from '../../host/commands/command.js';
@@ -7,8 +7,10 @@ import { anyText, flag, names, optional, repeated, required, toggle, whole } fro
 import { defineOperation } from '../../host/operations/operation.js';
 import { limit, page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { ConnectionTest } from '../../host/resource-kind.js';
 import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
-import { apply, commit, diff, resourceService as service, toSources } from './api/resource-changes.js';
+import { apply, beforeInput, commit, diff, resourceService as service, test, toSources } from './api/resource-changes.js';
+import { type DocumentFault, isFault } from './api/open-document.js';
 import { hintAtConcerns } from './commands/hint-at-concerns.js';
 import {
   commitToLines,
@@ -52,7 +54,7 @@ export const operations = [
   defineOperation({
     ...change,
     summary: 'write documents to the cluster as one commit',
-    input: documents,
+    input: fields({ ...documents.shape, before: beforeInput }),
     wire: apply,
     tenants: applyOfTenant,
     http: 'POST /api/resources/apply',
@@ -77,6 +79,26 @@ export const operations = [
     right: ['manage', 'resources'],
     audit: false,
     cli: { usage: 'diff', flags: fields({ files }), send: readFiles, lines: differenceToLines },
+  }),
+  defineOperation({
+    summary: 'list the mistakes of documents with their places, for an editor',
+    input: documents,
+    tenants: 'by-view',
+    http: 'POST /api/resources/check',
+    right: ['manage', 'resources'],
+    audit: false,
+    answer: (input, { ask, caller }) => ask(diff, toSources(input, caller)).then(() => [], errorToFaults),
+  }),
+  defineOperation({
+    summary: 'connect to each server of the bridges among documents, and write nothing',
+    input: documents,
+    wire: test,
+    http: 'POST /api/resources/test',
+    // It sends secrets to the servers that the documents name, as `apply` does.
+    right: ['manage', 'resources'],
+    answer: (input, { ask, caller }) => ask(test, toSources(input, caller), { timeoutMs: 30_000 }),
+    relay: (sources, request) => request.call(onlyDocuments(sources)),
+    commands: ['bridge test'],
   }),
   defineOperation({
     ...view,
@@ -190,6 +212,11 @@ export const operations = [
     right: 'members',
     wire: defineWire(service, 'check', call<readonly StoredResource[], readonly Verdict[]>(idempotent)),
   }),
+  defineOperation({
+    summary: 'tell another node whether this one reaches the servers of a resource',
+    right: 'members',
+    wire: defineWire(service, 'testHere', call<StoredResource, readonly ConnectionTest[]>()),
+  }),
 ];
 
 /** The service of each node that runs resources. */
@@ -197,9 +224,18 @@ export const resourceContract = contractOf(service, operations);
 
 /** Attached files need no rule here: a node runs one as code only if it was signed with the code key. */
 function onlyDocuments(sources: readonly ResourceSource[], beforeName = ''): readonly ResourceSource[] {
-  return sources.map(({ file, text, files: attached }) =>
-    withoutUndefined({ file: beforeName + file, text, files: attached }),
+  return sources.map(({ file, text, files: attached, before }) =>
+    withoutUndefined({ file: beforeName + file, text, files: attached, before }),
   );
+}
+
+/** Mistakes are the answer of a check. Every other error stays an error. */
+function errorToFaults(error: unknown): readonly DocumentFault[] {
+  const { code, details, message } = ClusterError.from(error, 'internal');
+  if (code !== 'invalid-options' && code !== 'too-large') throw error;
+  const faults = Array.isArray(details) ? details.filter(isFault) : [];
+  if (faults.length === 0) return [{ line: 1, column: 1, message: withoutCode(message) }];
+  return faults.slice(0, 100).map((fault) => ({ line: fault.line, column: fault.column, message: fault.message }));
 }
 
 async function readFiles(input: Files, { variable, terminal }: Work): Promise<readonly ResourceSource[]> {

@@ -40,6 +40,7 @@ import type { YamlLimits } from '../../config/yaml-limits.js';
 import type { Reading } from './source-documents.js';
 import { checkTenantShares } from './tenant-documents.js';
 import { AccountHashes, accountToId, type FindPasswordMark } from './account-hashes.js';
+import { compareBefore } from './compare-before.js';
 import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
 
 /** What changing resources needs. */
@@ -58,7 +59,12 @@ export interface EditorDeps extends CheckerDeps {
 }
 
 /** The resources as they should be after a command. */
-type Edit = (log: ResourceLog) => { readonly note: string; readonly next: ResourceSet };
+type Edit = (log: ResourceLog) => {
+  readonly note: string;
+  readonly next: ResourceSet;
+  /** The documents that the command was given. */
+  readonly given?: readonly StoredResource[];
+};
 
 const resourcesMax = 10_000;
 const lengthMax = 67_108_864;
@@ -93,7 +99,18 @@ export class ResourceEditor {
   }
 
   async apply(sources: readonly ResourceSource[]): Promise<ResourceCommit> {
-    return this.#commit(await this.#prepare(sources));
+    const edit = await this.#prepare(sources);
+    const requireUnchanged = await compareBefore(sources, this.#deps.mirror, (resource) => this.show(resource));
+    return this.#commit((log) => {
+      requireUnchanged(log.resources);
+      return edit(log);
+    });
+  }
+
+  /** The documents as `apply` would store them. It refuses all that `apply` refuses. */
+  async readDrafts(sources: readonly ResourceSource[]): Promise<readonly StoredResource[]> {
+    const edit = await this.#prepare(sources);
+    return edit((await this.#deps.mirror.current()).log).given ?? [];
   }
 
   async diff(sources: readonly ResourceSource[]): Promise<readonly ResourceDifference[]> {
@@ -292,7 +309,7 @@ export class ResourceEditor {
       // Otherwise a password that somebody has just changed would return.
       const late = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
       if (late !== undefined) throw new ClusterError('conflict', `${late.id} has just been changed: try again`);
-      return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts) };
+      return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts), given: [...checked.values()] };
     };
   }
 

@@ -2,6 +2,8 @@ import { createHash } from 'node:crypto';
 import type { LiveAccess } from '../../cluster/access/live-access.js';
 import { checkInteger } from '../../core/option-checks.js';
 import { ConfigWatchers } from './config-watchers.js';
+import { ConnectionTests } from './connection-tests.js';
+import { nodesOf } from '../../host/operations/ask-nodes.js';
 import { type CheckerDeps, checkHere } from './resource-checker.js';
 import { ResourceEditor } from './resource-editor.js';
 import { ResourceMirror } from './resource-mirror.js';
@@ -19,7 +21,7 @@ import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
 import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './older-nodes.js';
 import { resourceContract } from './operations.js';
-import { variablesTag } from './api/resource-changes.js';
+import { beforeTag, resourceService, variablesTag } from './api/resource-changes.js';
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
@@ -149,6 +151,12 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
 /** Callers get the editor, not the commands: they must not read the files of this node, or sign with its code key. */
 function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerDeps): void {
   const { node } = sources;
+  const client = node.rpc.client(resourceContract);
+  const tests = new ConnectionTests({
+    ...checker,
+    ableNodes: () => nodesOf(node.rpc, resourceService, 'testHere'),
+    askToTest: (name, draft) => client.testHere(draft, { node: name, timeoutMs: 20_000 }),
+  });
   node.rpc.register(
     resourceContract,
     {
@@ -161,8 +169,10 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       status: (query) => collectReports(node, query),
       report: (query) => reportHere(sources, query),
       check: (resources) => checkHere(checker, resources),
+      test: async (given) => tests.test(await editor.readDrafts(given)),
+      testHere: (draft) => tests.testHere(draft),
     },
-    { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes' } },
+    { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes', [beforeTag]: 'yes' } },
   );
 }
 

@@ -28,19 +28,22 @@ export const getOfTenant: TenantCall<{ readonly filter?: string }, readonly Reso
 
 /** `delete` for a tenant. */
 export const deleteOfTenant: TenantCall<readonly string[], ResourceCommit> = {
-  input: (ids, tenant) =>
-    ids.map((given) => {
-      const id = toClusterId(tenant, given);
-      if (tenantOf(id) === tenant && id.includes('/')) return id;
-      throw new ClusterError('not-found', `there is no resource ${given}: give kind/name`);
-    }),
+  input: (ids, tenant) => ids.map((given) => toOwnId(tenant, given)),
   output: toOwnCommit,
   isLocal: true,
 };
 
 function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {
   checkTenantSources(sources);
-  return sources.map(({ file, text }) => ({ file, text, tenant }));
+  const toCluster = (before: NonNullable<ResourceSource['before']>): ResourceSource['before'] =>
+    Object.fromEntries(Object.entries(before).map(([id, text]) => [toOwnId(tenant, id), text]));
+  return sources.map(({ file, text, before }) => ({ file, text, tenant, ...(before && { before: toCluster(before) }) }));
+}
+
+function toOwnId(tenant: string, given: string): string {
+  const id = toClusterId(tenant, given);
+  if (tenantOf(id) === tenant && id.includes('/')) return id;
+  throw new ClusterError('not-found', `there is no resource ${given}: give kind/name`);
 }
 
 /** The revision counts the commits of all tenants, so a tenant gets 0. */

@@ -46,6 +46,8 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   'manage resources': [
     'POST /api/resources/apply',
     'POST /api/resources/diff',
+    'POST /api/resources/check',
+    'POST /api/resources/test',
     'POST /api/resources/rollback',
     'POST /api/resources/delete',
     'POST /api/products/check',
@@ -140,7 +142,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
 export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   node: 'explain instances members stats',
   'stream-access': 'info list',
-  resources: 'check get history report',
+  resources: 'check get history report testHere',
   objects: 'call info types',
   devices: 'products result',
   'device-secrets': 'rotateProduct',
@@ -166,6 +168,7 @@ export const methodsByAccount: Readonly<Record<string, readonly string[]>> = {
     'mqtt/changedAccounts',
     'resources/check',
     'resources/report',
+    'resources/testHere',
     'rollouts/heard',
     'rollouts/keep',
     'rollouts/order',

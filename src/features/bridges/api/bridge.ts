@@ -68,6 +68,11 @@ export interface BridgeConnector {
   /** Checks a server while another one is in use, and MUST NOT disturb that link. @defaultValue `connect`, then `close` */
   probe?(server: BridgeServer, context: BridgeContext): Promise<void>;
   /**
+   * Tries a server for a bridge that is not applied. It MUST NOT write there, or disturb a running bridge with the same fields. Resolves with what
+   * the user should know, if there is something. @defaultValue `probe`
+   */
+  test?(server: BridgeServer, context: BridgeContext): Promise<string | undefined>;
+  /**
    * Ends what the backup server `left` collects for the subscriptions, and MUST NOT disturb the link to `active`. Resolves with true if there was
    * such a session. After a rejection the bridge tries again.
    */

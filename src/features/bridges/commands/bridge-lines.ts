@@ -1,3 +1,4 @@
+import type { ConnectionTest } from '../../../host/resource-kind.js';
 import pc from 'picocolors';
 import type { BridgeInfo, BridgeServerInfo } from '../api.js';
 import { escapeControls } from '../../../core/log-text.js';
@@ -38,4 +39,10 @@ export function bridgeToLines(info: BridgeInfo): readonly string[] {
 /** The error may be the text of a server. */
 function serverToLine({ url, state, error }: BridgeServerInfo): string {
   return `  ${url} ${state}${error === undefined ? '' : `: ${escapeControls(error)}`}`;
+}
+
+/** The test of one server. */
+export function testToLine({ id, node, server, isReached, note, tookMs }: ConnectionTest): string {
+  const result = isReached ? `reached from ${node} in ${tookMs} ms` : `failed from ${node}`;
+  return `${id}  ${server}  ${result}${note === undefined ? '' : `: ${note}`}`;
 }

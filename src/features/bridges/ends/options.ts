@@ -1,4 +1,5 @@
 /** The fields of the built-in ends. This file loads no client. */
+import type { Group } from '../../../config/field.js';
 import { utf8Length } from '../../../core/text.js';
 import {
   boolean,
@@ -320,3 +321,26 @@ export const endSubscriptionFields = fields({
   ...jetstreamSubscriptionFields.shape,
   ...rocketmqSubscriptionFields.shape,
 });
+
+/** The fields that an end adds to a bridge, and to the items of its two lists. An end without `subscription` only sends. */
+export interface EndGroups {
+  readonly top: readonly Group[];
+  readonly forward: readonly Group[];
+  readonly subscription?: readonly Group[];
+}
+
+/** The same fields by the type of the bridge, for forms. */
+export const groupsOfEnds: Readonly<Record<string, EndGroups>> = {
+  mqtt: { top: [mqttFields], forward: [mqttRouteFields], subscription: [mqttSubscriptionFields] },
+  kafka: { top: [kafkaFields], forward: [kafkaForwardFields], subscription: [] },
+  http: { top: [httpFields], forward: [ndjsonFields, elasticsearchFields, influxFields] },
+  postgresql: { top: [], forward: [rowFields] },
+  mysql: { top: [], forward: [rowFields] },
+  rocketmq: {
+    top: [rocketmqClassicFields],
+    forward: [rocketmqClassicForwardFields],
+    subscription: [rocketmqSubscriptionFields],
+  },
+  jetstream: { top: [jetstreamFields], forward: [], subscription: [jetstreamSubscriptionFields] },
+  redis: { top: [redisFields], forward: [redisForwardFields], subscription: [redisRouteFields] },
+};

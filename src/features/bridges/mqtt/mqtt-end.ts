@@ -23,6 +23,7 @@ function configure(plan: BridgePlan): BridgeConnector {
   const connector: BridgeConnector = {
     connect: (server, context) => client.connect(server, context),
     probe: (server, context) => client.probe(server, context),
+    test: (server, context) => client.test(server, context),
     selectRetained: (filters) => selectRetained(settings, filters),
   };
   if (settings.login.cleanStart || settings.subscriptions.length === 0) return connector;
@@ -57,6 +58,13 @@ class MqttClient {
 
   async probe(server: BridgeServer, context: BridgeContext): Promise<void> {
     await this.#partOf(context).inTurn(() => this.#visit(server, context, this.#probeIdOf(context), 'end'));
+  }
+
+  /** The id of the bridge, and that of its probes, may have a session that the running bridge needs. */
+  async test(server: BridgeServer, context: BridgeContext): Promise<undefined> {
+    const { clientId } = this.#settings;
+    const ownId = `${clientId ?? 'scalebus'}-${context.origin ?? 'test'}`;
+    await this.#visit(server, context, ownId, 'end');
   }
 
   /** Servers of one cluster have one session, and that one is in use. */

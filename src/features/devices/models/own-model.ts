@@ -47,7 +47,8 @@ function* readCommand(field: DocumentField): Sliced<CommandModel> {
 
 const limits = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
 
-const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
+/** The limits that a value of each type can have. */
+export const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
   number: ['min', 'max', 'oneOf'],
   integer: ['min', 'max', 'oneOf'],
   boolean: [],

@@ -94,7 +94,8 @@ function atItsField(fault: unknown): unknown {
   return { message: readField(fault, 'message'), path: path.slice(0, end) };
 }
 
-function isFault(value: unknown): value is DocumentFault {
+/** Whether a detail of an error has a place. */
+export function isFault(value: unknown): value is DocumentFault {
   return ['line', 'column', 'message'].every((name) => readField(value, name) !== undefined);
 }
 

@@ -1,9 +1,12 @@
 import type { ServiceInstance } from '../../../cluster/rpc/api.js';
 import { call } from '../../../cluster/rpc/contract.js';
+import { map, text } from '../../../config/kinds.js';
 import { ClusterError } from '../../../core/errors.js';
 import { ask } from '../../../host/operations/ask-nodes.js';
+import { optional } from '../../../host/operations/inputs.js';
 import type { Asker, OperationRequest } from '../../../host/operations/operation-request.js';
 import { defineWire, idempotent, type Wire, type WireInput, type WireOutput } from '../../../host/operations/wire.js';
+import type { ConnectionTest } from '../../../host/resource-kind.js';
 import type { ResourceCommit, ResourceDifference, ResourceSource } from '../api.js';
 import { noRegistryText } from '../node-resources.js';
 
@@ -17,10 +20,19 @@ export const resourceService = {
 /** The tag of an instance that reads variables in secrets. Older nodes lack it. */
 export const variablesTag = 'reads-variables';
 
+/** The tag of an instance that compares `before` of a source. Older nodes lack it. */
+export const beforeTag = 'compares-before';
+
+/** The input of an operation that applies a text only to the resources that its author has seen. */
+export const beforeInput = optional(
+  'by kind/name, the text that a resource must still have, as diff shows it; an empty one must not exist',
+  map(text({ least: 0 }), { most: 10_000 }),
+);
+
 /** Writes documents as one commit. */
 export const apply = {
   ...defineWire(resourceService, 'apply', call<readonly ResourceSource[], ResourceCommit>()),
-  findAble,
+  findAble: findAbleToApply,
 };
 
 /** Says what documents would change. */
@@ -29,12 +41,38 @@ export const diff = {
   findAble,
 };
 
+/** Tries the servers of the bridges among some documents, and changes nothing. */
+export const test = {
+  ...defineWire(resourceService, 'test', call<readonly ResourceSource[], readonly ConnectionTest[]>()),
+  findAble: async (_sources: unknown, instances: Instances): Promise<readonly string[]> =>
+    requireNodes(await instances(), ({ service }) => 'test' in service.methods, 'test a connection'),
+};
+
+type Instances = () => Promise<readonly ServiceInstance[]>;
+
+function requireNodes(all: readonly ServiceInstance[], isAble: (one: ServiceInstance) => boolean, deed: string): string[] {
+  const able = all.filter(isAble).map(({ node }) => node);
+  if (able.length > 0) return able;
+  throw new ClusterError('incompatible', `no node can ${deed} yet: upgrade the nodes first`, { ran: false });
+}
+
+/** An older node would ignore `before`. A node that compares it also reads variables. */
+async function findAbleToApply(
+  sources: readonly ResourceSource[],
+  instances: Instances,
+): Promise<readonly string[] | undefined> {
+  if (sources.every(({ before }) => before === undefined)) return findAble(sources, instances);
+  const all = await instances();
+  if (all.every(({ tags }) => beforeTag in tags)) return undefined;
+  return requireNodes(all, ({ tags }) => beforeTag in tags, 'check that a resource is unchanged');
+}
+
 /** An older node would store a placeholder as the secret itself, and send it to the server. */
 async function findAble(
   sources: readonly ResourceSource[],
-  instances: () => Promise<readonly ServiceInstance[]>,
+  instances: Instances,
 ): Promise<readonly string[] | undefined> {
-  if (!sources.some(({ text }) => /\$\{|BROKER_/.test(text))) return undefined;
+  if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;
   const all = await instances();
   const able = all.filter(({ tags }) => variablesTag in tags).map(({ node }) => node);
   if (able.length === all.length) return undefined;
@@ -46,8 +84,8 @@ async function findAble(
 }
 
 /** The documents of a request. The history shows the name of the file, so it names the user. */
-export function toSources({ text }: { readonly text: string }, { name }: Asker): readonly ResourceSource[] {
-  return [{ file: `console (${name})`, text }];
+export function toSources(input: Pick<ResourceSource, 'text' | 'before'>, { name }: Asker): readonly ResourceSource[] {
+  return [{ file: `console (${name})`, text: input.text, ...(input.before && { before: input.before }) }];
 }
 
 /** Changes resources. The call is not cancelled with its request, so that the audit log gets the result. */

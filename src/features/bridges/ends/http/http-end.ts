@@ -15,7 +15,7 @@ import { type Item, Outcome, type Refusal } from '../outcome.js';
 import { finishSoon } from '../../../../io/codec/codec-queue.js';
 import { textToBytesInSlices } from '../../../../io/codec/text-bytes.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
-import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
+import { type HttpAnswer, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
 import { createInfluxFormat } from './influx-format.js';
@@ -55,7 +55,13 @@ export const httpEnd: BridgeEnd = {
         else await checkHealth(settings, server, context);
         return openLink(settings, server, context);
       },
-      probe: (server, context) => checkHealth(settings, server, context),
+      probe: async (server, context) => void (await checkHealth(settings, server, context)),
+      test: async (server, context) => {
+        const answer = await checkHealth(settings, server, context);
+        if (answer.status === 401 || answer.status === 407) throw toError(answer, context.clock.wallMs());
+        if (answer.status < 300) return undefined;
+        return `it answers HEAD with status ${answer.status}; only a message shows whether it takes a POST`;
+      },
     };
   },
 };
@@ -114,7 +120,7 @@ async function checkPort(settings: HttpSettings, server: BridgeServer, context: 
   (await context.dial(first, port)).destroy();
 }
 
-async function checkHealth(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
+async function checkHealth(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<HttpAnswer> {
   const { healthPath } = settings;
   const client = openClient(context);
   try {
@@ -127,6 +133,7 @@ async function checkHealth(settings: HttpSettings, server: BridgeServer, context
     });
     const isDown = healthPath === undefined ? [429, 502, 503, 504].includes(answer.status) : answer.status >= 300;
     if (isDown) throw toError(answer, context.clock.wallMs());
+    return answer;
   } finally {
     client.close();
   }

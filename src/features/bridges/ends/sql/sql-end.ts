@@ -50,12 +50,14 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
           close: () => (isWriting ? Promise.resolve() : database.close()),
         };
       };
+      const test: BridgeConnector['test'] = (server, context) => testTables(dialect, mappings, server, context);
       const [mapping, another] = mappings.filter(({ history }) => history !== undefined);
       if (another !== undefined) throw plan.settings.fault('forwards', 'give history in one forward only');
-      if (mapping?.history === undefined) return { connect };
+      if (mapping?.history === undefined) return { connect, test };
       const columns = mapping.history;
       return {
         connect,
+        test,
         async history(server, cancel) {
           // A read creates no table. The query reports a broken connection.
           const reading = [{ ...mapping, plan: undefined }];
@@ -97,6 +99,25 @@ async function open(
       ? new ClusterError('unavailable', errorText(error.errors[0]), { cause: error })
       : error;
   }
+}
+
+/** Logs in and reads the columns of the tables, but creates none. */
+async function testTables(
+  dialect: Dialect,
+  mappings: readonly RowMapping[],
+  server: BridgeServer,
+  context: BridgeContext,
+): Promise<string | undefined> {
+  const { database } = await open(dialect, [], server, context);
+  const missing = new Set<string>();
+  for (const mapping of mappings) {
+    const table = new SqlTable(mapping, database, dialect);
+    context.onWait?.(describeWait(table));
+    if (mapping.plan !== undefined && !(await table.exists())) missing.add(mapping.table);
+    else if (!missing.has(mapping.table)) await table.readTypes();
+  }
+  await database.close();
+  return missing.size === 0 ? undefined : `the bridge will create the table ${[...missing].join(', ')}`;
 }
 
 async function readTypes(tables: Iterable<SqlTable>, context: Pick<BridgeContext, 'onWait'>): Promise<void> {

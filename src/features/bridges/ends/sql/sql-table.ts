@@ -49,13 +49,13 @@ export class SqlTable {
   /** Resolves with true if it has created the table. A table that exists needs no right to create one. */
   async createIfMissing(): Promise<boolean> {
     const { plan } = this.mapping;
-    if (plan === undefined || (await this.#exists())) return false;
+    if (plan === undefined || (await this.exists())) return false;
     try {
       await this.#database.create(plan);
       return true;
     } catch (error) {
       // Another part of the bridge may have been faster.
-      if (await this.#exists()) return false;
+      if (await this.exists()) return false;
       throw new ClusterError('unavailable', `cannot create the table ${plan.table}: ${errorText(error)}`, {
         cause: error,
       });
@@ -107,7 +107,7 @@ export class SqlTable {
     return (await this.readTypes()) ? this.#insertConverted(items, nowMs, clock) : refusal;
   }
 
-  async #exists(): Promise<boolean> {
+  async exists(): Promise<boolean> {
     try {
       await this.readTypes();
       return true;

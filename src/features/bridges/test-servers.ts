@@ -1,0 +1,85 @@
+import { isDeepStrictEqual } from 'node:util';
+import { CancelSource } from '../../core/cancel.js';
+import { ClusterError } from '../../core/errors.js';
+import { within } from '../../core/time/waiting.js';
+import type { ServerTest } from '../../host/resource-kind.js';
+import type { BridgeInfo } from './api.js';
+import type { BridgeContext, BridgeServer } from './api/bridge.js';
+import type { BridgeDeps } from './bridge-parts.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import type { ServerEntry } from './file/read-servers.js';
+
+type Deps = Pick<BridgeDeps, 'clock' | 'logger' | 'random' | 'dial'>;
+
+/** The version of the bridge that runs on this node. */
+export interface RunningVersion {
+  readonly file: BridgeFile;
+  readonly readInfo: () => Promise<BridgeInfo>;
+}
+
+/** A person waits for the answer. */
+const testMaxMs = 10_000;
+
+/** Connects to all servers at once, logs in, and leaves. It sends no message and starts no subscription. */
+export function testServers(file: BridgeFile, deps: Deps, running?: RunningVersion): Promise<ServerTest[]> {
+  return Promise.all(file.servers.map((entry) => testServer(file, entry, deps, running)));
+}
+
+async function testServer(file: BridgeFile, entry: ServerEntry, deps: Deps, running?: RunningVersion): Promise<ServerTest> {
+  const { clock } = deps;
+  const { connector, secrets } = file;
+  const [startMs, timeoutMs, cancel] = [clock.now(), Math.min(file.connectTimeoutMs, testMaxMs), new CancelSource()];
+  let waitsFor = '';
+  const context = { ...createContext(deps, timeoutMs, cancel), onWait: (words: string) => void (waitsFor = `: ${words}`) };
+  const test = async (): Promise<string | undefined> => {
+    const server = await open(file, entry);
+    if (file.type === 'mqtt' && running !== undefined && (await isConnectedTo(running, server))) {
+      return 'the running bridge is connected with this login, so no second connection was opened';
+    }
+    if (connector.test !== undefined) return connector.test(server, context);
+    await (connector.probe?.(server, context) ?? (await connector.connect(server, context)).close());
+    return undefined;
+  };
+  const toLate = (): Error => new ClusterError('deadline-exceeded', `no answer within ${timeoutMs} ms${waitsFor}`);
+  const result = await within(clock, timeoutMs, test(), toLate).then(
+    (note) => ({ isReached: true, ...(note !== undefined && { note: secrets.describe(note) }) }),
+    (error: unknown) => ({ isReached: false, note: secrets.describe(error) }),
+  );
+  cancel.cancel();
+  return { server: entry.label, ...result, tookMs: Math.round(clock.now() - startMs) };
+}
+
+function open({ tlsSchemes }: BridgeFile, entry: ServerEntry): Promise<BridgeServer> {
+  return entry.open(tlsSchemes.includes(entry.scheme));
+}
+
+/** Some MQTT servers allow one connection for each login, and would end that of the running bridge. */
+async function isConnectedTo({ file, readInfo }: RunningVersion, server: BridgeServer): Promise<boolean> {
+  const entry = file.servers.find(({ url }) => url === server.url);
+  if (entry === undefined) return false;
+  const servers = (await readInfo()).parts.flatMap((part) => part.servers);
+  const isActive = servers.some(({ url, state }) => url === entry.label && state === 'active');
+  return isActive && isDeepStrictEqual(await open(file, entry), server);
+}
+
+function createContext({ clock, logger, random, dial }: Deps, timeoutMs: number, cancel: CancelSource): BridgeContext {
+  return {
+    clock,
+    logger,
+    part: 0,
+    parts: 1,
+    // Ends make the names of their clients from it, so they differ from those of the running bridge.
+    origin: `test${random.below(2 ** 30).toString(36)}`,
+    connectTimeoutMs: timeoutMs,
+    sendTimeoutMs: timeoutMs,
+    cancel,
+    // A link that breaks during the test also rejects what the test waits for.
+    onLost: () => undefined,
+    dial: async (server, port) => {
+      const connection = await dial(server, port, timeoutMs);
+      cancel.listen(() => connection.destroy());
+      if (cancel.cancelled) throw new ClusterError('cancelled', 'the test has ended');
+      return connection;
+    },
+  };
+}

@@ -1,0 +1,34 @@
+import { ClusterError } from '../../core/errors.js';
+import { toOwnName } from '../../core/tenant-names.js';
+import type { ResourceSource } from './api.js';
+import type { ResourceMirror } from './resource-mirror.js';
+import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.js';
+
+/**
+ * Rejects with `conflict` unless the resources have the texts in `before` of the sources. Showing a text takes time, so it resolves with the same
+ * check for the moment of the commit.
+ */
+export async function compareBefore(
+  sources: readonly ResourceSource[],
+  mirror: ResourceMirror,
+  show: (resource: StoredResource | undefined) => Promise<string>,
+): Promise<(resources: ResourceSet) => void> {
+  const wanted = sources.flatMap(({ before = {} }) => Object.entries(before));
+  if (wanted.length === 0) return () => undefined;
+  const { resources } = (await mirror.current()).log;
+  const revisions = new Map<string, number | undefined>();
+  for (const [id, text] of wanted) {
+    const resource = resources.get(id);
+    if ((await show(resource)) !== text) throw toConflict(id);
+    revisions.set(id, resource?.revision);
+  }
+  return (now) => {
+    for (const [id, revision] of revisions) if (now.get(id)?.revision !== revision) throw toConflict(id);
+  };
+}
+
+function toConflict(id: string): ClusterError {
+  const own = `${kindOf(id)}/${toOwnName(id.slice(id.indexOf('/') + 1))}`;
+  const text = `nothing was changed: somebody has changed ${own} meanwhile; review your change again`;
+  return new ClusterError('conflict', text, { ran: false });
+}

@@ -1,0 +1,63 @@
+import { withYaml } from '../../config/yaml.js';
+import { Backlog } from '../../core/backlog.js';
+import { ClusterError } from '../../core/errors.js';
+import type { ConnectionTest } from '../../host/resource-kind.js';
+import { openDocument } from './api/open-document.js';
+import type { CheckerDeps } from './resource-checker.js';
+import { isSelected, sourceOf, type StoredResource } from './stored-resource.js';
+
+/** What testing connections needs. */
+export interface TestDeps extends Pick<CheckerDeps, 'self' | 'clock' | 'findKind' | 'others'> {
+  /** The nodes that have `testHere`. Older ones lack it. */
+  readonly ableNodes: () => readonly string[];
+  /** Calls `testHere` on another node. */
+  readonly askToTest: (node: string, resource: StoredResource) => Promise<readonly ConnectionTest[]>;
+}
+
+/** Of one request, and of one node at a time. Each may open 32 connections. */
+const testsMax = 10;
+
+/** Tries the servers of documents that are not applied. */
+export class ConnectionTests {
+  readonly #deps: TestDeps;
+  readonly #backlog = new Backlog('too many connections are being tested: try again when those are done');
+
+  constructor(deps: TestDeps) {
+    this.#deps = deps;
+  }
+
+  /** Each document is tested on a node that would run it, because only such a node may use its variables and files for it. */
+  async test(drafts: readonly StoredResource[]): Promise<readonly ConnectionTest[]> {
+    const { self, findKind, askToTest } = this.#deps;
+    const tested = drafts.filter(({ id }) => findKind(id)?.test !== undefined);
+    if (tested.length === 0 || tested.length > testsMax) {
+      throw new ClusterError('invalid-options', `give 1 to ${testsMax} documents of the kind bridge`, { ran: false });
+    }
+    const placed = tested.map((draft) => [draft, this.#chooseNode(draft)] as const);
+    const all = placed.map(([draft, node]) => (node === self.name ? this.testHere(draft) : askToTest(node, draft)));
+    return (await Promise.all(all)).flat();
+  }
+
+  async testHere(draft: StoredResource): Promise<readonly ConnectionTest[]> {
+    const { self, clock, findKind } = this.#deps;
+    const release = this.#backlog.add('', 1, testsMax);
+    try {
+      const document = await withYaml(clock, sourceOf(draft), () => openDocument(draft));
+      const servers = (await findKind(draft.id)?.test?.(document)) ?? [];
+      return servers.map((server) => Object.assign({ id: draft.id, node: self.name }, server));
+    } finally {
+      release();
+    }
+  }
+
+  #chooseNode(draft: StoredResource): string {
+    const { self, others, ableNodes } = this.#deps;
+    const selected = [self, ...others()].filter((node) => isSelected(draft, node)).map(({ name }) => name);
+    const able = new Set([self.name, ...ableNodes()]);
+    const chosen = selected.find((name) => able.has(name));
+    if (chosen !== undefined) return chosen;
+    throw selected.length === 0
+      ? new ClusterError('not-found', `${draft.id} selects no node that is running: check its field nodes`)
+      : new ClusterError('incompatible', `${draft.id} selects only nodes that cannot test it: upgrade ${selected.join(', ')}`);
+  }
+}

@@ -1,0 +1,121 @@
+import { autocompletion, type CompletionContext, type CompletionResult } from '@codemirror/autocomplete';
+import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
+import { yaml } from '@codemirror/lang-yaml';
+import { HighlightStyle, syntaxHighlighting } from '@codemirror/language';
+import { type Diagnostic, lintGutter, lintKeymap, setDiagnostics } from '@codemirror/lint';
+import { Annotation, Compartment, EditorState, type Extension, type Text } from '@codemirror/state';
+import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
+import { tags } from '@lezer/highlight';
+import type { VNode } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import type { EditorProps, TextFault } from '../ui/editor.js';
+import { completeYaml } from './yaml-completion.js';
+
+const colours = HighlightStyle.define([
+  { tag: tags.definition(tags.propertyName), color: 'var(--accent)' },
+  { tag: tags.string, color: 'var(--good)' },
+  { tag: [tags.typeName, tags.labelName], color: 'var(--warn)' },
+  { tag: tags.comment, color: 'var(--muted)' },
+]);
+
+const theme = EditorView.theme({
+  '&': { maxHeight: 'min(44rem, 80vh)', color: 'var(--text)', backgroundColor: 'var(--soft)' },
+  '&.cm-focused': { outline: '2px solid var(--accent)', outlineOffset: '-2px' },
+  '.cm-scroller': { font: '0.78rem/1.25rem var(--mono)' },
+  '.cm-content': { minHeight: '18rem', paddingBlock: '12px', caretColor: 'var(--text)' },
+  '.cm-gutters': { border: '0', color: 'var(--muted)', backgroundColor: 'transparent' },
+  '.cm-specialChar': { color: 'var(--bad)' },
+  '.cm-tooltip, .cm-panels': { border: '1px solid var(--edge)', color: 'var(--text)', backgroundColor: 'var(--card)' },
+  '.cm-tooltip-autocomplete ul li[aria-selected]': { color: 'var(--accent)', background: 'var(--accent-soft)' },
+  '.cm-tooltip-lint': { maxWidth: '32rem' },
+});
+
+/** Marks a change that the page has made, so that it is not reported back. */
+const fromOutside = Annotation.define<true>();
+const access = new Compartment();
+
+function toAccess({ label, onInput }: EditorProps): Extension {
+  return [
+    EditorState.readOnly.of(onInput === undefined),
+    EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
+  ];
+}
+
+function complete({ schema, onInput }: EditorProps, { state, pos, explicit }: CompletionContext): CompletionResult | null {
+  const found = schema && onInput && completeYaml(schema, state.sliceDoc(0, pos));
+  if (found === undefined || (found.typedLength === 0 && !explicit)) return null;
+  return { from: pos - found.typedLength, options: found.options };
+}
+
+function createView(root: ShadowRoot, newest: () => EditorProps): EditorView {
+  return new EditorView({
+    root,
+    parent: root,
+    doc: newest().text,
+    extensions: [
+      access.of(toAccess(newest())),
+      [lineNumbers(), lintGutter(), highlightSpecialChars(), history(), yaml(), syntaxHighlighting(colours), theme],
+      EditorView.lineWrapping,
+      autocompletion({ override: [(context) => complete(newest(), context)], icons: false }),
+      keymap.of([...defaultKeymap, ...historyKeymap, ...lintKeymap]),
+      EditorView.updateListener.of(({ docChanged, state, transactions }) => {
+        const isOwn = transactions.every((one) => one.annotation(fromOutside) === undefined);
+        if (docChanged && isOwn) newest().onInput?.(state.doc.toString());
+      }),
+    ],
+  });
+}
+
+/** Replaces only the part that differs, so that the cursor and the scrolled place stay. */
+function showText(view: EditorView, given: string): void {
+  const [old, text] = [view.state.doc.toString(), given.replaceAll('\r\n', '\n')];
+  if (old === text) return;
+  const shorter = Math.min(old.length, text.length);
+  let [from, kept] = [0, 0];
+  while (from < shorter && old[from] === text[from]) from += 1;
+  while (from + kept < shorter && old.at(-1 - kept) === text.at(-1 - kept)) kept += 1;
+  const changes = { from, to: old.length - kept, insert: text.slice(from, text.length - kept) };
+  view.dispatch({ changes, annotations: fromOutside.of(true) });
+}
+
+function lineAt(doc: Text, line: number): { readonly from: number; readonly to: number } {
+  return doc.line(Math.max(1, Math.min(line, doc.lines)));
+}
+
+function toDiagnostic(doc: Text, { line, column = 1, message }: TextFault): Diagnostic {
+  const { from, to } = lineAt(doc, line);
+  return { from: Math.min(from + column - 1, to), to, severity: 'error', message };
+}
+
+/** CodeMirror. In a shadow root it needs no inline styles, which the policy of the page forbids. */
+export function CodeEditor(props: EditorProps): VNode {
+  const { label, text, onInput, wrongLines = [], faults = [] } = props;
+  const host = useRef<HTMLDivElement>(null);
+  const view = useRef<EditorView | undefined>(undefined);
+  const newest = useRef(props);
+  newest.current = props;
+  useLayoutEffect(() => {
+    if (host.current === null) return undefined;
+    const own = createView(host.current.attachShadow({ mode: 'open' }), () => newest.current);
+    view.current = own;
+    host.current.addEventListener('go-to-line', (event) => {
+      const { to } = lineAt(own.state.doc, event instanceof CustomEvent ? Number(event.detail) : 1);
+      own.dispatch({ selection: { anchor: to }, scrollIntoView: true });
+      own.focus();
+    });
+    return () => own.destroy();
+  }, []);
+  useLayoutEffect(() => view.current && showText(view.current, text), [text]);
+  useLayoutEffect(
+    () => view.current?.dispatch({ effects: access.reconfigure(toAccess(props)) }),
+    [label, onInput === undefined],
+  );
+  const bare = wrongLines.filter((line) => !faults.some((fault) => fault.line === line));
+  const all = [...faults, ...bare.map((line) => ({ line, message: 'This line has a mistake.' }))];
+  useLayoutEffect(() => {
+    const { current } = view;
+    const toOwn = (fault: TextFault): Diagnostic[] => (current ? [toDiagnostic(current.state.doc, fault)] : []);
+    current?.dispatch(setDiagnostics(current.state, all.flatMap(toOwn)));
+  }, [JSON.stringify(all)]);
+  return <div id="editor" class="editor" ref={host} />;
+}

@@ -1,0 +1,157 @@
+import { findInputKind, type FormSchema, hasParts, itemOf } from './form-schema.js';
+import type { Path } from './yaml-edit.js';
+
+/** Whether a value has named fields. */
+export function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Whether nothing is entered. */
+export function isBlank(value: unknown): boolean {
+  return value === undefined || value === null || value === '';
+}
+
+/** A name without what spellings differ in. */
+export function simplify(name: string): string {
+  return name.toLowerCase().replaceAll(/[_-]/g, '');
+}
+
+/** The name under which a value has a field, in any spelling that a node reads. */
+export function findKey(value: unknown, name: string, { aliases = [] }: FormSchema = {}): string | undefined {
+  const names = new Set([name, ...aliases].map(simplify));
+  return isFields(value) ? Object.keys(value).find((key) => names.has(simplify(key))) : undefined;
+}
+
+/** The value of a field, in any spelling. */
+export function fieldOf(value: unknown, name: string, schema?: FormSchema): unknown {
+  const key = findKey(value, name, schema);
+  return isFields(value) && key !== undefined ? value[key] : undefined;
+}
+
+/** The fields of a group, also if it is written as one plain value. */
+export function toFields({ short }: FormSchema, value: unknown): Readonly<Record<string, unknown>> {
+  if (isFields(value)) return value;
+  return short === undefined || isBlank(value) ? {} : { [short]: value };
+}
+
+/** The items of a list, also if it is written as one item. */
+export function toItems(value: unknown): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  return isBlank(value) ? [] : [value];
+}
+
+/** A copy of `whole` with another value at a path. `undefined` removes. */
+export function withValue(whole: unknown, [step, ...rest]: Path, value: unknown): unknown {
+  if (step === undefined) return value;
+  if (typeof step === 'number') {
+    const items = [...toItems(whole)];
+    items[step] = withValue(items[step], rest, value);
+    return items.filter((item) => item !== undefined);
+  }
+  const fields = new Map(isFields(whole) ? Object.entries(whole) : []);
+  const inner = withValue(fields.get(step), rest, value);
+  if (inner === undefined) fields.delete(step);
+  else fields.set(step, inner);
+  return Object.fromEntries(fields);
+}
+
+/** The choices that a form offers for a schema, besides the one that the value has. */
+export function listUsual({ anyOf = [] }: FormSchema): readonly FormSchema[] {
+  return anyOf.filter(({ isRare, deprecated }) => isRare !== true && deprecated !== true);
+}
+
+/** What stands in a list or map for an item of which nothing is entered. */
+export function blankOf(schema: FormSchema): unknown {
+  const { initial, anyOf, tag, properties, short } = schema;
+  if (initial !== undefined) return initial;
+  if (anyOf !== undefined) return blankOf(listUsual(schema)[0] ?? {});
+  if (tag !== undefined) return { [tag]: properties?.[tag]?.enum?.[0] };
+  if (findInputKind(schema) === 'list') return [];
+  return hasParts(schema) && short === undefined ? {} : '';
+}
+
+/** Whether an input of this schema can show the value. */
+export function fits(schema: FormSchema, value: unknown): boolean {
+  const kind = findInputKind(schema);
+  if (kind === 'either') return (schema.anyOf ?? []).some((choice) => fits(choice, value));
+  if (kind === 'list') return Array.isArray(value) || (schema.isSingle === true && fits(itemOf(schema), value));
+  if (kind === 'map') return isFields(value);
+  if (kind === 'group') return isFields(value) ? fitsGroup(schema, value) : schema.short !== undefined && isPlain(value);
+  if (kind === 'choice') return (schema.enum ?? [true, false]).some((word) => isSameWord(word, value));
+  if (kind === 'number') return typeof value === 'number';
+  if (findSource(schema, value) !== undefined) return true;
+  return typeof value === 'string' || (typeof value === 'number' && schema.format !== undefined);
+}
+
+function fitsGroup({ properties = {}, required = [], tag }: FormSchema, value: object): boolean {
+  if (tag !== undefined) return fits(properties[tag] ?? {}, fieldOf(value, tag));
+  if (required.length > 0) return required.some((name) => isPlain(fieldOf(value, name)));
+  const hasKnown = Object.entries(properties).some(([name, field]) => findKey(value, name, field) !== undefined);
+  return hasKnown || Object.keys(value).length === 0;
+}
+
+/** Whether a value is given and has no parts. */
+export function isPlain(value: unknown): boolean {
+  return value !== undefined && typeof value !== 'object';
+}
+
+/** Files may write a word in any letter case, and a number in quotes. */
+export function isSameWord(word: string | number | boolean, value: unknown): boolean {
+  const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
+  return isScalar && String(word).toLowerCase() === String(value).toLowerCase();
+}
+
+/** Says where a value is kept that the document does not show. */
+export function findSource({ format }: FormSchema, value: unknown): string | undefined {
+  const [, tag, name] = (typeof value === 'string' && /^!(hidden|file) (.+)$/.exec(value)) || [];
+  if (tag !== undefined) return tag === 'hidden' ? 'Stored, and hidden' : `The file ${name}`;
+  if (format !== 'secret' && format !== 'address' && format !== 'pem') return undefined;
+  const [variable, file] = [fieldOf(value, 'env'), fieldOf(value, 'file')];
+  if (typeof variable === 'string') return `The variable ${variable}`;
+  return typeof file === 'string' ? `The file ${file}` : undefined;
+}
+
+/** The choice of `anyOf` that shows a value. `wanted` wins if it can. */
+export function chooseForm(schema: FormSchema, value: unknown, wanted?: FormSchema): FormSchema {
+  const usual = wanted ?? listUsual(schema)[0] ?? {};
+  if (isBlank(value) || fits(usual, value)) return usual;
+  return schema.anyOf?.find((choice) => fits(choice, value)) ?? usual;
+}
+
+/** The value for a typed text. What is no number stays a text, so that the node says what is wrong with it. */
+export function textToValue(schema: FormSchema, text: string): unknown {
+  if (text === '') return undefined;
+  const isAmount = findInputKind(schema) === 'number' || schema.format === 'duration' || schema.format === 'size';
+  return isAmount && /^-?\d+(?:\.\d+)?$/.test(text.trim()) ? Number(text) : text;
+}
+
+/** The text that an input shows for a value. */
+export function valueToText(value: unknown): string {
+  if (isBlank(value)) return '';
+  return typeof value === 'string' ? value : JSON.stringify(value);
+}
+
+/** The schema of a document: for a bridge, that of its type of server. */
+export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
+  const [first] = toItems(fieldOf(value, 'server'));
+  const address = fieldOf(first, 'server') ?? first;
+  const scheme = typeof address === 'string' ? /^(?:jdbc:)?([\w+.-]+):\/\//.exec(address.toLowerCase())?.[1] : undefined;
+  const given = fieldOf(value, 'type');
+  const variant = schema.variants?.find(({ type, schemes }) =>
+    isBlank(given) ? schemes.includes(scheme ?? '') : isSameWord(type, given),
+  );
+  return variant?.schema ?? schema;
+}
+
+/** The fields that a group offers for a value, the required and the main ones first. */
+export function listFields(schema: FormSchema, value: unknown): readonly (readonly [string, FormSchema])[] {
+  const { properties = {}, main = [], required = [], tag } = schema;
+  const names = new Set([...main, ...required, ...Object.keys(properties)]);
+  return [...names].flatMap((name) => {
+    const field = properties[name];
+    if (field === undefined || name === tag) return [];
+    const [other = '', words] = field.onlyIf ?? [];
+    const isWanted = words?.some((word) => isSameWord(word, fieldOf(value, other))) ?? field.deprecated !== true;
+    return isWanted || findKey(value, name, field) !== undefined ? [[name, field] as const] : [];
+  });
+}

@@ -1,0 +1,32 @@
+import { useEffect, useState } from 'preact/hooks';
+import { type DeclaredKinds, type FormSchema, linkParts } from './form-schema.js';
+
+let known: DeclaredKinds | undefined;
+
+async function load(): Promise<DeclaredKinds> {
+  const { declaredKinds } = await import('./declared-kinds.js');
+  return (known ??= { ...declaredKinds, parts: linkParts(declaredKinds.parts) });
+}
+
+/** The kinds of resources; `undefined` while they load. They are a file of the page, so they need no right. */
+export function useDeclaredKinds(): DeclaredKinds | undefined {
+  const [state, setState] = useState<{ readonly error?: unknown }>({});
+  useEffect(() => {
+    if (known !== undefined) return setState({});
+    load().then(
+      () => setState({}),
+      (error: unknown) => setState({ error }),
+    );
+  }, []);
+  if ('error' in state) throw new Error('its forms did not load. Load the page again.', { cause: state.error });
+  return known;
+}
+
+/**
+ * The schema of a kind of resource; `undefined` while it loads, and for a kind that a program has defined. It has no `$ref`, so the schema of each
+ * field can be given to a form. It has cycles instead.
+ */
+export function useKindSchema(kind: string): FormSchema | undefined {
+  const declared = useDeclaredKinds();
+  return declared?.kinds.includes(kind) === true ? declared.parts[kind] : undefined;
+}

@@ -1,0 +1,152 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useContext, useId, useState } from 'preact/hooks';
+import { Fault, formTools, Help, Section, type Slot } from './form-frame.js';
+import { findInputKind, type FormSchema, itemOf } from './form-schema.js';
+import { findSource, isBlank, isSameWord, textToValue, toItems, valueToText } from './form-values.js';
+
+interface ControlProps {
+  readonly id: string;
+  readonly 'aria-label': string | undefined;
+  readonly 'aria-describedby': string;
+  readonly 'aria-required': boolean;
+  readonly 'aria-invalid': boolean;
+}
+
+function Labelled({ slot, children }: { slot: Slot; children: (props: ControlProps) => ComponentChildren }): VNode {
+  const id = useId();
+  const { label, schema, path, tools, isBare = false, isRequired = false } = slot;
+  const isWrong = useContext(formTools).findFault?.(path) !== undefined;
+  return (
+    <div class="form-field">
+      <div class="form-label">
+        {!isBare && <label for={id}>{label}</label>}
+        {!isBare && isRequired && <i aria-hidden="true">required</i>}
+        {tools}
+      </div>
+      {children({
+        id,
+        'aria-label': isBare ? label : undefined,
+        'aria-describedby': `${id}-fault ${id}-help`,
+        'aria-required': isRequired,
+        'aria-invalid': isWrong,
+      })}
+      <Fault id={`${id}-fault`} path={path} />
+      {!isBare && <Help id={`${id}-help`} text={schema.description} />}
+    </div>
+  );
+}
+
+const examples: Readonly<Record<string, string>> = { duration: '30s, 5m or 1h', size: '64KiB or 10MiB' };
+
+function toPlaceholder(schema: FormSchema): string {
+  const { minimum, maximum, format = '' } = schema;
+  if (!isBlank(schema.default)) return `Default: ${valueToText(schema.default)}`;
+  const example = schema.examples?.[0] ?? examples[format];
+  if (example !== undefined) return `Such as ${example}`;
+  return minimum !== undefined && maximum !== undefined ? `${minimum} to ${maximum}` : '';
+}
+
+/** A text, a number, a time or a secret. */
+export function TextInput(slot: Slot): VNode {
+  const { schema, value, path, change } = slot;
+  const { suggest } = useContext(formTools);
+  const [typed, setTyped] = useState('');
+  const source = findSource(schema, value);
+  const given = source === undefined ? valueToText(value) : '';
+  // `1.0` on the way to `1.05` must not turn into `1`.
+  const text = valueToText(textToValue(schema, typed)) === given ? typed : given;
+  const offers = [...(suggest?.(path) ?? []), ...(schema.offers ?? [])].slice(0, 500);
+  const shared = {
+    value: text,
+    placeholder: source === undefined ? toPlaceholder(schema) : `${source}. Type to replace it.`,
+    spellcheck: false,
+    class: schema.format === 'expression' || schema.format === 'pem' ? 'code' : undefined,
+    onInput: ({ currentTarget }: { currentTarget: { value: string } }) => {
+      setTyped(currentTarget.value);
+      change([], textToValue(schema, currentTarget.value));
+    },
+  };
+  const control = (props: ControlProps): VNode => {
+    if (schema.format === 'pem' || text.includes('\n')) return <textarea {...props} {...shared} rows={3} />;
+    if (schema.format === 'secret') return <input {...props} {...shared} type="password" autocomplete="new-password" />;
+    const isCount = findInputKind(schema) === 'number' && (schema.minimum ?? -1) >= 0;
+    const list = offers.length === 0 ? undefined : `${props.id}-offers`;
+    return (
+      <>
+        <input {...props} {...shared} autocomplete="off" inputMode={isCount ? 'decimal' : undefined} list={list} />
+        {list !== undefined && (
+          <datalist id={list}>
+            {offers.map((word) => (
+              <option key={word} value={word} />
+            ))}
+          </datalist>
+        )}
+      </>
+    );
+  };
+  return <Labelled slot={slot}>{control}</Labelled>;
+}
+
+function wordToTitle({ titles }: FormSchema, word: unknown): string {
+  if (typeof word === 'boolean') return word ? 'Yes' : 'No';
+  const text = valueToText(word);
+  return titles !== undefined && Object.hasOwn(titles, text) ? (titles[text] ?? text) : text;
+}
+
+/** One of some words, or yes or no. A word that the schema does not have stays, so that the form changes nothing by itself. */
+export function ChoiceInput(slot: Slot): VNode {
+  const { schema, value, isRequired, change } = slot;
+  const known = schema.enum ?? [true, false];
+  const chosen = known.find((word) => isSameWord(word, value)) ?? value;
+  const words = [...new Set([...known, ...(isBlank(chosen) ? [] : [chosen])])];
+  const none = isRequired === true ? 'Choose…' : 'Not set';
+  return (
+    <Labelled slot={slot}>
+      {(props) => (
+        <select
+          {...props}
+          value={valueToText(chosen)}
+          onChange={({ currentTarget }) =>
+            change(
+              [],
+              words.find((word) => valueToText(word) === currentTarget.value),
+            )
+          }
+        >
+          {(isRequired !== true || isBlank(chosen)) && (
+            <option value="">
+              {schema.default === undefined ? none : `Default: ${wordToTitle(schema, schema.default)}`}
+            </option>
+          )}
+          {words.map((word) => (
+            <option key={valueToText(word)} value={valueToText(word)}>
+              {wordToTitle(schema, word)}
+            </option>
+          ))}
+        </select>
+      )}
+    </Labelled>
+  );
+}
+
+/** Any number of some words. */
+export function ChoicesInput(slot: Slot): VNode {
+  const item = itemOf(slot.schema);
+  const given = toItems(slot.value);
+  const toggle = (word: unknown): void => {
+    const next = given.includes(word) ? given.filter((other) => other !== word) : [...given, word];
+    slot.change([], next.length === 0 ? undefined : next);
+  };
+  return (
+    <Section slot={slot}>
+      <div class="form-choices">
+        {[...new Set([...(item.enum ?? []), ...given])].map((word) => (
+          <label key={valueToText(word)}>
+            <input type="checkbox" checked={given.includes(word)} onChange={() => toggle(word)} />
+            {wordToTitle(item, word)}
+          </label>
+        ))}
+      </div>
+    </Section>
+  );
+}

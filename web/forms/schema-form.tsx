@@ -1,0 +1,385 @@
+import type { ComponentChildren, RefObject, VNode } from 'preact';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { JsonSchema } from '../../src/config/json-schema.js';
+import { Code } from '../ui/basics.js';
+import { Fault, type FormTools, formTools, Help, Section, type Slot } from './form-frame.js';
+import { findInputKind, type FormSchema, hasParts, itemOf, nameToLabel } from './form-schema.js';
+import {
+  blankOf,
+  chooseForm,
+  findKey,
+  isBlank,
+  isFields,
+  listFields,
+  listUsual,
+  toFields,
+  toItems,
+  withValue,
+} from './form-values.js';
+import { ChoiceInput, ChoicesInput, TextInput } from './plain-inputs.js';
+import type { Path } from './yaml-edit.js';
+
+interface SchemaFormProps extends FormTools {
+  readonly schema: JsonSchema;
+  readonly value: unknown;
+  /** `undefined` removes. The path is empty if the whole value changes. */
+  readonly onChange: (path: Path, value: unknown) => void;
+  /** For a schema that is no group of fields. @defaultValue its title */
+  readonly label?: string;
+}
+
+/** The inputs for a value. It keeps no copy of the value, so an editor beside it can change the same one. */
+export function SchemaForm({ schema: given, value, onChange, label, ...tools }: SchemaFormProps): VNode {
+  const schema = toFormSchema(given);
+  const slot = { schema, value, path: [], label: label ?? schema.title ?? 'Value', change: onChange };
+  return (
+    <formTools.Provider value={tools}>
+      <div class="schema-form">{findInputKind(schema) === 'group' ? <Fields {...slot} /> : <Input {...slot} />}</div>
+    </formTools.Provider>
+  );
+}
+
+function toFormSchema(schema: JsonSchema): FormSchema;
+function toFormSchema(schema: object): object {
+  return schema;
+}
+
+function Input(slot: Slot): VNode {
+  const kind = findInputKind(slot.schema);
+  if (kind === 'either') return <Either {...slot} />;
+  if (kind === 'choice') return <ChoiceInput {...slot} />;
+  if (kind === 'group') return <Group {...slot} />;
+  if (kind === 'map') return <Entries {...slot} />;
+  if (kind === 'list') return itemOf(slot.schema).enum === undefined ? <List {...slot} /> : <ChoicesInput {...slot} />;
+  return <TextInput {...slot} />;
+}
+
+const formTitles = { either: 'Value', choice: 'Choice', group: 'Fields', map: 'Named values', list: 'List' };
+
+function formToTitle(schema: FormSchema): string {
+  const kind = findInputKind(schema) ?? 'text';
+  if (schema.title !== undefined) return schema.title;
+  if (schema.type === 'boolean') return 'Yes or no';
+  return kind === 'text' || kind === 'number' ? nameToLabel(schema.format ?? kind) : formTitles[kind];
+}
+
+function Either(slot: Slot): VNode {
+  const { schema, value, label, change } = slot;
+  const { anyOf = [], description, examples } = schema;
+  const [wanted, setWanted] = useState(-1);
+  const chosen = chooseForm(schema, value, anyOf[wanted]);
+  const index = anyOf.indexOf(chosen);
+  // An input that the user has emptied keeps its form.
+  useLayoutEffect(() => setWanted(index), [index]);
+  const offered = new Set([...listUsual(schema), chosen]);
+  const choose = (next: number): void => {
+    const form = anyOf[next] ?? {};
+    setWanted(next);
+    change([], hasParts(form) ? blankOf(form) : undefined);
+  };
+  const tools = offered.size > 1 && (
+    <select
+      aria-label={`Form of ${label}`}
+      value={index}
+      onChange={({ currentTarget }) => choose(Number(currentTarget.value))}
+    >
+      {anyOf.map(
+        (form, at) =>
+          offered.has(form) && (
+            <option key={at} value={at}>
+              {formToTitle(form)}
+            </option>
+          ),
+      )}
+    </select>
+  );
+  const own = { default: schema.default, ...(description && { description }), ...(examples && { examples }) };
+  return <Input {...slot} schema={{ ...chosen, ...own }} tools={tools || slot.tools} />;
+}
+
+/** An optional group is folded until it has a value. */
+function Group(slot: Slot): VNode {
+  const { value, isRequired, isBare, tools, label, schema, path } = slot;
+  const [isOpen, setOpen] = useState(!isBlank(value));
+  if (isBare === true || isRequired === true || Boolean(tools)) {
+    return (
+      <Section slot={slot}>
+        <Fields {...slot} />
+      </Section>
+    );
+  }
+  return (
+    <div class="form-section" role="group" aria-label={label}>
+      <Fold title={label} isOpen={isOpen} setOpen={setOpen}>
+        <Help text={schema.description} />
+        <Fields {...slot} />
+      </Fold>
+      <Fault path={path} />
+    </div>
+  );
+}
+
+function Fold(props: {
+  title: string;
+  isOpen: boolean;
+  setOpen: (isOpen: boolean) => void;
+  children: ComponentChildren;
+}): VNode {
+  return (
+    <details open={props.isOpen} onToggle={({ currentTarget }) => props.setOpen(currentTarget.open)}>
+      <summary>{props.title}</summary>
+      {props.isOpen && <div class="form-folded">{props.children}</div>}
+    </details>
+  );
+}
+
+/** A group of this size has no fold, unless it names its main fields. */
+const unfoldedMax = 6;
+
+function changeField({ schema, value, path, change }: Slot, key: string, below: Path, next: unknown): void {
+  const isWhole = below.length === 0;
+  if (isFields(value)) {
+    const isLast = isWhole && next === undefined && Object.keys(value).every((other) => other === key);
+    if (isLast && path.length > 0) change([], undefined);
+    else change([key, ...below], next);
+  } else if (isWhole && key === schema.short) change([], next);
+  else change([], withValue(toFields(schema, value), [key, ...below], next));
+}
+
+function Fields(slot: Slot): VNode {
+  const { schema, path } = slot;
+  const { main, required = [] } = schema;
+  const value = toFields(schema, slot.value);
+  const fields = listFields(schema, value);
+  const [isOpen, setOpen] = useState(false);
+  // A field must not move to another place while the user types in it.
+  const lifted = useRef(new Set<string>()).current;
+  if (!isOpen) for (const [name, field] of fields) if (findKey(value, name, field) !== undefined) lifted.add(name);
+  const isShown = ([name]: (typeof fields)[number]): boolean =>
+    lifted.has(name) || required.includes(name) || (main?.includes(name) ?? fields.length <= unfoldedMax);
+  const toInput = ([name, field]: (typeof fields)[number]): VNode => {
+    const key = findKey(value, name, field) ?? name;
+    return (
+      <Input
+        key={name}
+        schema={field}
+        value={Object.hasOwn(value, key) ? value[key] : undefined}
+        path={[...path, key]}
+        label={field.title ?? nameToLabel(name)}
+        isRequired={required.includes(name)}
+        change={(below, next) => changeField(slot, key, below, next)}
+      />
+    );
+  };
+  const hasFold = main !== undefined || required.length > 0;
+  const folded = hasFold ? fields.filter((field) => !isShown(field)) : [];
+  return (
+    <>
+      <div class="form-fields">{fields.filter((field) => !folded.includes(field)).map(toInput)}</div>
+      <Unknown {...slot} />
+      {folded.length > 0 && (
+        <Fold title={`More fields (${folded.length})`} isOpen={isOpen} setOpen={setOpen}>
+          <div class="form-fields">{folded.map(toInput)}</div>
+        </Fold>
+      )}
+    </>
+  );
+}
+
+function Unknown({ schema: { properties = {} }, value, change }: Slot): VNode | null {
+  if (useContext(formTools).showsUnknown !== true || !isFields(value)) return null;
+  const known = new Set(Object.entries(properties).map(([name, field]) => findKey(value, name, field)));
+  return (
+    <>
+      {Object.keys(value)
+        .filter((key) => !known.has(key))
+        .slice(0, 20)
+        .map((key) => (
+          <p key={key} class="row muted">
+            <span>
+              The form has no field <Code of={key} /> here.
+            </span>
+            <button type="button" aria-label={`Remove ${key}`} onClick={() => change([key], undefined)}>
+              Remove
+            </button>
+          </p>
+        ))}
+    </>
+  );
+}
+
+/** More items would make each key slow. The text has all of them. */
+const itemsStep = 50;
+
+interface Row {
+  readonly input: VNode;
+  readonly name?: VNode;
+  readonly remove: (() => void) | undefined;
+}
+
+/** After "Add" the keyboard is in the new item, and after "Remove" on "Add". */
+function useRowFocus(count: number): readonly [RefObject<HTMLDivElement | null>, () => void] {
+  const box = useRef<HTMLDivElement>(null);
+  const before = useRef<number | undefined>(undefined);
+  useLayoutEffect(() => {
+    if (before.current === undefined) return;
+    const rows = count > before.current ? [...(box.current?.querySelectorAll(':scope > .form-item') ?? [])] : [];
+    const target =
+      rows.at(-1)?.querySelector<HTMLElement>('input, textarea, select') ??
+      box.current?.querySelector<HTMLElement>(':scope > .row > button');
+    target?.focus();
+    if (target instanceof HTMLInputElement) target.select();
+    before.current = undefined;
+  }, [count]);
+  return [box, () => void (before.current = count)];
+}
+
+function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row; add: () => void }): VNode {
+  const { slot, count, toRow, add } = props;
+  const [most, setMost] = useState(itemsStep);
+  const [box, moveFocus] = useRowFocus(count);
+  const noun = nounOf(slot);
+  const isLarge = hasLargeItems(slot.schema);
+  const toItem = (index: number): VNode => {
+    const { input, name, remove } = toRow(index);
+    return (
+      <div key={index} class={isLarge ? 'form-item large' : 'form-item'}>
+        {name}
+        {input}
+        {remove !== undefined && (
+          <button type="button" aria-label={`Remove ${noun} ${index + 1}`} onClick={() => (moveFocus(), remove())}>
+            Remove
+          </button>
+        )}
+      </div>
+    );
+  };
+  return (
+    <Section slot={slot} hasNoFault={count > 0 && slot.schema.items !== undefined}>
+      <div ref={box} class="form-items">
+        {Array.from({ length: Math.min(count, most) }, (_, index) => toItem(index))}
+        <div class="row">
+          {count > most ? (
+            <button type="button" onClick={() => setMost(most + itemsStep)}>
+              Show more of {count}
+            </button>
+          ) : (
+            <button type="button" onClick={() => (moveFocus(), setMost(Math.max(most, count + 1)), add())}>
+              Add {noun}
+            </button>
+          )}
+        </div>
+      </div>
+    </Section>
+  );
+}
+
+function hasLargeItems(schema: FormSchema): boolean {
+  const item = itemOf(schema);
+  return hasParts(listUsual(item)[0] ?? item);
+}
+
+function nounOf({ schema }: Slot): string {
+  return schema.noun ?? (schema.items === undefined ? 'entry' : 'item');
+}
+
+/** A list of plain values always shows one input, so that the first value needs no click. */
+function List(slot: Slot): VNode {
+  const { schema, value, path, label, change } = slot;
+  const item = { ...itemOf(schema), ...(schema.examples && { examples: schema.examples }) };
+  const hasLines = !hasLargeItems(schema);
+  const items = toItems(value);
+  const count = Math.max(items.length, hasLines ? 1 : 0);
+  const changeItem = (index: number, below: Path, given: unknown): void => {
+    const isEmptied = below.length === 0 && given === undefined;
+    const next = isEmptied ? blankOf(item) : given;
+    if (isEmptied && hasLines && count === 1) change([], undefined);
+    else if (Array.isArray(value)) change([index, ...below], next);
+    else if (schema.isSingle === true && (hasLines || !isBlank(next))) change(below, next);
+    else change([], withValue(items, [index, ...below], next));
+  };
+  const add = (): void => {
+    if (Array.isArray(value) && value.length === count) change([count], blankOf(item));
+    else change([], [...items, ...Array.from({ length: count + 1 - items.length }, () => blankOf(item))]);
+  };
+  const toRow = (index: number): Row => ({
+    input: (
+      <Input
+        isBare
+        schema={item}
+        value={items[index]}
+        path={[...path, index]}
+        label={hasLines && index === 0 ? label : `${hasLines ? label : nameToLabel(nounOf(slot))} ${index + 1}`}
+        change={(below, next) => changeItem(index, below, next)}
+      />
+    ),
+    remove: hasLines && count === 1 ? undefined : () => change(count === 1 ? [] : [index], undefined),
+  });
+  return <Rows slot={slot} count={count} toRow={toRow} add={add} />;
+}
+
+/** Values under names that the user chooses. */
+function Entries(slot: Slot): VNode {
+  const { schema, value, path, change } = slot;
+  const { onRename } = useContext(formTools);
+  const [item, noun] = [itemOf(schema), nounOf(slot)];
+  const entries = isFields(value) ? Object.entries(value) : [];
+  const names = new Set(entries.map(([name]) => name));
+  const add = (): void => {
+    let number = entries.length + 1;
+    while (names.has(`${noun}${number}`)) number += 1;
+    if (isFields(value)) change([`${noun}${number}`], blankOf(item));
+    else change([], { [`${noun}${number}`]: blankOf(item) });
+  };
+  const rename = (old: string, name: string): void => {
+    if (onRename !== undefined) onRename([...path, old], name);
+    else change([], Object.fromEntries(entries.map(([key, inner]) => [key === old ? name : key, inner])));
+  };
+  const toRow = (index: number): Row => {
+    const [name, inner] = entries[index] ?? [''];
+    const label = `Name of ${noun} ${index + 1}`;
+    return {
+      name: <EntryName name={name} label={label} taken={names} rename={(next) => rename(name, next)} />,
+      input: (
+        <Input
+          isBare
+          schema={item}
+          value={inner}
+          path={[...path, name]}
+          label={`${nameToLabel(noun)} ${index + 1}`}
+          change={(below, next) => change([name, ...below], below.length === 0 ? (next ?? blankOf(item)) : next)}
+        />
+      ),
+      remove: () => change(entries.length === 1 ? [] : [name], undefined),
+    };
+  };
+  return <Rows slot={slot} count={entries.length} toRow={toRow} add={add} />;
+}
+
+/** A name counts when the user leaves it, because a part of it may be the name of another entry. */
+function EntryName(props: {
+  name: string;
+  label: string;
+  taken: ReadonlySet<string>;
+  rename: (name: string) => void;
+}): VNode {
+  const { name, label, taken, rename } = props;
+  const [typed, setTyped] = useState(name);
+  useLayoutEffect(() => setTyped(name), [name]);
+  const isRefused = (text: string): boolean => text.trim() !== name && (text.trim() === '' || taken.has(text.trim()));
+  return (
+    <div class="form-field form-name">
+      <input
+        aria-label={label}
+        aria-invalid={isRefused(typed)}
+        placeholder="Name"
+        value={typed}
+        autocomplete="off"
+        spellcheck={false}
+        onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+        onChange={({ currentTarget: { value } }) => isRefused(value) || value.trim() === name || rename(value.trim())}
+      />
+      {isRefused(typed) && <small class="fault">Give a name that no other entry has.</small>}
+    </div>
+  );
+}

@@ -1,0 +1,69 @@
+import { type FormSchema, itemOf } from './form-schema.js';
+import { simplify } from './form-values.js';
+
+/** What an editor offers at the cursor. */
+export interface Completion {
+  /** The number of characters before the cursor that an option replaces. */
+  readonly typedLength: number;
+  readonly options: readonly { readonly label: string; readonly apply: string; readonly info: string }[];
+}
+
+/** The names or words that can follow a text. It goes by the indentation, because a text in the middle of a word is often no YAML. */
+export function completeYaml(schema: FormSchema, textBefore: string): Completion | undefined {
+  const lines = textBefore.split('\n');
+  const [, indent = '', key, typed] = /^([ -]*?(?:- +)?)(?:([\w-]+): +)?(?!-)([\w.*-]*)$/.exec(lines.pop() ?? '') ?? [];
+  if (typed === undefined) return undefined;
+  const { names, siblings } = findPlace(lines, indent);
+  const forms = [...names, ...(key === undefined ? [] : [key])].reduce(stepInto, listForms(schema));
+  const options = key === undefined ? listNames(forms, siblings) : [];
+  if (key !== undefined || indent.includes('-')) options.push(...listWords(forms));
+  const unique = new Map(options.map((option) => [option.label, option]));
+  return { typedLength: typed.length, options: [...unique.values()] };
+}
+
+/** The names of the maps around a line, and those that its own map has above it. */
+function findPlace(lines: readonly string[], indent: string): { names: string[]; siblings: Set<string> } {
+  const [names, siblings] = [[] as string[], new Set<string>()];
+  let depth = indent.length;
+  let isSameMap = !indent.includes('-');
+  for (const line of lines.toReversed()) {
+    if (line.startsWith('---')) break;
+    const [, before, name] = /^( *(?:- +)*)([^\s#:][^:]*):(?: |$)/.exec(line) ?? [];
+    if (before === undefined || name === undefined || before.length > depth) continue;
+    if (before.length < depth) {
+      names.unshift(name);
+      depth = before.length;
+    } else if (isSameMap) siblings.add(simplify(name));
+    isSameMap &&= names.length === 0 && !before.includes('-');
+  }
+  return { names, siblings };
+}
+
+/** Lists and choices stand for all that they can contain. */
+function listForms(schema: FormSchema, seen = new Set<object>()): readonly FormSchema[] {
+  const inner = schema.anyOf ?? schema.items;
+  if (inner === undefined) return [schema];
+  if (seen.has(inner)) return [];
+  seen.add(inner);
+  return [inner].flat().flatMap((one) => listForms(one, seen));
+}
+
+function stepInto(forms: readonly FormSchema[], key: string): readonly FormSchema[] {
+  const isMeant = ([name, { aliases = [] }]: [string, FormSchema]): boolean =>
+    [name, ...aliases].map(simplify).includes(simplify(key));
+  return forms.flatMap((form) => listForms(Object.entries(form.properties ?? {}).find(isMeant)?.[1] ?? itemOf(form)));
+}
+
+function listNames(forms: readonly FormSchema[], siblings: ReadonlySet<string>): Completion['options'][number][] {
+  return forms
+    .flatMap(({ properties = {} }) => Object.entries(properties))
+    .filter(([name, { deprecated }]) => deprecated !== true && !siblings.has(simplify(name)))
+    .map(([name, { description = '' }]) => ({ label: name, apply: `${name}: `, info: description }));
+}
+
+function listWords(forms: readonly FormSchema[]): Completion['options'] {
+  return forms
+    .flatMap((form) => form.enum ?? (form.type === 'boolean' ? [true, false] : (form.offers ?? [])))
+    .map(String)
+    .map((label) => ({ label, apply: /^[*%]/.test(label) ? `'${label}'` : label, info: '' }));
+}
