@@ -20,7 +20,12 @@ export const groupLooks: Readonly<Record<string, FormSchema>> = {
   tenant: { main: ['name', 'registeredDevicesMax', 'streamMax', 'allowedOrigins', 'quotas'] },
   config: { main: ['name', 'value'] },
   product: { main: ['name', 'title', 'properties', 'commands', 'events'] },
-  'product.properties': { main: ['title', 'type', 'unit', 'write'], short: 'type', initial: 'number', title: 'One value' },
+  'product.properties': {
+    main: ['title', 'type', 'unit', 'write'],
+    short: 'type',
+    initial: 'number',
+    title: 'One value',
+  },
   'product.commands': { main: ['title', 'input'] },
   listener: { main: ['name', 'listen', 'connect', 'protocol', 'authenticate'] },
   rollout: { main: ['name', 'product', 'file', 'version', 'waves'] },
@@ -95,7 +100,10 @@ export const fieldLooks: Readonly<Record<string, FieldLook>> = {
   'product.name': { examples: ['boiler'] },
   'product.properties': { noun: 'property', additionalProperties: someValues },
   'product.properties.fields': { noun: 'field', additionalProperties: someValues },
-  'product.properties.unit': { offers: ['°C', '%', 'V', 'A', 'W', 'kWh', 'bar', 'm', 's'], description: 'Such as `°C` or `kWh`.' },
+  'product.properties.unit': {
+    offers: ['°C', '%', 'V', 'A', 'W', 'kWh', 'bar', 'm', 's'],
+    description: 'Such as `°C` or `kWh`.',
+  },
   'product.properties.write': { title: 'Writable', description: 'The command `write` may set it.' },
   ...limitLooks,
   'product.commands': { noun: 'command' },
@@ -124,7 +132,11 @@ export const fieldLooks: Readonly<Record<string, FieldLook>> = {
     noun: 'pattern',
     items: { ...schema.items, offers: reports, examples: reports },
   }),
-  [`${bridge}.subscription`]: { title: 'Subscriptions', noun: 'subscription', description: 'What comes from the server.' },
+  [`${bridge}.subscription`]: {
+    title: 'Subscriptions',
+    noun: 'subscription',
+    description: 'What comes from the server.',
+  },
   [`${bridge}(.forwards)?.headers`]: { noun: 'header' },
   [`${bridge}.forwards.columns`]: { noun: 'column' },
 };

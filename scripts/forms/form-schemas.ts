@@ -1,7 +1,15 @@
 /** Makes the schemas of the forms of the console from the declarations. Load it by `loadDescribed`, or it has no help texts. */
 import assert from 'node:assert/strict';
 import { commonFieldsOf, loadDocumentKinds } from '../../src/cli/file-schemas.js';
-import { type Field, type Form, formOf, isData, type LeafForm, type Shape, unitNameOf } from '../../src/config/field.js';
+import {
+  type Field,
+  type Form,
+  formOf,
+  isData,
+  type LeafForm,
+  type Shape,
+  unitNameOf,
+} from '../../src/config/field.js';
 import { descriptionOf, usualOf } from '../../src/config/json-schema.js';
 import { choice, fields } from '../../src/config/kinds.js';
 import { tokenRights } from '../../src/console/access/stored-token.js';
@@ -92,7 +100,9 @@ class PartWriter {
   }
 
   #findLooks<Look>(looks: Readonly<Record<string, Look>>, place: string): Look[] {
-    const found = Object.entries(looks).filter(([key]) => new RegExp(`^(?:${key.replaceAll('.', '\\.')})$`).test(place));
+    const found = Object.entries(looks).filter(([key]) =>
+      new RegExp(`^(?:${key.replaceAll('.', '\\.')})$`).test(place),
+    );
     for (const [key] of found) this.unusedLooks.delete(key);
     return found.map(([, look]) => look);
   }
@@ -123,7 +133,9 @@ function leafToSchema(form: LeafForm, { traits: { expected = '' } }: Field, plac
     case 'path':
       return form.takesPem ? { type: 'string', format: 'pem' } : { type: 'string' };
     case 'data':
-      return /^(?:a condition|an expression|count)/.test(expected) ? { type: 'string', format: 'expression' } : anyValue;
+      return /^(?:a condition|an expression|count)/.test(expected)
+        ? { type: 'string', format: 'expression' }
+        : anyValue;
     case 'text':
     case 'name':
     case 'address':

@@ -41,7 +41,10 @@ function toAccess({ label, onInput }: EditorProps): Extension {
   ];
 }
 
-function complete({ schema, onInput }: EditorProps, { state, pos, explicit }: CompletionContext): CompletionResult | null {
+function complete(
+  { schema, onInput }: EditorProps,
+  { state, pos, explicit }: CompletionContext,
+): CompletionResult | null {
   const found = schema && onInput && completeYaml(schema, state.sliceDoc(0, pos));
   if (found === undefined || (found.typedLength === 0 && !explicit)) return null;
   return { from: pos - found.typedLength, options: found.options };

@@ -76,7 +76,8 @@ export function fits(schema: FormSchema, value: unknown): boolean {
   if (kind === 'either') return (schema.anyOf ?? []).some((choice) => fits(choice, value));
   if (kind === 'list') return Array.isArray(value) || (schema.isSingle === true && fits(itemOf(schema), value));
   if (kind === 'map') return isFields(value);
-  if (kind === 'group') return isFields(value) ? fitsGroup(schema, value) : schema.short !== undefined && isPlain(value);
+  if (kind === 'group')
+    return isFields(value) ? fitsGroup(schema, value) : schema.short !== undefined && isPlain(value);
   if (kind === 'choice') return (schema.enum ?? [true, false]).some((word) => isSameWord(word, value));
   if (kind === 'number') return typeof value === 'number';
   if (findSource(schema, value) !== undefined) return true;
@@ -111,11 +112,14 @@ export function findSource({ format }: FormSchema, value: unknown): string | und
   return typeof file === 'string' ? `The file ${file}` : undefined;
 }
 
-/** The choice of `anyOf` that shows a value. `wanted` wins if it can. */
+/** The choice of `anyOf` that shows a value. `wanted` wins if it can. A map takes any fields, so a group that knows them goes first. */
 export function chooseForm(schema: FormSchema, value: unknown, wanted?: FormSchema): FormSchema {
   const usual = wanted ?? listUsual(schema)[0] ?? {};
-  if (isBlank(value) || fits(usual, value)) return usual;
-  return schema.anyOf?.find((choice) => fits(choice, value)) ?? usual;
+  if (isBlank(value)) return usual;
+  const fitting = (schema.anyOf ?? []).filter((choice) => fits(choice, value));
+  const needsFields = fitting.find(({ required = [] }) => required.length > 0);
+  if (wanted !== undefined && fitting.includes(wanted) && findInputKind(wanted) !== 'map') return wanted;
+  return needsFields ?? (fitting.includes(usual) ? usual : (fitting[0] ?? usual));
 }
 
 /** The value for a typed text. What is no number stays a text, so that the node says what is wrong with it. */
@@ -135,7 +139,8 @@ export function valueToText(value: unknown): string {
 export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
   const [first] = toItems(fieldOf(value, 'server'));
   const address = fieldOf(first, 'server') ?? first;
-  const scheme = typeof address === 'string' ? /^(?:jdbc:)?([\w+.-]+):\/\//.exec(address.toLowerCase())?.[1] : undefined;
+  const scheme =
+    typeof address === 'string' ? /^(?:jdbc:)?([\w+.-]+):\/\//.exec(address.toLowerCase())?.[1] : undefined;
   const given = fieldOf(value, 'type');
   const variant = schema.variants?.find(({ type, schemes }) =>
     isBlank(given) ? schemes.includes(scheme ?? '') : isSameWord(type, given),

@@ -89,7 +89,11 @@ function findLoss({ id, before }: ResourceDifference, began: ApplyProps['began']
 
 /** Shows what a text would change, and applies it after that. The cluster refuses it if a resource is no longer as it was shown. */
 export function Apply({ area, text, onDone, began, children }: ApplyProps): VNode {
-  const [reviewed, setReviewed] = useState<{ text: string; changes: readonly ResourceDifference[]; losses: string[] }>();
+  const [reviewed, setReviewed] = useState<{
+    text: string;
+    changes: readonly ResourceDifference[];
+    losses: string[];
+  }>();
   const [result, setResult] = useState('');
   const { isBusy, error, start } = useWork();
   const [asked, setAsked] = useState('');

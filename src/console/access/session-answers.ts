@@ -20,6 +20,10 @@ export interface SessionInfo {
   readonly mayPublish: boolean;
   /** The user is an account that can change its password. */
   readonly isAccount: boolean;
+  /** The tenant of its account. Only operations that keep tenants apart answer it. */
+  readonly tenant?: string;
+  /** It is not limited to some devices, by the right `devices` or by a tenant. */
+  readonly hasAllDevices: boolean;
   /** The built-in services that some node runs, without `scalebus.`. */
   readonly modules: readonly string[];
 }
@@ -55,6 +59,8 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
     maySubscribe: caller.principal.hasAny('subscribe'),
     mayPublish: caller.principal.hasAny('publish'),
     isAccount: caller.account === caller.name && caller.principal.hasAny('view'),
+    ...(caller.tenant !== undefined && { tenant: caller.tenant }),
+    hasAllDevices: caller.tenant === undefined && caller.deviceScope === undefined,
     modules: [...services].flatMap((name) => /^scalebus\.(.*)/.exec(name)?.[1] ?? []),
   } satisfies SessionInfo);
 }

@@ -237,7 +237,8 @@ export const bridgeResource = fields({
 /** The fields of a bridge of one built-in type. */
 export function bridgeFieldsOf(type: string): Group {
   const { top, forward, subscription } = must(groupsOfEnds[type], 'the fields of a built-in end');
-  const join = (groups: readonly Group[]): Shape => Object.fromEntries(groups.flatMap(({ shape }) => Object.entries(shape)));
+  const join = (groups: readonly Group[]): Shape =>
+    Object.fromEntries(groups.flatMap(({ shape }) => Object.entries(shape)));
   const toList = (groups: readonly Group[]): Field => list(either([anyText, fields(join(groups))]), { single: true });
   return fields({
     type: bridgeResource.shape.type,

@@ -25,12 +25,20 @@ export function testServers(file: BridgeFile, deps: Deps, running?: RunningVersi
   return Promise.all(file.servers.map((entry) => testServer(file, entry, deps, running)));
 }
 
-async function testServer(file: BridgeFile, entry: ServerEntry, deps: Deps, running?: RunningVersion): Promise<ServerTest> {
+async function testServer(
+  file: BridgeFile,
+  entry: ServerEntry,
+  deps: Deps,
+  running?: RunningVersion,
+): Promise<ServerTest> {
   const { clock } = deps;
   const { connector, secrets } = file;
   const [startMs, timeoutMs, cancel] = [clock.now(), Math.min(file.connectTimeoutMs, testMaxMs), new CancelSource()];
   let waitsFor = '';
-  const context = { ...createContext(deps, timeoutMs, cancel), onWait: (words: string) => void (waitsFor = `: ${words}`) };
+  const context = {
+    ...createContext(deps, timeoutMs, cancel),
+    onWait: (words: string) => void (waitsFor = `: ${words}`),
+  };
   const test = async (): Promise<string | undefined> => {
     const server = await open(file, entry);
     if (file.type === 'mqtt' && running !== undefined && (await isConnectedTo(running, server))) {

@@ -58,6 +58,9 @@ export class ConnectionTests {
     if (chosen !== undefined) return chosen;
     throw selected.length === 0
       ? new ClusterError('not-found', `${draft.id} selects no node that is running: check its field nodes`)
-      : new ClusterError('incompatible', `${draft.id} selects only nodes that cannot test it: upgrade ${selected.join(', ')}`);
+      : new ClusterError(
+          'incompatible',
+          `${draft.id} selects only nodes that cannot test it: upgrade ${selected.join(', ')}`,
+        );
   }
 }

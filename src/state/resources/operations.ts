@@ -9,7 +9,15 @@ import { limit, page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { ConnectionTest } from '../../host/resource-kind.js';
 import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
-import { apply, beforeInput, commit, diff, resourceService as service, test, toSources } from './api/resource-changes.js';
+import {
+  apply,
+  beforeInput,
+  commit,
+  diff,
+  resourceService as service,
+  test,
+  toSources,
+} from './api/resource-changes.js';
 import { type DocumentFault, isFault } from './api/open-document.js';
 import { hintAtConcerns } from './commands/hint-at-concerns.js';
 import {
@@ -87,7 +95,7 @@ export const operations = [
     http: 'POST /api/resources/check',
     right: ['manage', 'resources'],
     audit: false,
-    answer: (input, { ask, caller }) => ask(diff, toSources(input, caller)).then(() => [], errorToFaults),
+    answer: (input, { ask, caller }) => ask(diff, toSources(input, caller)).then((): readonly DocumentFault[] => [], errorToFaults),
   }),
   defineOperation({
     summary: 'connect to each server of the bridges among documents, and write nothing',

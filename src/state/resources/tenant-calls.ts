@@ -37,7 +37,12 @@ function toSources(sources: readonly ResourceSource[], tenant: string): readonly
   checkTenantSources(sources);
   const toCluster = (before: NonNullable<ResourceSource['before']>): ResourceSource['before'] =>
     Object.fromEntries(Object.entries(before).map(([id, text]) => [toOwnId(tenant, id), text]));
-  return sources.map(({ file, text, before }) => ({ file, text, tenant, ...(before && { before: toCluster(before) }) }));
+  return sources.map(({ file, text, before }) => ({
+    file,
+    text,
+    tenant,
+    ...(before && { before: toCluster(before) }),
+  }));
 }
 
 function toOwnId(tenant: string, given: string): string {

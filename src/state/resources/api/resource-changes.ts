@@ -50,7 +50,11 @@ export const test = {
 
 type Instances = () => Promise<readonly ServiceInstance[]>;
 
-function requireNodes(all: readonly ServiceInstance[], isAble: (one: ServiceInstance) => boolean, deed: string): string[] {
+function requireNodes(
+  all: readonly ServiceInstance[],
+  isAble: (one: ServiceInstance) => boolean,
+  deed: string,
+): string[] {
   const able = all.filter(isAble).map(({ node }) => node);
   if (able.length > 0) return able;
   throw new ClusterError('incompatible', `no node can ${deed} yet: upgrade the nodes first`, { ran: false });

@@ -1,24 +1,43 @@
 import type { VNode } from 'preact';
-import type { BridgeInfo } from '../../src/features/bridges/api.js';
-import { address } from '../data/addresses.js';
-import { post, useApi } from '../data/api.js';
-import type { ViewProps } from '../data/cluster.js';
-import { numberToText, sumOf } from '../data/format.js';
-import { linkTo, parameter } from '../data/place.js';
-import { Badge, Card, Code, Figures, Losses, Show } from '../ui/basics.js';
-import { Action } from '../ui/forms.js';
-import { Pages, Table } from '../ui/table.js';
+import type { BridgeInfo } from '../../../src/features/bridges/api.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { numberToText, sumOf } from '../../data/format.js';
+import { linkTo, parameter } from '../../data/place.js';
+import { Badge, Card, Code, Figures, Losses, NextStep, Show } from '../../ui/basics.js';
+import { Action } from '../../ui/forms.js';
+import { Pages, Table } from '../../ui/table.js';
 
 /** Bridges with their queues and servers. */
 export function Bridges({ session }: ViewProps): VNode {
-  const loaded = useApi(address('bridges', { after: parameter('after'), limit: 20 }));
+  const isRunning = session.modules.includes('bridges') && session.tenant === undefined;
+  const loaded = useApi(isRunning ? address('bridges', { after: parameter('after'), limit: 20 }) : undefined);
+  const hasResources = session.modules.includes('resources');
+  const mayAdd = hasResources && session.manage.includes('resources');
+  const add = { label: 'New bridge', href: linkTo('resources', { new: 'bridge' }) };
+  const empty = (
+    <NextStep
+      text="There is no bridge. A bridge carries events to another broker, a database or a webhook."
+      action={mayAdd ? add : undefined}
+      command={hasResources ? undefined : 'scalebus node --registry --data data'}
+    />
+  );
+  if (session.tenant !== undefined) return <NextStep text="Only the operator of the cluster has bridges." />;
+  if (!isRunning || (loaded.data?.length === 0 && parameter('after') === '')) return empty;
   return (
     <Show of={loaded}>
       {(bridges) => (
         <>
-          {bridges.length === 0 && <p class="card empty">There is no bridge. Add a resource of the kind bridge.</p>}
+          {mayAdd && (
+            <div class="row end">
+              <a class="button primary" href={add.href}>
+                {add.label}
+              </a>
+            </div>
+          )}
           {bridges.map((bridge) => (
-            <Bridge key={bridge.name} bridge={bridge} mayChange={session.manage.includes('bridges')} />
+            <Bridge key={bridge.name} bridge={bridge} mayChange={session.manage.includes('bridges')} mayEdit={mayAdd} />
           ))}
           <Pages next={bridges[19]?.name} />
         </>
@@ -27,7 +46,18 @@ export function Bridges({ session }: ViewProps): VNode {
   );
 }
 
-function Bridge({ bridge, mayChange }: { bridge: BridgeInfo; mayChange: boolean }): VNode {
+/** A bridge that a program has started has no document. */
+function Edit({ name }: { name: string }): VNode | null {
+  const id = `bridge/${name}`;
+  if (useApi(address('resources', { filter: id }), 0).data?.rows[0] === undefined) return null;
+  return (
+    <a class="button" href={linkTo('resources', { id })}>
+      Edit
+    </a>
+  );
+}
+
+function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
   const { name, type, state, trouble, counters, intake, received, parts } = bridge;
   const send = (action: 'pause' | 'resume' | 'replay') => () => post(`bridges/${action}`, { name });
   const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
@@ -53,6 +83,7 @@ function Bridge({ bridge, mayChange }: { bridge: BridgeInfo; mayChange: boolean 
         <>
           <Badge of={state} />
           {trouble !== undefined && <Badge of="not ready" />}
+          {mayEdit && <Edit name={name} />}
           {mayChange && actions}
         </>
       }

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import type { ResourceCommit } from '../../../src/state/resources/api.js';
+import { apply } from '../../../src/state/resources/api/resource-changes.js';
+import { applyOfTenant } from '../../../src/state/resources/tenant-calls.js';
+import { Plant } from './plant.js';
+
+const config = (value: string): string => `kind: config\nname: c\nvalue: ${value}\n`;
+
+describe('an apply that names the texts before it', () => {
+  let plant: Plant;
+  const put = (node: string, value: string, before: string): Promise<ResourceCommit> =>
+    plant.node(node).resources.apply([{ file: 'c.yaml', text: config(value), before: { 'config/c': before } }]);
+
+  beforeEach(async () => void (plant = await Plant.of({ a: {}, b: {} })));
+
+  it('is refused if the resource has another text, exists already, or is gone', async () => {
+    await plant.settle(put('a', 'one', ''));
+    await assert.rejects(plant.settle(put('a', 'two', '')), { code: 'conflict' });
+    await assert.rejects(plant.settle(put('a', 'two', config('zero'))), { code: 'conflict' });
+    await plant.settle(put('a', 'two', config('one')));
+    await plant.settle(plant.resources.delete(['config/c']));
+    await assert.rejects(plant.settle(put('a', 'three', config('two'))), { code: 'conflict' });
+  });
+
+  it('lets only one of two changes at the same time pass', async () => {
+    await plant.commit(config('one'));
+    const both = await plant.settle(Promise.allSettled(['a', 'b'].map((node) => put(node, node, config('one')))));
+    assert.deepEqual(both.map(({ status }) => status).toSorted(), ['fulfilled', 'rejected']);
+  });
+
+  it('compares only resources of its tenant', () => {
+    const given = (id: string): unknown => applyOfTenant.input([{ file: '', text: '', before: { [id]: '' } }], 'acme')[0]?.before;
+    assert.deepEqual(given('account/anna'), { 'account/tenant--acme.anna': '' });
+    assert.throws(() => given('account'), { code: 'not-found' });
+  });
+
+  it('goes to no node that would ignore them', async () => {
+    const older = plant.node('a').rpc.instances(apply.service.name).map((one) => Object.assign({}, one, { tags: {} }));
+    const sources = [{ file: '', text: '', before: {} }];
+    await assert.rejects(apply.findAble(sources, () => Promise.resolve(older)), { code: 'incompatible' });
+  });
+});

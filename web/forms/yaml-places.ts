@@ -1,0 +1,57 @@
+import { isMap, isNode, isScalar, isSeq, parseDocument, stringify } from 'yaml';
+import { simplify } from './form-values.js';
+import type { Path } from './yaml-edit.js';
+
+/** A mistake as a node reports it. */
+interface Fault {
+  readonly line: number;
+  readonly column: number;
+  readonly message: string;
+}
+
+/** Gives an entry of a map another name, and leaves its place, its value and its comments. */
+export function renameInYaml(text: string, path: Path, name: string): string {
+  let node: unknown = parseDocument(text, { logLevel: 'error' }).contents;
+  let key: unknown;
+  for (const step of path) {
+    const pair = isMap(node) ? node.items.find((one) => String(one.key) === String(step)) : undefined;
+    // A list of one item may be written as that item.
+    const item = isSeq(node) ? node.items[Number(step)] : node;
+    [key, node] = [pair?.key, typeof step === 'number' ? item : pair?.value];
+  }
+  const [start, end] = (isScalar(key) && key.range) || [];
+  if (start === undefined) throw new Error('Change this name in the text.');
+  const isBare = /^[\p{L}\w.-]+$/u.test(name) && stringify(name) === `${name}\n`;
+  return text.slice(0, start) + (isBare ? name : JSON.stringify(name)) + text.slice(end);
+}
+
+/** The same for all spellings of a path, and for a list of one item and that item. */
+export function pathToKey(path: Path): string {
+  return JSON.stringify(path.filter((step) => step !== 0).map((step) => simplify(String(step))));
+}
+
+/** The messages of mistakes by `pathToKey` of their fields. */
+export function placeFaults(text: string, faults: readonly Fault[]): ReadonlyMap<string, string> {
+  const { contents } = parseDocument(text, { logLevel: 'error' });
+  const lines = text.split('\n');
+  const placed = faults.map(({ line, column, message }) => {
+    const offset = lines.slice(0, line - 1).reduce((sum, { length }) => sum + length + 1, column - 1);
+    const found = findPath(contents, offset);
+    const [, start, rest = message] = /^([\w.[\]-]+): (.*)$/s.exec(message) ?? [];
+    const named = start?.split(/[.[\]]+/).flatMap((step) => (/^\d+$/.test(step) ? Number(step) : step || []));
+    // A missing field has no place, so the node gives that of its group.
+    const isAtField = named === undefined || pathToKey(named.slice(-1)) === pathToKey(found.slice(-1));
+    return [pathToKey(isAtField ? found : named), rest] as const;
+  });
+  return new Map(placed.toReversed());
+}
+
+function findPath(node: unknown, offset: number): Path {
+  const startsBefore = (part: unknown): boolean => isNode(part) && (part.range?.[0] ?? Infinity) <= offset;
+  if (isSeq(node)) {
+    const index = node.items.findLastIndex(startsBefore);
+    return index < 0 ? [] : [index, ...findPath(node.items[index], offset)];
+  }
+  const pair = isMap(node) ? node.items.findLast(({ key }) => startsBefore(key)) : undefined;
+  return pair === undefined ? [] : [String(pair.key), ...findPath(pair.value, offset)];
+}

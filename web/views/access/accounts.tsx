@@ -1,0 +1,58 @@
+import type { VNode } from 'preact';
+import type { ViewProps } from '../../data/cluster.js';
+import { fieldOf } from '../../forms/form-values.js';
+import { Notice } from '../../ui/basics.js';
+import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
+import { type KindRow, KindTable } from './kind-table.js';
+import { listToText, rightsToText } from './rights-text.js';
+
+const openText =
+  'This console asks for no login. With the first account it does, so let that account manage all areas.';
+
+/** Accounts and roles that are resources. */
+export function Accounts({ session }: ViewProps): VNode {
+  const mayChange = session.manage.includes('resources');
+  const warning = <Notice tone="info" text={mayChange && !session.needsLogin ? openText : ''} />;
+  if (isResourcePage()) {
+    return (
+      <>
+        {warning}
+        <ResourcePage session={session} back="All accounts" />
+      </>
+    );
+  }
+  const question = ({ name, tenant = session.tenant }: KindRow): string =>
+    (tenant === undefined ? name : `${name}@${tenant}`) === session.user
+      ? 'This is your own account. You are logged out, and cannot log in again.'
+      : `${name} can no longer log in. Its sessions and tokens end.`;
+  return (
+    <>
+      {warning}
+      <KindTable
+        kind="account"
+        title="Accounts"
+        note="Accounts in the options of a node are not in this list."
+        empty="There is no account here yet. Give each person one, so that the audit log names them."
+        mayChange={mayChange}
+        question={question}
+        columns={[
+          [
+            'Logs in with',
+            ({ value }) => listToText(['password', 'key'].filter((name) => fieldOf(value, name) !== undefined)),
+          ],
+          ['Roles', ({ value }) => listToText(fieldOf(value, 'roles'))],
+          ['Own rights', ({ value }) => rightsToText(value), 'wide'],
+        ]}
+      />
+      <KindTable
+        kind="role"
+        title="Roles"
+        note="A change of a role counts at once for all its accounts."
+        empty="There is no role yet. A role holds rights that several accounts share."
+        mayChange={mayChange}
+        question={({ name }) => `This deletes the role ${name}. No account may have it.`}
+        columns={[['Rights', ({ value }) => rightsToText(value), 'wide']]}
+      />
+    </>
+  );
+}

@@ -1,0 +1,80 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { linkTo, parameter, viewName } from '../../data/place.js';
+import { Card, Link, NextStep, Show } from '../../ui/basics.js';
+import { type Column, Pages, Table } from '../../ui/table.js';
+import { findValue, splitId } from '../resources/resource-form.js';
+import { DeleteResource } from '../resources/resource-page.js';
+
+/** A resource in a table. */
+export interface KindRow extends ReturnType<typeof splitId> {
+  readonly id: string;
+  /** The fields of its document. */
+  readonly value: unknown;
+}
+
+interface KindTableProps {
+  readonly kind: string;
+  readonly title: string;
+  readonly note: string;
+  readonly empty: string;
+  readonly columns: readonly Column<KindRow>[];
+  readonly mayChange: boolean;
+  /** Says what its deletion does. */
+  readonly question: (row: KindRow) => string;
+  readonly actions?: (row: KindRow) => ComponentChildren;
+}
+
+/** The resources of one kind, with the ways to add, edit and delete one. */
+export function KindTable({ kind, title, note, empty, columns, mayChange, question, actions }: KindTableProps): VNode {
+  const by = `after-${kind}`;
+  const loaded = useApi(address('resources', { filter: kind, after: parameter(by), limit: 50 }), 5000);
+  const rows = useMemo(
+    () =>
+      loaded.data?.rows.map(({ id, text }): KindRow => Object.assign(splitId(id), { id, value: findValue(text) })) ??
+      [],
+    [loaded.data],
+  );
+  const add = mayChange && (
+    <a class="button primary" href={linkTo(viewName(), { new: kind })}>
+      New {kind}
+    </a>
+  );
+  const toActions = (row: KindRow): VNode => (
+    <span class="row">
+      {actions?.(row)}
+      <a class="button" href={linkTo(viewName(), { id: row.id })}>
+        Edit
+      </a>
+      <DeleteResource id={row.id} question={question(row)} />
+    </span>
+  );
+  return (
+    <Card title={title} note={note} tools={add}>
+      <Show of={loaded}>
+        {({ hasMore }) => (
+          <>
+            {rows.length === 0 ? (
+              <NextStep text={empty} />
+            ) : (
+              <Table
+                name={title}
+                rows={rows}
+                keyOf={({ id }) => id}
+                columns={[
+                  ['Name', ({ id, name }) => <Link of={name} href={linkTo(viewName(), { id })} />],
+                  rows.some(({ tenant }) => tenant !== undefined) && ['Tenant', ({ tenant }) => tenant],
+                  ...columns,
+                  mayChange && ['Actions', toActions, 'right'],
+                ]}
+              />
+            )}
+            <Pages by={by} next={hasMore ? rows.at(-1)?.id : undefined} />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,30 @@
+import { fieldOf, toItems, valueToText } from '../../forms/form-values.js';
+
+const rights = [
+  'manage',
+  'view',
+  'devices',
+  'publish',
+  'subscribe',
+  'request',
+  'answer',
+  'call',
+  'serve',
+  'follow',
+  'speak',
+];
+
+/** A list of a document in one line. */
+export function listToText(list: unknown): string {
+  return toItems(list)
+    .map((item) => (item === '*' ? 'all' : valueToText(item)))
+    .join(', ');
+}
+
+/** The rights of an account, a role or a token in one line, such as `manage: rules · view: all`. */
+export function rightsToText(holder: unknown): string {
+  return rights
+    .map((right) => [right, listToText(fieldOf(holder, right))])
+    .flatMap(([right, list]) => (list === '' ? [] : `${right}: ${list}`))
+    .join(' · ');
+}

@@ -1,0 +1,150 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { TokenInfo } from '../../../src/console/access/api-tokens.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { timeToText } from '../../data/format.js';
+import { parameter } from '../../data/place.js';
+import { isFields, withValue } from '../../forms/form-values.js';
+import { useDeclaredKinds } from '../../forms/kind-schemas.js';
+import { SchemaForm } from '../../forms/schema-form.js';
+import { Card, Code, NextStep, Notice, Show } from '../../ui/basics.js';
+import { Action, Dialog, type FormValues, useWork } from '../../ui/forms.js';
+import { Pages, Table } from '../../ui/table.js';
+import { rightsToText } from './rights-text.js';
+
+const pageRows = 50;
+const lifeDays = [1, 7, 30, 90, 366];
+
+/** The API tokens of the user, or for an administrator those of all users. */
+export function Tokens({ session }: ViewProps): VNode {
+  const loaded = useApi(address('tokens'), 10_000);
+  const [isAsking, setAsking] = useState(false);
+  const [made, setMade] = useState<{ readonly id: string; readonly token: string }>();
+  const add = session.isAccount && (
+    <button class="primary" aria-haspopup="dialog" onClick={() => setAsking(true)}>
+      New token
+    </button>
+  );
+  const empty = session.isAccount
+    ? 'There is no token. A program sends one in place of your password, and you can end it at any time.'
+    : 'There is no token. Log in with an account to make one.';
+  return (
+    <>
+      {made !== undefined && <NewToken token={made.token} onDone={() => setMade(undefined)} />}
+      <Card
+        title="Tokens"
+        note="A token never has more rights than its account, and ends with its password."
+        tools={add}
+      >
+        <Show of={loaded}>{(all) => (all.length === 0 ? <NextStep text={empty} /> : <TokenTable all={all} />)}</Show>
+      </Card>
+      {isAsking && <TokenDialog onMade={setMade} onClose={() => setAsking(false)} />}
+    </>
+  );
+}
+
+function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
+  const start = Number(parameter('after')) || 0;
+  const rows = all.toSorted((left, right) => right.createdMs - left.createdMs).slice(start, start + pageRows);
+  const toRevoke = ({ id, label, user }: TokenInfo): VNode => (
+    <Action
+      label="Revoke"
+      isDangerous
+      question={`The token "${label}" of ${user} ends at once, with all that it has open.`}
+      run={() => post('tokens/revoke', { id })}
+    />
+  );
+  return (
+    <>
+      <Table
+        name="Tokens"
+        rows={rows}
+        keyOf={({ id }) => id}
+        columns={[
+          ['Label', ({ label }) => label],
+          ['Account', ({ user }) => user],
+          ['Id', ({ id }) => <Code of={id} />],
+          ['Rights', ({ rights }) => (rights ? rightsToText(rights) || 'none' : 'those of its account'), 'wide'],
+          ['Made', ({ createdMs }) => timeToText(createdMs)],
+          ['Expires', ({ expiresMs }) => timeToText(expiresMs)],
+          ['Actions', toRevoke, 'right'],
+        ]}
+      />
+      <Pages next={start + pageRows < all.length ? String(start + pageRows) : undefined} />
+    </>
+  );
+}
+
+function TokenDialog(props: { onMade: (made: { id: string; token: string }) => void; onClose: () => void }): VNode {
+  const schema = useDeclaredKinds()?.parts['token-rights'];
+  const [isLimited, setLimited] = useState(false);
+  const [rights, setRights] = useState<unknown>({});
+  const create = async ({ label = '', life, password = '' }: FormValues): Promise<void> => {
+    const lifeMs = Number.parseInt(life ?? '', 10) * 86_400_000;
+    const limit = isLimited && { rights: isFields(rights) ? rights : {} };
+    props.onMade(await post('tokens/create', { label, lifeMs, password, ...limit }));
+  };
+  return (
+    <Dialog
+      label="Make the token"
+      question="The console shows the token only once."
+      fields={[
+        { name: 'label', label: 'Label', hint: 'What it is for, such as grafana', isRequired: true },
+        {
+          name: 'life',
+          label: 'Expires after',
+          initial: '30 days',
+          choices: lifeDays.map((days) => (days === 1 ? '1 day' : `${days} days`)),
+        },
+      ]}
+      run={create}
+      onClose={props.onClose}
+    >
+      <div class="form-choices">
+        <label>
+          <input type="checkbox" checked={isLimited} onChange={() => setLimited(!isLimited)} />
+          Give it only some of my rights
+        </label>
+      </div>
+      {isLimited && schema !== undefined && (
+        <SchemaForm
+          schema={schema}
+          value={rights}
+          onChange={(path, value) => setRights((old: unknown) => withValue(old, path, value))}
+        />
+      )}
+      <label class="field">
+        Your password
+        <input name="password" type="password" autocomplete="current-password" required />
+      </label>
+    </Dialog>
+  );
+}
+
+function NewToken({ token, onDone }: { token: string; onDone: () => void }): VNode {
+  const [isCopied, setCopied] = useState(false);
+  const { error, start } = useWork();
+  const copy = async (): Promise<void> => {
+    await navigator.clipboard.writeText(token);
+    setCopied(true);
+  };
+  return (
+    <Card title="Your new token" note="Copy it now. Nobody can show it again.">
+      <div class="stack">
+        <p role="status">
+          <code class="new-token">{token}</code>
+        </p>
+        <p class="muted">
+          A program sends it as the header <code>Authorization: Bearer TOKEN</code>.
+        </p>
+        <Notice text={error} />
+        <div class="row">
+          {isSecureContext && <button onClick={() => start(copy)}>{isCopied ? 'Copied' : 'Copy'}</button>}
+          <button onClick={onDone}>Hide it</button>
+        </div>
+      </div>
+    </Card>
+  );
+}

@@ -1,0 +1,39 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ConnectionTest as Result } from '../../../src/host/resource-kind.js';
+import { post } from '../../data/api.js';
+import { Notice } from '../../ui/basics.js';
+import { useWork } from '../../ui/forms.js';
+
+function resultToText({ server, node, isReached, note, tookMs }: Result): string {
+  const what = isReached ? `${server} answers node ${node} in ${tookMs} ms` : `${server} has failed from node ${node}`;
+  return note === undefined ? `${what}.` : `${what}: ${note}`;
+}
+
+/** Lets a node try the servers in the text of a bridge. A result is shown only while the text is the one that was tested. */
+export function ConnectionTest({ text }: { text: string }): VNode {
+  const [tested, setTested] = useState<{ readonly text: string; readonly results?: readonly Result[] }>();
+  const { isBusy, error, start } = useWork();
+  const test = async (): Promise<void> => {
+    setTested({ text });
+    setTested({ text, results: await post('resources/test', { text }) });
+  };
+  const isCurrent = tested?.text === text;
+  return (
+    <footer class="stack">
+      <div class="row">
+        <button aria-disabled={isBusy} onClick={() => start(test)}>
+          Test the connection
+        </button>
+        <span class="muted" role="status">
+          {isBusy ? 'Connecting…' : 'A node connects and logs in. It sends no event, and applies nothing.'}
+        </span>
+      </div>
+      {isCurrent && <Notice text={error} />}
+      {isCurrent &&
+        tested.results?.map((result, index) => (
+          <Notice key={index} tone={result.isReached ? 'good' : 'bad'} text={resultToText(result)} />
+        ))}
+    </footer>
+  );
+}

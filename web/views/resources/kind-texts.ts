@@ -1,0 +1,50 @@
+/** What people are told about a kind. */
+interface KindText {
+  readonly title: string;
+  readonly about: string;
+  /** What the text of a new resource has after its kind. */
+  readonly begin?: string;
+  /** The view that shows the resource at work. */
+  readonly next?: readonly [label: string, view: string];
+}
+
+const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
+  [
+    'product',
+    {
+      title: 'Product',
+      about: 'A type of device: what it reports, and the commands that it understands.',
+      next: ['Add a device', 'devices'],
+    },
+  ],
+  ['rule', { title: 'Rule', about: 'What happens when an event arrives.', next: ['Show the rules', 'rules'] }],
+  [
+    'bridge',
+    {
+      title: 'Bridge',
+      about: 'Carries events to a broker, a database or a webhook, and back.',
+      begin: 'forwards:\n  - from: /device/*/*/message/property/report\n',
+      next: ['Show the bridges', 'bridges'],
+    },
+  ],
+  ['history', { title: 'History', about: 'Keeps the reports of devices, for charts and exports.' }],
+  ['stream', { title: 'Stream', about: 'Records the events of some topics.', next: ['Show the streams', 'streams'] }],
+  ['rollout', { title: 'Rollout', about: 'Brings a firmware to devices, in waves.' }],
+  ['mqtt-broker', { title: 'MQTT broker', about: 'A full broker for devices and other clients.' }],
+  ['mqtt-gateway', { title: 'MQTT gateway', about: 'A small MQTT listener, only for devices.' }],
+  ['listener', { title: 'Listener', about: 'Devices by TCP, UDP, HTTP, CoAP, Modbus or a serial line.' }],
+  ['account', { title: 'Account', about: 'A login for a person, a program or an edge.' }],
+  ['role', { title: 'Role', about: 'Rights that several accounts share.' }],
+  ['tenant', { title: 'Tenant', about: 'A customer with devices, rules and accounts of its own.' }],
+  ['config', { title: 'Config', about: 'Settings that your own programs watch.' }],
+]);
+
+/** The texts of a kind. A kind that a program has defined has only its name. */
+export function textOfKind(kind: string): KindText {
+  return kindTexts.get(kind) ?? { title: kind, about: '' };
+}
+
+/** The kinds that an operator needs first come first. */
+export function sortKinds(kinds: readonly string[]): readonly string[] {
+  return [...new Set([...kindTexts.keys(), ...kinds])].filter((kind) => kinds.includes(kind));
+}

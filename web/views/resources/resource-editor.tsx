@@ -1,0 +1,200 @@
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { DocumentFault } from '../../../src/state/resources/api/open-document.js';
+import { address } from '../../data/addresses.js';
+import { messageOf, post, useApi } from '../../data/api.js';
+import type { FormSchema } from '../../forms/form-schema.js';
+import { fieldOf, isBlank, isFields, listFields, valueToText } from '../../forms/form-values.js';
+import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
+import { SchemaForm } from '../../forms/schema-form.js';
+import { type Path, readYaml, setInYaml } from '../../forms/yaml-edit.js';
+import { pathToKey, placeFaults, renameInYaml } from '../../forms/yaml-places.js';
+import { Card, Notice, Text } from '../../ui/basics.js';
+import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
+import { ConnectionTest } from '../bridges/connection-test.js';
+import { textOfKind } from './kind-texts.js';
+import { tailorSchema, withTenant } from './resource-form.js';
+
+interface ResourceEditorProps {
+  /** Empty for a new resource. */
+  readonly id: string;
+  readonly kind: string;
+  /** What the cluster has, or what a new resource begins with. */
+  readonly stored: string;
+  readonly session: SessionInfo;
+  readonly onApplied: (id: string) => void;
+}
+
+/** The form of a resource beside its text. Both change the one text. */
+export function ResourceEditor({ id, kind, stored, session, onApplied }: ResourceEditorProps): VNode {
+  const mayChange = session.manage.includes('resources');
+  const origin = id === '' ? '' : stored;
+  const first = useMemo(() => withTenant(id, stored), [id, stored]);
+  const [text, setText, began] = useDraft(`resources ${id || stored}`, first, origin);
+  const read = useMemo(() => readYaml(text), [text]);
+  const value = 'value' in read ? read.value : undefined;
+  const typedKind = valueToText(fieldOf(value, 'kind')) || kind;
+  const schema = useSchema(typedKind, value, session);
+  // The user of a new form is not told at once what is still missing.
+  const check = useCheck(
+    mayChange && text !== first && (id !== '' || !isBlank(fieldOf(value, 'name')) || 'error' in read),
+    text,
+  );
+  const finish = (applied?: string): void => {
+    setText(undefined);
+    if (applied !== undefined) onApplied(applied);
+  };
+  const { title, about } = textOfKind(kind);
+  return (
+    <Card title={id || `New ${/^MQTT/.test(title) ? title : title.toLowerCase()}`} note={about}>
+      {began !== origin && <OtherChange before={began} after={origin} />}
+      <div class="form-and-text">
+        <fieldset disabled={!mayChange} aria-label="Form">
+          <Form {...{ text, setText, read, schema }} faults={check.faults} />
+        </fieldset>
+        <div>
+          <div>
+            <p class="muted">
+              {mayChange ? 'The same as YAML. Ctrl+Space offers fields.' : 'The same as YAML.'}
+              {text.includes('!hidden') && ' Hidden secrets stay as they are.'}
+            </p>
+            <Editor
+              label="Text of the resource"
+              text={text}
+              onInput={mayChange ? setText : undefined}
+              schema={schema}
+              faults={check.faults}
+            />
+            <Faults {...check} />
+          </div>
+        </div>
+      </div>
+      {mayChange && typedKind === 'bridge' && session.tenant === undefined && <ConnectionTest text={text} />}
+      {mayChange && <Apply area="resources" text={text} began={{ id, text: began }} onDone={finish} />}
+    </Card>
+  );
+}
+
+function useSchema(kind: string, value: unknown, session: SessionInfo): FormSchema | undefined {
+  const declared = useKindSchema(kind);
+  const isTenant = session.tenant !== undefined;
+  const useIds = (filter: string, isNeeded: boolean): readonly string[] =>
+    useApi(isNeeded ? address('resources', { filter, limit: 1000 }) : undefined, 0).data?.rows.map(({ id }) => id) ??
+    [];
+  const ids = [
+    ...useIds('role', kind === 'account'),
+    ...useIds('product', kind === 'rollout'),
+    ...useIds('tenant', !isTenant && declared?.properties?.['tenant'] !== undefined),
+  ];
+  return declared && tailorSchema(declared, value, { ids, isTenant });
+}
+
+interface Check {
+  readonly faults: readonly DocumentFault[];
+  readonly error?: string;
+}
+
+const checkPauseMs = 600;
+
+/** A node checks the text when the user pauses. */
+function useCheck(isWanted: boolean, text: string): Check {
+  const [check, setCheck] = useState<Check>({ faults: [] });
+  useEffect(() => {
+    if (!isWanted) return setCheck({ faults: [] });
+    let isNewest = true;
+    const ask = async (): Promise<void> => {
+      const found = await post('resources/check', { text }).then(
+        (faults): Check => ({ faults }),
+        (error: unknown): Check => ({ faults: [], error: `The text could not be checked: ${messageOf(error)}` }),
+      );
+      if (isNewest) setCheck(found);
+    };
+    const timer = setTimeout(() => void ask(), checkPauseMs);
+    return () => {
+      isNewest = false;
+      clearTimeout(timer);
+    };
+  }, [isWanted, text]);
+  return check;
+}
+
+function Faults({ faults, error }: Check): VNode {
+  return (
+    <div aria-live="polite">
+      <Notice tone="warn" text={error} />
+      <ul class="text-faults">
+        {faults.slice(0, 10).map(({ line, message }, index) => (
+          <li key={index}>
+            <button onClick={() => goToLine(line)}>Line {line}</button>
+            <Text of={message} max={600} />
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function OtherChange({ before, after }: { before: string; after: string }): VNode {
+  return (
+    <div class="stack">
+      <Notice
+        tone="warn"
+        text="Somebody has made this change since you began. Your text does not have it. Discard your changes to begin again with theirs."
+      />
+      <Difference before={before} after={after} />
+    </div>
+  );
+}
+
+interface FormProps {
+  readonly text: string;
+  readonly setText: (text: string) => void;
+  readonly read: ReturnType<typeof readYaml>;
+  readonly schema: FormSchema | undefined;
+  readonly faults: readonly DocumentFault[];
+}
+
+function Form({ text, setText, read, schema, faults }: FormProps): VNode {
+  const isLoading = useDeclaredKinds() === undefined;
+  const [refusal, setRefusal] = useState('');
+  const placed = useMemo(() => placeFaults(text, faults), [faults]);
+  // Two changes can come before the next drawing, as when a click ends the input of a name.
+  const newest = useRef(text);
+  newest.current = text;
+  const edit = (change: (text: string) => string): void => {
+    try {
+      setText((newest.current = change(newest.current)));
+      setRefusal('');
+    } catch (error) {
+      setRefusal(messageOf(error));
+    }
+  };
+  if (isLoading)
+    return (
+      <p class="empty" aria-busy="true">
+        Loading…
+      </p>
+    );
+  if ('error' in read)
+    return <Notice tone="info" text={`The form shows one document without mistakes. ${read.error}`} />;
+  if (schema === undefined || !isFields(read.value)) {
+    return <p class="empty">This kind has no form, because the console does not know its fields. Write its text.</p>;
+  }
+  const order = listFields(schema, read.value).map(([name]) => name);
+  const findLater = (path: Path): readonly string[] =>
+    path.length === 1 ? order.slice(order.indexOf(String(path[0])) + 1) : [];
+  return (
+    <div class="stack">
+      <Notice text={refusal} />
+      <SchemaForm
+        showsUnknown
+        schema={schema}
+        value={read.value}
+        onChange={(path, next) => edit((old) => setInYaml(old, path, next, findLater(path)))}
+        onRename={(path, name) => edit((old) => renameInYaml(old, path, name))}
+        findFault={(path) => placed.get(pathToKey(path))}
+      />
+    </div>
+  );
+}

@@ -1,0 +1,151 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import { timeToText } from '../../data/format.js';
+import { linkTo, parameter, viewName } from '../../data/place.js';
+import { useDeclaredKinds } from '../../forms/kind-schemas.js';
+import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.js';
+import { Action } from '../../ui/forms.js';
+import { lazy } from '../../ui/lazy.js';
+import { Table } from '../../ui/table.js';
+import { sortKinds, textOfKind } from './kind-texts.js';
+
+const ResourceEditor = lazy(async () => (await import('./resource-editor.js')).ResourceEditor);
+
+/** Whether the address asks for one resource: `?new=KIND` or `?id=KIND/NAME`. */
+export function isResourcePage(): boolean {
+  return parameter('id') !== '' || parameter('new') !== '';
+}
+
+/** Makes or edits the resource that the address names. `back` names the list of the view. */
+export function ResourcePage({ session, back }: { session: SessionInfo; back: string }): VNode {
+  const id = parameter('id');
+  return (
+    <>
+      <a href={linkTo(viewName())}>← {back}</a>
+      {id === '' ? <NewResource session={session} /> : <StoredResource key={id} id={id} session={session} />}
+    </>
+  );
+}
+
+function showApplied(id: string): void {
+  if (id !== parameter('id')) location.hash = linkTo(viewName(), { id, applied: 1 });
+}
+
+function NewResource({ session }: { session: SessionInfo }): VNode {
+  const declared = useDeclaredKinds();
+  const [kind, tenant] = [parameter('new'), parameter('tenant')];
+  if (!session.manage.includes('resources')) return <NextStep text="Your roles do not allow you to make resources." />;
+  if (declared === undefined) return <Show of={{}}>{() => undefined}</Show>;
+  const kinds = sortKinds(session.tenant === undefined ? declared.kinds : declared.tenantKinds);
+  if (kinds.includes(kind) || (kind === 'other' && session.tenant === undefined)) {
+    const owner = /^[\w-]+$/.test(tenant) ? `tenant: '${tenant}'\n` : '';
+    const stored = kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${owner}${textOfKind(kind).begin ?? ''}`;
+    const shown = kind === 'other' ? 'resource' : kind;
+    return <ResourceEditor key={stored} id="" kind={shown} stored={stored} session={session} onApplied={showApplied} />;
+  }
+  return (
+    <Card title="New resource" note="What do you want to add?">
+      <ul class="kind-list">
+        {kinds.map((one) => (
+          <li key={one}>
+            <a href={linkTo('resources', { new: one })}>
+              {textOfKind(one).title}
+              <span class="muted">{textOfKind(one).about}</span>
+            </a>
+          </li>
+        ))}
+        {session.tenant === undefined && (
+          <li>
+            <a href={linkTo('resources', { new: 'other' })}>
+              From YAML
+              <span class="muted">Paste one or more documents, also of a kind that your program defines.</span>
+            </a>
+          </li>
+        )}
+      </ul>
+    </Card>
+  );
+}
+
+function StoredResource({ id, session }: { id: string; session: SessionInfo }): VNode {
+  const loaded = useApi(address('resources', { filter: id }), 5000);
+  const [kind = ''] = id.split('/');
+  return (
+    <>
+      {parameter('applied') !== '' && <Applied id={id} kind={kind} session={session} />}
+      {session.tenant === undefined && <Troubles id={id} />}
+      <Show of={loaded}>
+        {({ rows }) => {
+          const stored = rows.find((row) => row.id === id)?.text;
+          if (stored === undefined) return <NextStep text="There is no such resource. Somebody may have deleted it." />;
+          return <ResourceEditor id={id} kind={kind} stored={stored} session={session} onApplied={showApplied} />;
+        }}
+      </Show>
+      {session.tenant === undefined && <History id={id} mayChange={session.manage.includes('resources')} />}
+    </>
+  );
+}
+
+function Applied({ id, kind, session }: { id: string; kind: string; session: SessionInfo }): VNode {
+  const [label, view] = textOfKind(kind).next ?? [];
+  const areas = view === 'devices' ? session.manage : session.view;
+  return (
+    <p class="notice good" role="status">
+      <Text of={`Applied: ${id}.`} />{' '}
+      {view !== undefined && areas.some((area) => area === view) && <a href={linkTo(view)}>{label}</a>}
+    </p>
+  );
+}
+
+/** A document can be right, and still fail to start. */
+function Troubles({ id }: { id: string }): VNode {
+  const reports = useApi(address('resources/status', { revision: 0 })).data ?? [];
+  const lines = reports.flatMap(({ node, resources }) =>
+    resources.flatMap((one) => (one.id === id && one.reason !== undefined ? [`On ${node}: ${one.reason}`] : [])),
+  );
+  return <Notice tone="warn" text={lines.slice(0, 10).join('\n')} />;
+}
+
+/** Deletes a resource after a question. */
+export function DeleteResource({ id, question }: { id: string; question: string }): VNode {
+  return <Action label="Delete" isDangerous question={question} run={() => post('resources/delete', { ids: [id] })} />;
+}
+
+/** The last commits of one resource, or with an empty id of all. */
+export function History({ id, mayChange }: { id: string; mayChange: boolean }): VNode {
+  const loaded = useApi(address('resources/history', { filter: id, limit: 20 }), 0);
+  return (
+    <Card title="History">
+      <Show of={loaded}>
+        {({ rows }) => (
+          <Table
+            name="History"
+            rows={rows}
+            keyOf={({ revision }) => revision}
+            columns={[
+              ['Revision', ({ revision }) => revision],
+              ['Time', ({ atMs }) => timeToText(atMs)],
+              ['Command', ({ note }) => note],
+              ['Changes', ({ changes }) => changes.map((one) => `${one.action} ${one.id}`).join(', '), 'wide'],
+              mayChange && [
+                'Actions',
+                ({ revision }) =>
+                  revision !== rows[0]?.revision && (
+                    <Action
+                      label="Restore"
+                      isDangerous
+                      question={`This sets ${id || 'all resources'} back to revision ${revision}.`}
+                      run={() => post('resources/rollback', { revision, filter: id || undefined })}
+                    />
+                  ),
+                'right',
+              ],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}
