@@ -47,6 +47,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.resources/apply", {"action":"resources/apply","subject":[],"isCommit":true}],
   ["scalebus.resources/delete", {"action":"resources/delete","subject":["ids"],"isCommit":true,"isBare":true}],
   ["scalebus.resources/rollback", {"action":"resources/rollback","subject":["filter"],"isCommit":true}],
+  ["scalebus.resources/test", {"action":"resources/test","subject":[]}],
   ["scalebus.rollouts/cancel", {"action":"rollouts/cancel","subject":["name"]}],
   ["scalebus.rollouts/pause", {"action":"rollouts/pause","subject":["name"]}],
   ["scalebus.rollouts/resume", {"action":"rollouts/resume","subject":["name"]}],
