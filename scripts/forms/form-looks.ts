@@ -4,7 +4,7 @@
  */
 import { adminAreas } from '../../src/cluster/access/api.js';
 import { limitsOf } from '../../src/features/devices/models/own-model.js';
-import type { FormSchema } from '../../web/forms/form-schema.js';
+import { type FormSchema, itemOf } from '../../web/forms/form-schema.js';
 
 /** Keywords for the schema of a field, or what changes it. */
 export type FieldLook = FormSchema | ((schema: FormSchema) => FormSchema);
@@ -41,7 +41,10 @@ export const groupLooks: Readonly<Record<string, FormSchema>> = {
   'bridge-http': { main: ['name', 'type', 'server', 'format', 'headers', 'forwards'] },
   'bridge-(postgresql|mysql)': { main: [...login, 'forwards'] },
   'bridge-\\w+': { main: [...login, 'forwards', 'subscription'] },
-  'bridge-(postgresql|mysql).forwards': { main: ['from', 'table', 'createTable', 'columns'], short: 'from' },
+  'bridge-(postgresql|mysql).forwards': {
+    main: ['from', 'table', 'createTable', 'timeColumn', 'valueColumn', 'columns'],
+    short: 'from',
+  },
   'bridge-http.forwards': { main: ['from'], short: 'from' },
   [`${bridge}.forwards`]: { main: ['from', 'remoteTopic'], short: 'from' },
   [`${bridge}.subscription`]: { main: ['remoteTopic', 'to'], short: 'remoteTopic' },
@@ -59,7 +62,7 @@ const systems = {
   redis: ['Redis', 'redis://cache:6379'],
 } as const;
 
-const reports = ['/device/*/*/message/property/report', '/device/**'];
+const reports = ['/device/{product}/{device}/message/property/report', '/device/**'];
 
 /** A limit of a value is offered for the types that have it. */
 const limitLooks = Object.fromEntries(
@@ -72,7 +75,9 @@ const limitLooks = Object.fromEntries(
 /** A value of a model as a type with its limits, or as the fields of an object. */
 const oneValue = { $ref: 'product.properties' };
 const someValues: FormSchema = { anyOf: [oneValue, { $ref: 'product.properties*', isRare: true }] };
-const namedValues: FormSchema = { type: 'object', additionalProperties: someValues, noun: 'field', title: 'Fields' };
+const oneField = { ...oneValue, main: ['title', 'type', 'unit', 'required'] };
+const someFields: FormSchema = { anyOf: [oneField, { $ref: 'product.properties*', isRare: true }] };
+const namedValues: FormSchema = { type: 'object', additionalProperties: someFields, noun: 'field', title: 'Fields' };
 
 function withForms(...anyOf: readonly FormSchema[]): FieldLook {
   return ({ description = '' }) => ({ description, anyOf });
@@ -99,16 +104,17 @@ export const fieldLooks: Readonly<Record<string, FieldLook>> = {
   'tenant.allowedOrigins': { noun: 'origin' },
   'product.name': { examples: ['boiler'] },
   'product.properties': { noun: 'property', additionalProperties: someValues },
-  'product.properties.fields': { noun: 'field', additionalProperties: someValues },
+  'product.properties.fields': { noun: 'field', additionalProperties: someFields },
   'product.properties.unit': {
     offers: ['°C', '%', 'V', 'A', 'W', 'kWh', 'bar', 'm', 's'],
     description: 'Such as `°C` or `kWh`.',
   },
   'product.properties.write': { title: 'Writable', description: 'The command `write` may set it.' },
+  'product.properties.required': { description: 'A field that must be there.' },
   ...limitLooks,
   'product.commands': { noun: 'command' },
   'product.events': { noun: 'event' },
-  'product.(commands.(input|output)|events.data)': withForms(namedValues, oneValue),
+  'product.(commands.(input|output)|events.data)': withForms(namedValues, oneField),
   'rule(.\\w+)*.(steps|parallel|onFailure|else|escalate)': { noun: 'step' },
   [`${bridge}.type`]: {
     title: 'System',
@@ -138,5 +144,9 @@ export const fieldLooks: Readonly<Record<string, FieldLook>> = {
     description: 'What comes from the server.',
   },
   [`${bridge}(.forwards)?.headers`]: { noun: 'header' },
-  [`${bridge}.forwards.columns`]: { noun: 'column' },
+  [`${bridge}.forwards.columns`]: (schema) => ({
+    ...schema,
+    noun: 'column',
+    additionalProperties: { ...itemOf(schema), examples: ['device, or value.properties.temperature'] },
+  }),
 };

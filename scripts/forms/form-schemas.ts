@@ -6,7 +6,7 @@ import {
   type Form,
   formOf,
   isData,
-  type LeafForm,
+  type LeafForm, type Range,
   type Shape,
   unitNameOf,
 } from '../../src/config/field.js';
@@ -112,37 +112,26 @@ function withLook(schema: FormSchema, look: FieldLook): FormSchema {
   return typeof look === 'function' ? look(schema) : { ...schema, ...look };
 }
 
-function leafToSchema(form: LeafForm, { traits: { expected = '' } }: Field, place: string): FormSchema {
-  switch (form.kind) {
-    case 'choice':
-      return { enum: form.words };
-    case 'boolean':
-      return { type: 'boolean' };
-    case 'count':
-    case 'number':
-      return {
-        type: form.kind === 'count' ? 'integer' : 'number',
-        ...(form.least > -Number.MAX_SAFE_INTEGER && { minimum: form.least }),
-        ...(form.most < Number.MAX_SAFE_INTEGER && { maximum: form.most }),
-      };
-    case 'duration':
-    case 'size':
-      return { type: 'string', format: form.kind };
-    case 'secret':
-      return { type: 'string', format: secretToFormat(place) };
-    case 'path':
-      return form.takesPem ? { type: 'string', format: 'pem' } : { type: 'string' };
-    case 'data':
-      return /^(?:a condition|an expression|count)/.test(expected)
-        ? { type: 'string', format: 'expression' }
-        : anyValue;
-    case 'text':
-    case 'name':
-    case 'address':
-    case 'code':
-      break;
-  }
-  return { type: 'string' };
+function leafToSchema(form: LeafForm, field: Field, place: string): FormSchema {
+  const { kind } = form;
+  if (kind === 'choice') return { enum: form.words };
+  if (kind === 'boolean') return { type: 'boolean' };
+  if (kind === 'count' || kind === 'number') return { type: kind === 'count' ? 'integer' : kind, ...rangeToLimits(form) };
+  if (kind === 'duration' || kind === 'size') return { type: 'string', format: kind };
+  if (kind === 'secret') return { type: 'string', format: secretToFormat(place) };
+  if (kind === 'data') return dataToSchema(field);
+  return kind === 'path' && form.takesPem ? { type: 'string', format: 'pem' } : { type: 'string' };
+}
+
+function rangeToLimits({ least, most }: Range): FormSchema {
+  return {
+    ...(least > -Number.MAX_SAFE_INTEGER && { minimum: least }),
+    ...(most < Number.MAX_SAFE_INTEGER && { maximum: most }),
+  };
+}
+
+function dataToSchema({ traits: { expected = '' } }: Field): FormSchema {
+  return /^(?:a condition|an expression|count)/.test(expected) ? { type: 'string', format: 'expression' } : anyValue;
 }
 
 /** Many fields are declared as secrets only because they may name a variable, or hold a password. */

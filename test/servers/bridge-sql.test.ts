@@ -89,6 +89,17 @@ for (const [type, database] of [
       );
     });
 
+    it('tests its login and its columns, and creates no table for that', async () => {
+      const forward = { from: '/out/**', table: 'not_yet', valueColumn: 'value' };
+      const test = async (more: object, own: object = {}): Promise<string> =>
+        (await rig.test({ ...login, ...own, forwards: [{ ...forward, ...more }] })).join();
+      assert.equal(await test({ createTable: true }), 'true,the bridge will create the table not_yet');
+      assert.match(await test({}), /^false,.*exist/);
+      assert.match(await test({ table: await newTable('n int') }), /^false,.*value/);
+      assert.equal(await test({ table: await newTable('value text') }), 'true,');
+      assert.match(await test({}, { password: 'expired' }), /^false,.*password/);
+    });
+
     it('gives up a row for an error that it does not know, because other rows pass', async () => {
       const table = await newTable('n int');
       await query(`CREATE VIEW v${table} AS SELECT n FROM ${table} WHERE n > 0 WITH CHECK OPTION`);

@@ -8,8 +8,28 @@ import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemir
 import { tags } from '@lezer/highlight';
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { EditorProps, TextFault } from '../ui/editor.js';
+import type { FormSchema } from './form-schema.js';
 import { completeYaml } from './yaml-completion.js';
+
+/** A mistake in a text. Lines and columns begin at 1. */
+export interface TextFault {
+  readonly line: number;
+  readonly column?: number;
+  readonly message: string;
+}
+
+/** What an editor shows. */
+export interface EditorProps {
+  readonly label: string;
+  readonly text: string;
+  /** Without it the text can only be read. */
+  readonly onInput?: ((text: string) => void) | undefined;
+  readonly wrongLines?: readonly number[];
+  /** Like `wrongLines`, with the words that the editor shows at each place. */
+  readonly faults?: readonly TextFault[];
+  /** With it, the editor completes names and words. */
+  readonly schema?: FormSchema | undefined;
+}
 
 const colours = HighlightStyle.define([
   { tag: tags.definition(tags.propertyName), color: 'var(--accent)' },

@@ -76,15 +76,15 @@ export function fits(schema: FormSchema, value: unknown): boolean {
   if (kind === 'either') return (schema.anyOf ?? []).some((choice) => fits(choice, value));
   if (kind === 'list') return Array.isArray(value) || (schema.isSingle === true && fits(itemOf(schema), value));
   if (kind === 'map') return isFields(value);
-  if (kind === 'group')
-    return isFields(value) ? fitsGroup(schema, value) : schema.short !== undefined && isPlain(value);
+  if (kind === 'group') return fitsGroup(schema, value);
   if (kind === 'choice') return (schema.enum ?? [true, false]).some((word) => isSameWord(word, value));
   if (kind === 'number') return typeof value === 'number';
   if (findSource(schema, value) !== undefined) return true;
   return typeof value === 'string' || (typeof value === 'number' && schema.format !== undefined);
 }
 
-function fitsGroup({ properties = {}, required = [], tag }: FormSchema, value: object): boolean {
+function fitsGroup({ properties = {}, required = [], tag, short }: FormSchema, value: unknown): boolean {
+  if (!isFields(value)) return short !== undefined && isPlain(value);
   if (tag !== undefined) return fits(properties[tag] ?? {}, fieldOf(value, tag));
   if (required.length > 0) return required.some((name) => isPlain(fieldOf(value, name)));
   const hasKnown = Object.entries(properties).some(([name, field]) => findKey(value, name, field) !== undefined);

@@ -4,30 +4,10 @@ import type { ResourceDifference } from '../../src/state/resources/api.js';
 import { post } from '../data/api.js';
 import { diffLines } from '../data/diff-lines.js';
 import { toVisible } from '../data/format.js';
-import type { FormSchema } from '../forms/form-schema.js';
+import type { EditorProps } from '../forms/code-editor.js';
 import { Badge, Code, Notice } from './basics.js';
 import { Dialog, useWork } from './forms.js';
 import { lazy } from './lazy.js';
-
-/** A mistake in a text. Lines and columns begin at 1. */
-export interface TextFault {
-  readonly line: number;
-  readonly column?: number;
-  readonly message: string;
-}
-
-/** What an editor shows. */
-export interface EditorProps {
-  readonly label: string;
-  readonly text: string;
-  /** Without it the text can only be read. */
-  readonly onInput?: ((text: string) => void) | undefined;
-  readonly wrongLines?: readonly number[];
-  /** Like `wrongLines`, with the words that the editor shows at each place. */
-  readonly faults?: readonly TextFault[];
-  /** With it, the editor completes names and words. */
-  readonly schema?: FormSchema | undefined;
-}
 
 const CodeEditor = lazy(async () => (await import('../forms/code-editor.js')).CodeEditor);
 
@@ -105,6 +85,7 @@ export function Apply({ area, text, onDone, began, children }: ApplyProps): VNod
     else setReviewed({ text, changes, losses: changes.flatMap((change) => findLoss(change, began)) });
   };
   const { changes = [], losses = [] } = reviewed ?? {};
+  const isCopy = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
   const apply = async (): Promise<void> => {
     const before = Object.fromEntries(changes.map((change) => [change.id, change.before]));
     const { revision } = await post(`${area}/apply`, { text: reviewed?.text ?? text, before });
@@ -131,6 +112,10 @@ export function Apply({ area, text, onDone, began, children }: ApplyProps): VNod
           onClose={() => setReviewed(undefined)}
         >
           <Notice tone="warn" text={losses.join('\n')} />
+          <Notice
+            tone="info"
+            text={isCopy ? `${began.id} stays as it is. Delete it if you want only the new name.` : ''}
+          />
           {changes.map(({ id, action, before, after }) => (
             <div key={id} class="stack">
               <p>

@@ -234,12 +234,17 @@ export const bridgeResource = fields({
   ...endFields.shape,
 });
 
+function join(groups: readonly Group[]): Shape {
+  return Object.fromEntries(groups.flatMap(({ shape }) => Object.entries(shape)));
+}
+
+function toList(groups: readonly Group[]): Field {
+  return list(either([anyText, fields(join(groups))]), { single: true });
+}
+
 /** The fields of a bridge of one built-in type. */
 export function bridgeFieldsOf(type: string): Group {
   const { top, forward, subscription } = must(groupsOfEnds[type], 'the fields of a built-in end');
-  const join = (groups: readonly Group[]): Shape =>
-    Object.fromEntries(groups.flatMap(({ shape }) => Object.entries(shape)));
-  const toList = (groups: readonly Group[]): Field => list(either([anyText, fields(join(groups))]), { single: true });
   return fields({
     type: bridgeResource.shape.type,
     ...serverFields.shape,

@@ -1,6 +1,6 @@
-import { isDeepStrictEqual } from 'node:util';
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
 import { within } from '../../core/time/waiting.js';
 import type { ServerTest } from '../../host/resource-kind.js';
 import type { BridgeInfo } from './api.js';
@@ -22,6 +22,9 @@ const testMaxMs = 10_000;
 
 /** Connects to all servers at once, logs in, and leaves. It sends no message and starts no subscription. */
 export function testServers(file: BridgeFile, deps: Deps, running?: RunningVersion): Promise<ServerTest[]> {
+  // The history of resources has no trace of a test.
+  const servers = file.servers.map(({ label }) => label);
+  deps.logger.info('the servers of a bridge are tested', { bridge: file.name, servers });
   return Promise.all(file.servers.map((entry) => testServer(file, entry, deps, running)));
 }
 
@@ -67,7 +70,7 @@ async function isConnectedTo({ file, readInfo }: RunningVersion, server: BridgeS
   if (entry === undefined) return false;
   const servers = (await readInfo()).parts.flatMap((part) => part.servers);
   const isActive = servers.some(({ url, state }) => url === entry.label && state === 'active');
-  return isActive && isDeepStrictEqual(await open(file, entry), server);
+  return isActive && toJson(await open(file, entry)) === toJson(server);
 }
 
 function createContext({ clock, logger, random, dial }: Deps, timeoutMs: number, cancel: CancelSource): BridgeContext {

@@ -95,7 +95,8 @@ export const operations = [
     http: 'POST /api/resources/check',
     right: ['manage', 'resources'],
     audit: false,
-    answer: (input, { ask, caller }) => ask(diff, toSources(input, caller)).then((): readonly DocumentFault[] => [], errorToFaults),
+    answer: (input, { ask, caller }) =>
+      ask(diff, toSources(input, caller)).then((): readonly DocumentFault[] => [], errorToFaults),
   }),
   defineOperation({
     summary: 'connect to each server of the bridges among documents, and write nothing',

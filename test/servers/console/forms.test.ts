@@ -145,6 +145,11 @@ describe('the forms of the console in Chromium', function inChromium() {
     await tab.button('Overwrite').click();
     await tab.see(/^Applied/);
     assert.match((await textOf('config/tariff')) ?? '', /value: mine/);
+    await input('Value').fill('kept');
+    await node.resources.delete(['config/tariff']);
+    await tab.see('Somebody has deleted this resource');
+    assert.equal(await input('Value').inputValue(), 'kept');
+    await tab.button('Discard changes').click();
   });
 
   inPage('makes a bridge whose fields follow its system, and tests its connection first', async () => {

@@ -29,14 +29,21 @@ describe('an apply that names the texts before it', () => {
   });
 
   it('compares only resources of its tenant', () => {
-    const given = (id: string): unknown => applyOfTenant.input([{ file: '', text: '', before: { [id]: '' } }], 'acme')[0]?.before;
+    const given = (id: string): unknown =>
+      applyOfTenant.input([{ file: '', text: '', before: { [id]: '' } }], 'acme')[0]?.before;
     assert.deepEqual(given('account/anna'), { 'account/tenant--acme.anna': '' });
     assert.throws(() => given('account'), { code: 'not-found' });
   });
 
   it('goes to no node that would ignore them', async () => {
-    const older = plant.node('a').rpc.instances(apply.service.name).map((one) => Object.assign({}, one, { tags: {} }));
+    const older = plant
+      .node('a')
+      .rpc.instances(apply.service.name)
+      .map((one) => Object.assign({}, one, { tags: {} }));
     const sources = [{ file: '', text: '', before: {} }];
-    await assert.rejects(apply.findAble(sources, () => Promise.resolve(older)), { code: 'incompatible' });
+    await assert.rejects(
+      apply.findAble(sources, () => Promise.resolve(older)),
+      { code: 'incompatible' },
+    );
   });
 });

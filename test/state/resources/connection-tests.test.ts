@@ -75,6 +75,9 @@ describe('the test of a connection', () => {
   it('asks only nodes that have the method', async () => {
     const instances = plant.node('a').rpc.instances(test.service.name);
     const older = instances.map((one) => Object.assign({}, one, { service: { ...one.service, methods: {} } }));
-    await assert.rejects(test.findAble([], () => Promise.resolve(older)), /upgrade the nodes first/);
+    await assert.rejects(
+      test.findAble([], () => Promise.resolve(older)),
+      /upgrade the nodes first/,
+    );
   });
 });

@@ -86,7 +86,10 @@ describe('the schemas of the forms', () => {
       assert.notEqual(textOfKind(kind).about, '', kind);
       const fields = Object.entries(parts[kind]?.properties ?? {});
       const bare = fields.filter(([name, { description }]) => name !== 'kind' && description === undefined);
-      assert.deepEqual(bare.map(([name]) => `${kind}.${name}`), []);
+      assert.deepEqual(
+        bare.map(([name]) => `${kind}.${name}`),
+        [],
+      );
     }
   });
 });

@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict';
 import { declaredKinds } from '../../../web/forms/declared-kinds.js';
 import { findInputKind, type FormSchema, itemOf, linkParts, nameToLabel } from '../../../web/forms/form-schema.js';
-import { blankOf, chooseForm, findKey, findSource, listFields, textToValue, withValue } from '../../../web/forms/form-values.js';
+import {
+  blankOf,
+  chooseForm,
+  findKey,
+  findSource,
+  listFields,
+  textToValue,
+  withValue,
+} from '../../../web/forms/form-values.js';
 import { completeYaml } from '../../../web/forms/yaml-completion.js';
 import { pathToKey, placeFaults, renameInYaml } from '../../../web/forms/yaml-places.js';
 import { listNames, withTenant } from '../../../web/views/resources/resource-form.js';
@@ -29,7 +37,8 @@ describe('the values of a form', () => {
   });
 
   it('offer a limit only for the types that have it, or if it is given', () => {
-    const has = (value: object): boolean => listFields(parts['product.properties'] ?? {}, value).some(([name]) => name === 'min');
+    const has = (value: object): boolean =>
+      listFields(parts['product.properties'] ?? {}, value).some(([name]) => name === 'min');
     assert.deepEqual([{ type: 'number' }, { type: 'text' }, { type: 'text', min: 1 }].map(has), [true, false, true]);
   });
 

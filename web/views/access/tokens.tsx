@@ -45,17 +45,19 @@ export function Tokens({ session }: ViewProps): VNode {
   );
 }
 
-function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
-  const start = Number(parameter('after')) || 0;
-  const rows = all.toSorted((left, right) => right.createdMs - left.createdMs).slice(start, start + pageRows);
-  const toRevoke = ({ id, label, user }: TokenInfo): VNode => (
+function toRevoke({ id, label, user }: TokenInfo): VNode {
+  return (
     <Action
       label="Revoke"
       isDangerous
       question={`The token "${label}" of ${user} ends at once, with all that it has open.`}
       run={() => post('tokens/revoke', { id })}
-    />
-  );
+    />);
+}
+
+function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {
+  const start = Number(parameter('after')) || 0;
+  const rows = all.toSorted((left, right) => right.createdMs - left.createdMs).slice(start, start + pageRows);
   return (
     <>
       <Table

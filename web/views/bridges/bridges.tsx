@@ -57,11 +57,9 @@ function Edit({ name }: { name: string }): VNode | null {
   );
 }
 
-function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
-  const { name, type, state, trouble, counters, intake, received, parts } = bridge;
+function Actions({ name, state }: Pick<BridgeInfo, 'name' | 'state'>): VNode {
   const send = (action: 'pause' | 'resume' | 'replay') => () => post(`bridges/${action}`, { name });
-  const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
-  const actions = (
+  return (
     <>
       {state === 'paused' ? (
         <Action label="Resume" question={`${name} sends what waits in its queue.`} run={send('resume')} />
@@ -73,8 +71,12 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
         question={`The dead letters of ${name} go back into its queue.`}
         run={send('replay')}
       />
-    </>
-  );
+    </>);
+}
+
+function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
+  const { name, type, state, trouble, counters, intake, received, parts } = bridge;
+  const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   return (
     <Card
       title={name}
@@ -84,7 +86,7 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
           <Badge of={state} />
           {trouble !== undefined && <Badge of="not ready" />}
           {mayEdit && <Edit name={name} />}
-          {mayChange && actions}
+          {mayChange && <Actions name={name} state={state} />}
         </>
       }
     >

@@ -23,7 +23,7 @@ const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
     {
       title: 'Bridge',
       about: 'Carries events to a broker, a database or a webhook, and back.',
-      begin: 'forwards:\n  - from: /device/*/*/message/property/report\n',
+      begin: 'forwards:\n  - from: /device/{product}/{device}/message/property/report\n',
       next: ['Show the bridges', 'bridges'],
     },
   ],

@@ -4,13 +4,14 @@ import type { SessionInfo } from '../../../src/console/access/session-answers.js
 import type { DocumentFault } from '../../../src/state/resources/api/open-document.js';
 import { address } from '../../data/addresses.js';
 import { messageOf, post, useApi } from '../../data/api.js';
+import type { EditorProps } from '../../forms/code-editor.js';
 import type { FormSchema } from '../../forms/form-schema.js';
 import { fieldOf, isBlank, isFields, listFields, valueToText } from '../../forms/form-values.js';
 import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
 import { type Path, readYaml, setInYaml } from '../../forms/yaml-edit.js';
 import { pathToKey, placeFaults, renameInYaml } from '../../forms/yaml-places.js';
-import { Card, Notice, Text } from '../../ui/basics.js';
+import { Card, Notice, Show, Text } from '../../ui/basics.js';
 import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
 import { ConnectionTest } from '../bridges/connection-test.js';
 import { textOfKind } from './kind-texts.js';
@@ -22,14 +23,16 @@ interface ResourceEditorProps {
   readonly kind: string;
   /** What the cluster has, or what a new resource begins with. */
   readonly stored: string;
+  /** Somebody has deleted it while it was shown. */
+  readonly isGone?: boolean;
   readonly session: SessionInfo;
   readonly onApplied: (id: string) => void;
 }
 
 /** The form of a resource beside its text. Both change the one text. */
-export function ResourceEditor({ id, kind, stored, session, onApplied }: ResourceEditorProps): VNode {
+export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }: ResourceEditorProps): VNode {
   const mayChange = session.manage.includes('resources');
-  const origin = id === '' ? '' : stored;
+  const origin = id === '' || isGone === true ? '' : stored;
   const first = useMemo(() => withTenant(id, stored), [id, stored]);
   const [text, setText, began] = useDraft(`resources ${id || stored}`, first, origin);
   const read = useMemo(() => readYaml(text), [text]);
@@ -37,38 +40,20 @@ export function ResourceEditor({ id, kind, stored, session, onApplied }: Resourc
   const typedKind = valueToText(fieldOf(value, 'kind')) || kind;
   const schema = useSchema(typedKind, value, session);
   // The user of a new form is not told at once what is still missing.
-  const check = useCheck(
-    mayChange && text !== first && (id !== '' || !isBlank(fieldOf(value, 'name')) || 'error' in read),
-    text,
-  );
+  const hasBegun = value === undefined || !isBlank(fieldOf(value, 'name'));
+  const check = useCheck(text !== first && hasBegun, text);
   const finish = (applied?: string): void => {
     setText(undefined);
     if (applied !== undefined) onApplied(applied);
   };
-  const { title, about } = textOfKind(kind);
   return (
-    <Card title={id || `New ${/^MQTT/.test(title) ? title : title.toLowerCase()}`} note={about}>
-      {began !== origin && <OtherChange before={began} after={origin} />}
+    <Card title={id || `New ${kind}`} note={textOfKind(kind).about}>
+      <OtherChange before={began} after={origin} isGone={isGone === true} />
       <div class="form-and-text">
         <fieldset disabled={!mayChange} aria-label="Form">
           <Form {...{ text, setText, read, schema }} faults={check.faults} />
         </fieldset>
-        <div>
-          <div>
-            <p class="muted">
-              {mayChange ? 'The same as YAML. Ctrl+Space offers fields.' : 'The same as YAML.'}
-              {text.includes('!hidden') && ' Hidden secrets stay as they are.'}
-            </p>
-            <Editor
-              label="Text of the resource"
-              text={text}
-              onInput={mayChange ? setText : undefined}
-              schema={schema}
-              faults={check.faults}
-            />
-            <Faults {...check} />
-          </div>
-        </div>
+        <TextPane {...{ text, schema, check }} onInput={mayChange ? setText : undefined} />
       </div>
       {mayChange && typedKind === 'bridge' && session.tenant === undefined && <ConnectionTest text={text} />}
       {mayChange && <Apply area="resources" text={text} began={{ id, text: began }} onDone={finish} />}
@@ -76,12 +61,30 @@ export function ResourceEditor({ id, kind, stored, session, onApplied }: Resourc
   );
 }
 
+function TextPane({ check, ...props }: Pick<EditorProps, 'text' | 'schema' | 'onInput'> & { check: Check }): VNode {
+  return (
+    <div>
+      <div>
+        <p class="muted">
+          The same as YAML.
+          {props.onInput !== undefined && ' Ctrl+Space offers fields.'}
+          {props.text.includes('!hidden') && ' Hidden secrets stay as they are.'}
+        </p>
+        <Editor {...props} label="Text of the resource" faults={check.faults} />
+        <Faults {...check} />
+      </div>
+    </div>
+  );
+}
+
+function useIds(filter: string, isNeeded: boolean): readonly string[] {
+  const { data } = useApi(isNeeded ? address('resources', { filter, limit: 1000 }) : undefined, 0);
+  return data?.rows.map(({ id }) => id) ?? [];
+}
+
 function useSchema(kind: string, value: unknown, session: SessionInfo): FormSchema | undefined {
   const declared = useKindSchema(kind);
   const isTenant = session.tenant !== undefined;
-  const useIds = (filter: string, isNeeded: boolean): readonly string[] =>
-    useApi(isNeeded ? address('resources', { filter, limit: 1000 }) : undefined, 0).data?.rows.map(({ id }) => id) ??
-    [];
   const ids = [
     ...useIds('role', kind === 'account'),
     ...useIds('product', kind === 'rollout'),
@@ -135,7 +138,9 @@ function Faults({ faults, error }: Check): VNode {
   );
 }
 
-function OtherChange({ before, after }: { before: string; after: string }): VNode {
+function OtherChange({ before, after, isGone }: { before: string; after: string; isGone: boolean }): VNode | null {
+  if (isGone) return <Notice tone="warn" text="Somebody has deleted this resource. Applying makes it again." />;
+  if (before === after) return null;
   return (
     <div class="stack">
       <Notice
@@ -170,14 +175,10 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
       setRefusal(messageOf(error));
     }
   };
-  if (isLoading)
-    return (
-      <p class="empty" aria-busy="true">
-        Loading…
-      </p>
-    );
-  if ('error' in read)
+  if (isLoading) return <Show of={{}}>{() => undefined}</Show>;
+  if ('error' in read) {
     return <Notice tone="info" text={`The form shows one document without mistakes. ${read.error}`} />;
+  }
   if (schema === undefined || !isFields(read.value)) {
     return <p class="empty">This kind has no form, because the console does not know its fields. Write its text.</p>;
   }

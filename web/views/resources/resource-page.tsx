@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import { useRef } from 'preact/hooks';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
@@ -45,12 +46,13 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
     const shown = kind === 'other' ? 'resource' : kind;
     return <ResourceEditor key={stored} id="" kind={shown} stored={stored} session={session} onApplied={showApplied} />;
   }
+  const mayCompose = session.manage.includes('rules') && session.modules.includes('rules');
   return (
     <Card title="New resource" note="What do you want to add?">
       <ul class="kind-list">
         {kinds.map((one) => (
           <li key={one}>
-            <a href={linkTo('resources', { new: one })}>
+            <a href={one === 'rule' && mayCompose ? linkTo('rules', { new: 1 }) : linkTo('resources', { new: one })}>
               {textOfKind(one).title}
               <span class="muted">{textOfKind(one).about}</span>
             </a>
@@ -72,6 +74,8 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
 function StoredResource({ id, session }: { id: string; session: SessionInfo }): VNode {
   const loaded = useApi(address('resources', { filter: id }), 5000);
   const [kind = ''] = id.split('/');
+  // The editor stays if the resource is deleted, with all that the user has typed.
+  const lastSeen = useRef<string | undefined>(undefined);
   return (
     <>
       {parameter('applied') !== '' && <Applied id={id} kind={kind} session={session} />}
@@ -79,8 +83,16 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
       <Show of={loaded}>
         {({ rows }) => {
           const stored = rows.find((row) => row.id === id)?.text;
-          if (stored === undefined) return <NextStep text="There is no such resource. Somebody may have deleted it." />;
-          return <ResourceEditor id={id} kind={kind} stored={stored} session={session} onApplied={showApplied} />;
+          const last = (lastSeen.current = stored ?? lastSeen.current);
+          if (last === undefined) return <NextStep text="There is no such resource. Somebody may have deleted it." />;
+          return (
+            <ResourceEditor
+              {...{ id, kind, session }}
+              stored={last}
+              isGone={stored === undefined}
+              onApplied={showApplied}
+            />
+          );
         }}
       </Show>
       {session.tenant === undefined && <History id={id} mayChange={session.manage.includes('resources')} />}
@@ -90,11 +102,12 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
 
 function Applied({ id, kind, session }: { id: string; kind: string; session: SessionInfo }): VNode {
   const [label, view] = textOfKind(kind).next ?? [];
+  const query = kind === 'product' ? { product: id.slice(kind.length + 1), new: 1 } : {};
   const areas = view === 'devices' ? session.manage : session.view;
   return (
     <p class="notice good" role="status">
       <Text of={`Applied: ${id}.`} />{' '}
-      {view !== undefined && areas.some((area) => area === view) && <a href={linkTo(view)}>{label}</a>}
+      {view !== undefined && areas.some((area) => area === view) && <a href={linkTo(view, query)}>{label}</a>}
     </p>
   );
 }

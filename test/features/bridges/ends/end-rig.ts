@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as rest } from 'node:timers/promises';
 import { parse } from 'yaml';
 import { type ClusterNode, createNode, type NodeOptions } from '../../../../src/index.js';
+import { loadBridges } from '../../../../src/features/bridges/load-bridges.js';
+import { hostOf } from '../../../../src/host/host-of.js';
 import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import type { BridgeEndFixture } from '../../../../src/testing/index.js';
 import { findAllBlocks } from '../../../docs/snippets.js';
@@ -87,6 +89,13 @@ export class EndRig {
 
   start(fields: Record<string, unknown>): Promise<void> {
     return this.node.bridges.start('test', fields);
+  }
+
+  /** Tests the connection of a bridge that does not run. */
+  async test(fields: Record<string, unknown>): Promise<[isReached: boolean, note: string]> {
+    const bridges = await loadBridges(hostOf(this.node));
+    const [result] = await bridges.test(await bridges.read({ name: 'test', fields }, false));
+    return [result?.isReached === true, result?.note ?? ''];
   }
 
   async send(topic: string, ...values: unknown[]): Promise<void> {

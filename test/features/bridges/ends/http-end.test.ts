@@ -29,6 +29,16 @@ describe('the HTTP end', () => {
     return (server.address() as AddressInfo).port;
   }
 
+  it('tests a server without a POST, and hides the login in its answer', async () => {
+    const port = await serve((_body, { method, headers }) => [
+      method === 'GET' ? 401 : 500,
+      `${headers.authorization}`,
+    ]);
+    const fields = { server: `http://127.0.0.1:${port}`, password: 'the-token', forwards };
+    assert.match((await rig.test(fields)).join(), /^true,it answers HEAD with status 405/);
+    assert.match((await rig.test({ ...fields, healthPath: '/up' })).join(), /^false,.*401.*Bearer \*\*\*/);
+  });
+
   checkBridgeEnd(
     { describe, it },
     'a webhook',
