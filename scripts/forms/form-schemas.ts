@@ -6,7 +6,8 @@ import {
   type Form,
   formOf,
   isData,
-  type LeafForm, type Range,
+  type LeafForm,
+  type Range,
   type Shape,
   unitNameOf,
 } from '../../src/config/field.js';
@@ -116,7 +117,8 @@ function leafToSchema(form: LeafForm, field: Field, place: string): FormSchema {
   const { kind } = form;
   if (kind === 'choice') return { enum: form.words };
   if (kind === 'boolean') return { type: 'boolean' };
-  if (kind === 'count' || kind === 'number') return { type: kind === 'count' ? 'integer' : kind, ...rangeToLimits(form) };
+  if (kind === 'count' || kind === 'number')
+    return { type: kind === 'count' ? 'integer' : kind, ...rangeToLimits(form) };
   if (kind === 'duration' || kind === 'size') return { type: 'string', format: kind };
   if (kind === 'secret') return { type: 'string', format: secretToFormat(place) };
   if (kind === 'data') return dataToSchema(field);

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { z } from 'zod';
@@ -188,6 +191,17 @@ describe('the guide "Change a running cluster"', function () {
     await ann.subscribeAsync('open');
     await assert.rejects(ann.subscribeAsync('closed'));
     await ann.endAsync();
+  });
+
+  it('tests the servers of a bridge without applying it', async () => {
+    const server = createServer((_request, response) => response.end()).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const file = write('hook.yaml', `kind: bridge\nname: hook\nnodes: [core]\nserver: ${url}\nforwards: [/a]\n`);
+    const reached = await run(0, 'bridge', 'test', file).finally(() => server.close().closeAllConnections());
+    assert.match(reached, /^bridge\/hook {2}http:\S+ {2}reached from core in \d+ ms$/);
+    assert.match(await run(1, 'bridge', 'test', file), /failed from core: .*ECONNREFUSED/);
+    assert.deepEqual(await core.resources.get(), []);
   });
 
   it('opens no listener of a program if a part fails', async () => {

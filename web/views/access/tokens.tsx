@@ -52,7 +52,8 @@ function toRevoke({ id, label, user }: TokenInfo): VNode {
       isDangerous
       question={`The token "${label}" of ${user} ends at once, with all that it has open.`}
       run={() => post('tokens/revoke', { id })}
-    />);
+    />
+  );
 }
 
 function TokenTable({ all }: { all: readonly TokenInfo[] }): VNode {

@@ -71,7 +71,8 @@ function Actions({ name, state }: Pick<BridgeInfo, 'name' | 'state'>): VNode {
         question={`The dead letters of ${name} go back into its queue.`}
         run={send('replay')}
       />
-    </>);
+    </>
+  );
 }
 
 function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
