@@ -117,8 +117,9 @@ function leafToSchema(form: LeafForm, field: Field, place: string): FormSchema {
   const { kind } = form;
   if (kind === 'choice') return { enum: form.words };
   if (kind === 'boolean') return { type: 'boolean' };
-  if (kind === 'count' || kind === 'number')
+  if (kind === 'count' || kind === 'number') {
     return { type: kind === 'count' ? 'integer' : kind, ...rangeToLimits(form) };
+  }
   if (kind === 'duration' || kind === 'size') return { type: 'string', format: kind };
   if (kind === 'secret') return { type: 'string', format: secretToFormat(place) };
   if (kind === 'data') return dataToSchema(field);
