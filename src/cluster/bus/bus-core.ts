@@ -33,7 +33,7 @@ import type {
   SubscriptionInfo,
   Undelivered,
 } from './event-bus.js';
-import { explainSubscriptions, type Explanation } from './explain.js';
+import { explainSubscriptions, type Explanation, nameMembers } from './explain.js';
 import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './hooks.js';
 import { HandlerMeter } from './handler-meter.js';
 import type { BusLinkInfo } from './link-info.js';
@@ -320,7 +320,7 @@ export class BusCore implements EventBus {
       node: this.#deps.self.name,
       subscriptions: explainSubscriptions(match, normal),
       nodes,
-      groups: this.#publisher.explainGroups(normal),
+      groups: nameMembers(this.#publisher.explainGroups(normal), this.delivery, normal),
       responders: this.requests.explain(normal),
     };
   }

@@ -1,5 +1,7 @@
 import type { GroupStrategy } from './api.js';
 import type { DeliveryPlan } from './delivery-plan.js';
+import type { LocalDelivery } from './local-delivery.js';
+import { isFreeStrategy } from './machine/group.js';
 import type { Subscriber } from './subscriber.js';
 
 /** Who would get an event on a topic if this node published it now, and why. Plain data. */
@@ -48,6 +50,8 @@ export interface ExplainedGroup {
   readonly members: readonly { readonly node: string; readonly members: number; readonly usable: boolean }[];
   /** The node that would be chosen now with the topic as key; `undefined` where the choice is random. */
   readonly winner: string | undefined;
+  /** The subscription that this node would choose among several of its own. Absent where the choice is random. */
+  readonly member?: string;
 }
 
 /** Describes the subscriptions of this node in a plan. */
@@ -65,4 +69,19 @@ export function explainSubscriptions(plan: DeliveryPlan, topic: string): readonl
     local: subscriber.options.local,
     broker: subscriber.options.broker,
   }));
+}
+
+/** Adds `member` to each group of which this node has several members, unless the choice is random. */
+export function nameMembers(
+  groups: readonly ExplainedGroup[],
+  delivery: LocalDelivery,
+  topic: string,
+): readonly ExplainedGroup[] {
+  const own = delivery.find(topic).match.own.groups;
+  return groups.map((group) => {
+    const here = own.find(({ name }) => name === group.name);
+    if (here === undefined || here.members.length < 2 || isFreeStrategy(here.strategy)) return group;
+    const member = delivery.chooseMember(here, topic);
+    return member === undefined ? group : { ...group, member: member.id };
+  });
 }

@@ -23,6 +23,8 @@ export interface Receivers {
   readonly topic: string;
   readonly from: string;
   readonly receivers: readonly Receiver[];
+  /** The groups, as the command `explain` lists them. */
+  readonly groups: readonly ExplainedGroup[];
   /** The nodes that answer requests on the topic. */
   readonly responders: readonly string[];
 }
@@ -55,7 +57,8 @@ export async function explainReceivers(
   const receivers = ['yes', 'maybe', 'no']
     .flatMap((kind) => all.filter(({ gets }) => gets === kind))
     .slice(0, receiversMax);
-  return { topic, from, receivers, responders: publisher.responders.map(({ node }) => node) };
+  const groups = publisher.groups.slice(0, receiversMax);
+  return { topic, from, receivers, groups, responders: publisher.responders.map(({ node }) => node) };
 }
 
 function judgeSilent(node: string, publisher: NodeView): Receiver {
@@ -76,9 +79,10 @@ function judgeSilent(node: string, publisher: NodeView): Receiver {
   };
 }
 
-function judgeNode({ node, subscriptions, similar = [] }: NodeView, publisher: NodeView): readonly Receiver[] {
+function judgeNode(view: NodeView, publisher: NodeView): readonly Receiver[] {
+  const { node, subscriptions, similar = [] } = view;
   const rows = subscriptions.map((match): Receiver => {
-    const { gets, reason } = judgeMatch(match, node, publisher);
+    const { gets, reason } = judgeMatch(match, view, publisher);
     const counters = similar.find(({ id }) => id === match.id);
     return { node, subscription: match.id, patterns: match.patterns, gets, reason: reason + describeLosses(counters) };
   });
@@ -90,7 +94,8 @@ function judgeNode({ node, subscriptions, similar = [] }: NodeView, publisher: N
     : [{ node, patterns: [], gets: 'no', reason: 'No subscription of this node matches the topic or comes close.' }];
 }
 
-function judgeMatch({ group, local, broker }: Match, node: string, publisher: NodeView): Verdict {
+function judgeMatch({ id, group, local, broker }: Match, view: NodeView, publisher: NodeView): Verdict {
+  const { node } = view;
   const isLocal = node === publisher.node;
   if (isLocal && !local) {
     return { gets: 'no', reason: 'The pattern matches, but the subscription takes only events of other nodes.' };
@@ -98,7 +103,7 @@ function judgeMatch({ group, local, broker }: Match, node: string, publisher: No
   if (!isLocal && !broker) {
     return { gets: 'no', reason: 'The pattern matches, but the subscription takes only events of its own node.' };
   }
-  if (typeof group === 'string') return judgeGroup(group, node, publisher);
+  if (typeof group === 'string') return judgeGroup(group, id, view, publisher);
   const route = publisher.nodes.find((one) => one.node === node);
   if (isLocal || (route?.linked === true && !route.suspect)) return { gets: 'yes', reason: 'The pattern matches.' };
   if (route === undefined) return unknownTo(publisher);
@@ -108,24 +113,32 @@ function judgeMatch({ group, local, broker }: Match, node: string, publisher: No
   };
 }
 
-function judgeGroup(name: string, node: string, publisher: NodeView): Verdict {
+function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeView): Verdict {
   const group = publisher.groups.find((one) => one.name === name);
-  const own = group?.members.find((one) => one.node === node);
+  const own = group?.members.find((one) => one.node === view.node);
   if (group === undefined || own === undefined) return unknownTo(publisher);
   if (!own.usable) {
     return { gets: 'no', reason: `The group ${name} skips this node, because ${publisher.node} cannot reach it.` };
   }
   const count = group.members.reduce((sum, { members, usable }) => sum + (usable ? members : 0), 0);
   if (count === 1) return { gets: 'yes', reason: `It is the only member of the group ${name}.` };
-  if (group.strategy === 'oldest' && group.winner !== undefined) return judgeOldest(name, group.winner, own);
+  if (group.winner !== undefined) return judgeChosen(group, id, view);
   return { gets: 'maybe', reason: `One of the ${count} members of the group ${name} gets it (${group.strategy}).` };
 }
 
-function judgeOldest(name: string, winner: string, { node, members }: ExplainedGroup['members'][number]): Verdict {
-  if (node !== winner) return { gets: 'no', reason: `The oldest member of the group ${name} is on ${winner}.` };
-  return members === 1
-    ? { gets: 'yes', reason: `It is the oldest member of the group ${name}.` }
-    : { gets: 'maybe', reason: `The oldest of the ${members} members of the group ${name} on this node gets it.` };
+/** The strategy names one node, as the command `explain` does. That node names one of its members. */
+function judgeChosen({ name, strategy, winner }: ExplainedGroup, id: string, view: NodeView): Verdict {
+  const group = `The group ${name} (${strategy})`;
+  if (view.node !== winner) return { gets: 'no', reason: `${group} chooses ${winner}.` };
+  const members = view.subscriptions.filter((one) => one.group === name);
+  const named = view.groups.find((one) => one.name === name)?.member;
+  // A node chooses among other members for its own events than for those of other nodes, if some take only one kind.
+  const isSure = members.every(({ local, broker }) => local && broker);
+  const chosen = members.length === 1 ? id : isSure ? named : undefined;
+  if (chosen === undefined) {
+    return { gets: 'maybe', reason: `${group} chooses this node, and one of its ${members.length} members gets it.` };
+  }
+  return { gets: chosen === id ? 'yes' : 'no', reason: `${group} chooses ${chosen === id ? 'it' : chosen}.` };
 }
 
 function unknownTo({ node }: NodeView): Verdict {

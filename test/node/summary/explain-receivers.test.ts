@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict';
+import { explainReceivers } from '../../../src/node/summary/explain-receivers.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('the receivers of a topic', () => {
+  for (const strategy of ['oldest', 'by-key', 'hashed'] as const) {
+    it(`names the one member that gets the event, in a group by ${strategy}`, async () => {
+      const cluster = new SimCluster(1, ['a', 'b', 'c']);
+      const nodes = await cluster.startAll();
+      const got: string[] = [];
+      for (const node of nodes.toReversed().flatMap((one) => [one, one, one])) {
+        const { id } = node.bus.subscribe('/job/*', () => void got.push(`${node.name} ${id}`), {
+          group: { name: 'work', strategy },
+        });
+      }
+      await cluster.pass(2000);
+      const from = cluster.node('a');
+      for (const topic of ['/job/1', '/job/2', '/job/3', '/job/4', '/job/5', '/job/6']) {
+        const { receivers, groups } = await cluster.settle(explainReceivers(from, topic, 'a', {}));
+        from.bus.publish(topic, 1);
+        await cluster.until(() => got.length > 0);
+        assert.deepEqual(
+          receivers.filter(({ gets }) => gets !== 'no').map((one) => `${one.gets} ${one.node} ${one.subscription}`),
+          got.splice(0).map((one) => `yes ${one}`),
+        );
+        assert.deepEqual(groups, from.bus.explain(topic).groups);
+      }
+    });
+  }
+});
