@@ -38,6 +38,7 @@ import { TurnBudget } from '../core/time/turn-budget.js';
 import { checkQuery, prepareJson, readBody, readJson, readQuery } from './read-input.js';
 import type { OwnRequest } from './own-request.js';
 import type { ClusterSample } from './cluster-sample.js';
+import type { FleetRecord } from './fleet/fleet-record.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
 import { heapCosts } from '../cluster/access/machine/quotas.js';
 import { throwRefusal, type Usage } from '../cluster/access/usage.js';
@@ -54,6 +55,7 @@ export interface ConsoleParts extends GuardParts {
   readonly readMetrics: () => Promise<Uint8Array>;
   readonly schemas: SchemaRounds;
   readonly sample: ClusterSample;
+  readonly fleet: FleetRecord;
   readonly api: OperationRequest['api'];
   readonly routes: readonly Route[];
   readonly setPassword: PasswordParts['setPassword'];
@@ -218,7 +220,7 @@ export class ConsoleApp {
   }
 
   #createRequest(request: HeldRequest, caller: Caller): OwnRequest {
-    const { clock, api, sample, schemas, tokens, operations, audit } = this.#parts;
+    const { clock, api, sample, fleet, schemas, tokens, operations, audit } = this.#parts;
     const { tenant } = caller;
     const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
     const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(everyQuery, request) });
@@ -230,6 +232,7 @@ export class ConsoleApp {
         return api(feature);
       },
       sample,
+      fleet,
       schemas,
       tokens,
       operations,

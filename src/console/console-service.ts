@@ -2,6 +2,7 @@ import { SessionTable } from './access/session-table.js';
 import { ClusterSample } from './cluster-sample.js';
 import { sessionsContract } from './access/session-cookies.js';
 import { SchemaRounds } from './clients/schema-rounds.js';
+import { FleetRecord } from './fleet/fleet-record.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 
@@ -9,6 +10,7 @@ import type { ClusterNode } from '../node/cluster-node.js';
 export interface ConsoleState {
   readonly sessions: SessionTable;
   readonly sample: ClusterSample;
+  readonly fleet: FleetRecord;
   readonly schemas: SchemaRounds;
 }
 
@@ -22,6 +24,7 @@ function createState(node: ClusterNode): ConsoleState {
   const state = {
     sessions: new SessionTable(clock),
     sample: new ClusterSample(node, clock),
+    fleet: new FleetRecord(node),
     schemas: new SchemaRounds(node, clock),
   };
   node.rpc.register(sessionsContract, {

@@ -56,7 +56,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const all = entries.filter((entry) => entry.kind === 'operation');
   const routes = toRoutes(entries);
   const { clock, logger, metrics, access } = node.parts;
-  const { sample, schemas } = serveConsole(node);
+  const { sample, fleet, schemas } = serveConsole(node);
   const audit = auditOf(node);
   followLabels(node);
   const logins = openLogins(node, options);
@@ -77,6 +77,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     needsLogin: () => needsLogin,
     routes,
     sample,
+    fleet,
     api: (feature) => hostOf(node).api({ name: feature.name }),
     schemas,
     readMetrics: () => readGroupMetrics(node),

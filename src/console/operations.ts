@@ -8,6 +8,8 @@ import { Live, liveItems } from '../host/operations/live.js';
 import { defineOperation } from '../host/operations/operation.js';
 import { describeEvents } from './clients/async-api.js';
 import { allowCall } from './clients/service-calls.js';
+import { toColumns } from './fleet/fleet-day.js';
+import { figuresOf, pickFigures } from './fleet/fleet-figures.js';
 import type { OwnRequest } from './own-request.js';
 import { relayCall } from './relay-call.js';
 import { tokenOperations } from './access/token-operations.js';
@@ -20,6 +22,19 @@ export const operations = [
     http: 'GET /api/overview',
     right: ['view', 'cluster'],
     answer: (_input, { sample }: OwnRequest) => sample.read(),
+  }),
+  defineOperation({
+    summary: 'sum up devices, connections, reports a second, alarms and backlogs, for the areas that you may view',
+    http: 'GET /api/fleet',
+    right: 'every-login',
+    answer: async (_input, { fleet, caller }: OwnRequest) => pickFigures(await fleet.readPresent(), figuresOf(caller)),
+  }),
+  defineOperation({
+    summary: 'give the same sums for each minute of the last 24 hours',
+    http: 'GET /api/fleet/day',
+    right: 'every-login',
+    answer: async (_input, { fleet, caller, clock }: OwnRequest) =>
+      toColumns(await fleet.readDay(), figuresOf(caller), clock.wallMs()),
   }),
   defineOperation({
     summary: 'give events as they are published, and the state of all nodes',

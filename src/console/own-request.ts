@@ -5,12 +5,14 @@ import type { Caller } from './access/caller.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { ConsoleNode } from './console-node.js';
+import type { FleetRecord } from './fleet/fleet-record.js';
 
 /** The request of an operation, with what only a console knows. */
 export interface OwnRequest extends OperationRequest {
   readonly node: ConsoleNode;
   readonly caller: Caller;
   readonly sample: ClusterSample;
+  readonly fleet: FleetRecord;
   readonly schemas: SchemaRounds;
   readonly tokens: ApiTokens;
   readonly operations: readonly Operation[];

@@ -20,6 +20,7 @@ import type { NodeOptions, OptionSources, ResolvedNodeOptions } from './options/
 import { hostTagPrefix } from './options/node-tags.js';
 import { protectMetrics } from '../io/metrics/safe-metrics.js';
 import { NodeLogger } from './telemetry/node-logger.js';
+import { withFigures } from './summary/node-figures.js';
 import { ProcessMetrics } from '../io/metrics/process-metrics.js';
 import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
 import { deviceReading } from '../io/transport/transport-defaults.js';
@@ -123,7 +124,7 @@ function readHostTags(): Readonly<Record<string, string>> {
 
 function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {
   if (given === undefined) return new ProcessMetrics();
-  return given instanceof ProcessMetrics ? given : protectMetrics(given, logger);
+  return given instanceof ProcessMetrics ? given : withFigures(protectMetrics(given, logger));
 }
 
 /** What the check of options takes from this machine. */

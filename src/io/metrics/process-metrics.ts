@@ -130,6 +130,13 @@ export class ProcessMetrics implements Metrics {
     return totals;
   }
 
+  /** The sum of those series of a counter or gauge whose labels count. */
+  sum(name: string, counts: (labels: MetricLabels) => boolean): number {
+    this.#update();
+    const series = [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)];
+    return series.reduce((sum, { labels, store }) => sum + (counts(labels) ? store.value : 0), 0);
+  }
+
   #update(): void {
     for (const update of updatesOf(this)) update();
   }

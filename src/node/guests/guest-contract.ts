@@ -2,6 +2,7 @@ import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { Explanation } from '../../cluster/bus/explain.js';
 import type { BusEvent, Receipt } from '../../cluster/bus/api.js';
 import type { SummaryQuery } from '../summary/api.js';
+import type { NodeFigures } from '../summary/node-figures.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import type { AuditEntry } from '../../host/audit-log.js';
 import type { NodeSchemas } from './node-schemas.js';
@@ -72,12 +73,13 @@ export const guestContract = defineService('scalebus.node', {
 /** Asks for the newest entries of the audit log that contain a text. */
 export type AuditQuery = { readonly search: string; readonly limit: number };
 
-/** Only consoles ask for schemas and the audit log. The contract of guests lacks these methods, so that it also fits older nodes. */
+/** Only consoles ask for schemas, figures and the audit log. The contract of guests lacks these methods, so that it also fits older nodes. */
 export const servedContract = defineService(guestContract.name, {
   version: guestContract.version,
   methods: {
     ...guestContract.methods,
     schemas: call<void, NodeSchemas>({ idempotent: true }),
+    figures: call<void, NodeFigures>({ idempotent: true }),
     audit: call<AuditQuery, readonly AuditEntry[]>({ idempotent: true }),
   },
 });

@@ -10,6 +10,7 @@ import { streamAccessContract, streamAccessHandlers } from '../../state/streams/
 import type { RunningParts } from '../assemble.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { explainWithSimilar, readSummary } from '../summary/node-summary.js';
+import { readFigures } from '../summary/node-figures.js';
 import { readSchemas } from './read-schemas.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { ForwardedItems } from '../../cluster/rpc/forwarded-items.js';
@@ -40,9 +41,11 @@ export function serveGuests(
   log: AuditLog,
 ): TopicMeter {
   const meter = new TopicMeter({ bus: parts.bus, clock: environment.clock });
+  const startedAt = environment.clock.now();
   const handlers = {
     ...guestHandlers(parts, meter, environment, new GuestAudit(log, parts.links)),
     schemas: () => readSchemas(parts),
+    figures: () => readFigures(environment.metrics, environment.clock.now() - startedAt),
     audit: ({ search, limit }: AuditQuery) => log.read(search, limit),
   };
   parts.rpc.register(servedContract, handlers, { id: 'node' });

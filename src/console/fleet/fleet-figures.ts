@@ -1,0 +1,78 @@
+import type { AdminArea } from '../../cluster/access/api.js';
+import type { RightHolder } from '../../host/operations/operation-request.js';
+import type { NodeFigures } from '../../node/summary/node-figures.js';
+
+/** Sums over all nodes at one time. A figure is absent if it is not known, or if the caller may not see it. */
+export interface FleetFigures {
+  readonly atMs: number;
+  /** Devices that are connected to a node. Those behind edges do not count. */
+  readonly devices?: number;
+  /** Open connections of devices and MQTT clients. */
+  readonly connections?: number;
+  /** Reports and events of devices in a second, as the average since the figures before. */
+  readonly reports?: number;
+  /** Active alarms. */
+  readonly alarms?: number;
+  /** Messages that bridges have not delivered. */
+  readonly bridges?: number;
+  /** Events that consumers have not acknowledged. */
+  readonly consumers?: number;
+  /** At an edge: records that the hub has not stored. */
+  readonly edges?: number;
+}
+
+/** The name of a figure. */
+export type Figure = Exclude<keyof FleetFigures, 'atMs'>;
+
+/** The answers to one question. `undefined` stands for a node that has not answered. */
+export interface Round {
+  readonly atMs: number;
+  /** The monotonic clock of the node that has asked. */
+  readonly nowMs: number;
+  readonly nodes: ReadonlyMap<string, NodeFigures | undefined>;
+}
+
+const areas: readonly (readonly [Figure, AdminArea])[] = [
+  ['devices', 'devices'],
+  ['connections', 'clients'],
+  ['reports', 'devices'],
+  ['alarms', 'alarms'],
+  ['bridges', 'bridges'],
+  ['consumers', 'streams'],
+  ['edges', 'streams'],
+];
+
+/** All figures. */
+export const figureNames: readonly Figure[] = areas.map(([figure]) => figure);
+
+/** Adds up a round. A sum that lacks the share of a node would look like a loss of devices, so it is left out. */
+export function roundToFigures(round: Round, before: Round | undefined): FleetFigures {
+  const shareOf = (figure: Figure, node: string, own: NodeFigures): number | undefined =>
+    figure === 'reports' ? before && findRate(own, before.nodes.get(node), round.nowMs - before.nowMs) : own[figure];
+  const sums = figureNames.flatMap((figure) => {
+    let sum = 0;
+    for (const [node, own] of round.nodes) sum += (own && shareOf(figure, node, own)) ?? Number.NaN;
+    return Number.isNaN(sum) ? [] : [[figure, Math.round(100 * sum) / 100] as const];
+  });
+  return { atMs: round.atMs, ...Object.fromEntries(sums) };
+}
+
+function findRate(own: NodeFigures, before: NodeFigures | undefined, passedMs: number): number | undefined {
+  // The node has started since the round before, so all its reports belong to this time.
+  if (own.upMs < passedMs) return (1000 * own.reports) / passedMs;
+  if (before === undefined || own.upMs <= before.upMs || own.reports < before.reports) return undefined;
+  return (1000 * (own.reports - before.reports)) / (own.upMs - before.upMs);
+}
+
+/** The figures that a caller may see. A caller with only some devices gets no sum over all devices. */
+export function figuresOf(caller: RightHolder): readonly Figure[] {
+  const isWhole = (area: AdminArea): boolean =>
+    caller.deviceScope === undefined || area === 'bridges' || area === 'streams';
+  return areas.filter(([, area]) => caller.allows('view', area) && isWhole(area)).map(([figure]) => figure);
+}
+
+/** Leaves out all other figures. */
+export function pickFigures(figures: FleetFigures, names: readonly Figure[]): FleetFigures {
+  const known = names.filter((name) => name in figures).map((name) => [name, figures[name]] as const);
+  return { atMs: figures.atMs, ...Object.fromEntries(known) };
+}

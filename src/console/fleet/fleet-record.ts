@@ -1,0 +1,132 @@
+import type { RpcApi } from '../../cluster/rpc/api.js';
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import type { CancelTimer } from '../../core/clock.js';
+import { onGrid } from '../../core/time/grid.js';
+import type { HostNode } from '../../host/host-node.js';
+import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { wiresOf } from '../../host/operations/wire.js';
+import { askFigures } from './ask-figures.js';
+import { FleetDay, isOfDay, minuteMs } from './fleet-day.js';
+import { figureNames, type FleetFigures, type Round, roundToFigures } from './fleet-figures.js';
+
+const fleetContract = defineService('scalebus.fleet', {
+  version: '1.0.0',
+  methods: { minutes: call<{ readonly afterMs: number }, readonly FleetFigures[]>({ idempotent: true }) },
+});
+const { minutes } = wiresOf(fleetContract);
+
+/** Consoles that record. If all did, the calls would grow with the square of the nodes. */
+const recordersMax = 3;
+const storePeriodMs = 10 * minuteMs;
+/** All viewers share the present figures for this time. */
+const freshMs = 2000;
+const copyTimeoutMs = 2000;
+
+/** The figures of the fleet, now and for the last 24 hours; see docs/decisions/0086-record-of-the-fleet.md. */
+export class FleetRecord {
+  readonly #node: Pick<HostNode, 'name' | 'parts'>;
+  readonly #rpc: RpcApi;
+  readonly #day: FleetDay;
+  readonly #cancel: CancelTimer;
+  /** The round of the last minute, while this node records. */
+  #recorded: Round | undefined;
+  /** The last round for a viewer. */
+  #viewed: Round | undefined;
+  #present: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
+  /** Other consoles have given their minutes until this time. */
+  #copiedMs = 0;
+  #copying: Promise<void> | undefined;
+  #isStopped = false;
+
+  /** Records until the node stops. */
+  constructor(node: Pick<HostNode, 'name' | 'parts' | 'rpc'>) {
+    const { clock, logger, storage } = node.parts;
+    this.#node = node;
+    this.#rpc = node.rpc;
+    this.#day = new FleetDay(storage?.state, logger);
+    node.rpc.register(fleetContract, {
+      minutes: ({ afterMs }) => this.#day.list(clock.wallMs()).filter(({ atMs }) => atMs > afterMs),
+    });
+    this.#cancel = onGrid(clock, minuteMs, () => void this.#record());
+    node.parts.onStop('record of the fleet', async () => this.#stop());
+  }
+
+  /** The present figures. The first answer may lack the rate. */
+  readPresent(): Promise<FleetFigures> {
+    const nowMs = this.#node.parts.clock.now();
+    if (this.#present === undefined || nowMs >= this.#present.untilMs) {
+      this.#present = { untilMs: nowMs + freshMs, figures: this.#askPresent() };
+    }
+    return this.#present.figures;
+  }
+
+  /** One entry for each minute that is known, the oldest first. */
+  async readDay(): Promise<readonly FleetFigures[]> {
+    await this.#copy();
+    return this.#day.list(this.#node.parts.clock.wallMs());
+  }
+
+  async #askPresent(): Promise<FleetFigures> {
+    const earlier = [this.#viewed, this.#recorded];
+    const round = await askFigures(this.#rpc, this.#node.parts);
+    const isUseful = ({ nowMs }: Round): boolean =>
+      round.nowMs - nowMs >= freshMs / 2 && round.nowMs - nowMs < 1.5 * minuteMs;
+    this.#viewed = round;
+    return roundToFigures(round, earlier.filter((one) => one !== undefined).find(isUseful));
+  }
+
+  async #record(): Promise<void> {
+    const before = this.#recorded;
+    this.#recorded = undefined;
+    if (!this.#findRecorders().includes(this.#node.name)) return;
+    const round = await askFigures(this.#rpc, this.#node.parts);
+    if (before === undefined) await this.#copy();
+    if (this.#isStopped) return;
+    this.#recorded = round;
+    const atMs = Math.round(round.atMs / minuteMs) * minuteMs;
+    // When the last node with devices has gone, there are no devices. A cluster that never had one records nothing.
+    if (round.nodes.size > 0 || this.#day.list(atMs).some(hasWork)) {
+      this.#day.add({ ...roundToFigures(round, before), atMs });
+    }
+    if (atMs % storePeriodMs === 0) this.#day.store();
+  }
+
+  #findRecorders(): readonly string[] {
+    return nodesOf(this.#rpc, minutes.service).slice(0, recordersMax);
+  }
+
+  /** Takes the minutes that other consoles have. All who wait at one time share the calls. */
+  #copy(): Promise<void> {
+    this.#copying ??= this.#copyFromOthers().finally(() => (this.#copying = undefined));
+    return this.#copying;
+  }
+
+  async #copyFromOthers(): Promise<void> {
+    const { clock, logger } = this.#node.parts;
+    const [afterMs, startMs] = [this.#copiedMs, clock.wallMs()];
+    // The console that this one has pushed out of the first places may be the only one with the past.
+    const others = nodesOf(this.#rpc, minutes.service)
+      .filter((name) => name !== this.#node.name)
+      .slice(0, recordersMax);
+    const results = await Promise.allSettled(
+      others.map((node) => ask(this.#rpc, minutes, { afterMs }, { node, timeoutMs: copyTimeoutMs })),
+    );
+    for (const result of results) {
+      if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });
+      else for (const figures of result.value) if (isOfDay(figures, clock.wallMs())) this.#day.add(figures);
+    }
+    // The newest minute may be on its way, and a console that has just started has not copied yet.
+    const isComplete = results.length > 0 && results.every((one) => one.status === 'fulfilled' && one.value.length > 0);
+    if (isComplete) this.#copiedMs = startMs - 3 * minuteMs;
+  }
+
+  #stop(): void {
+    this.#isStopped = true;
+    this.#cancel();
+    this.#day.store();
+  }
+}
+
+function hasWork(figures: FleetFigures): boolean {
+  return figureNames.some((name) => (figures[name] ?? 0) > 0);
+}

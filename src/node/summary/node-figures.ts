@@ -1,0 +1,83 @@
+import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
+import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
+
+/** The share of one node in the figures of the fleet. */
+export interface NodeFigures {
+  /** Time since the start of the node, by its monotonic clock. */
+  readonly upMs: number;
+  /** Devices that are connected to its gateways. */
+  readonly devices: number;
+  /** Open connections at its listeners and its broker. */
+  readonly connections: number;
+  /** Reports and events of devices since its start. */
+  readonly reports: number;
+  /** Active alarms that it owns. */
+  readonly alarms: number;
+  /** Messages that wait in its bridges. A node of an earlier release cannot say it. */
+  readonly bridges: number | undefined;
+  /** Events that consumers of its streams have not acknowledged. */
+  readonly consumers: number;
+  /** At an edge: records that the hub has not stored. */
+  readonly edges: number;
+}
+
+/** The metric from which each figure comes. */
+export const figureMetrics = {
+  devices: 'scalebus_gateway_devices',
+  connections: 'scalebus_network_connections',
+  reports: 'scalebus_gateway_events_total',
+  alarms: 'scalebus_rule_alarms',
+  bridges: 'scalebus_bridge_messages',
+  consumers: 'scalebus_consumer_waiting',
+  edges: 'scalebus_edge_waiting',
+} as const;
+
+const copies = new WeakMap<Metrics, ProcessMetrics>();
+
+/** The metrics of a program cannot be read. So the node keeps a copy of those that the figures need. */
+export function withFigures(given: Metrics): Metrics {
+  const copy = new ProcessMetrics();
+  const names: ReadonlySet<string> = new Set(Object.values(figureMetrics));
+  const metrics: Metrics = {
+    counter: (name, help, labels) => {
+      const own = given.counter(name, help, labels);
+      if (!names.has(name)) return own;
+      const both = [own, copy.counter(name, help, labels)];
+      return { add: (count) => both.forEach((one) => one.add(count)) };
+    },
+    gauge: (name, help, labels) => {
+      const own = given.gauge(name, help, labels);
+      if (!names.has(name)) return own;
+      const both = [own, copy.gauge(name, help, labels)];
+      return { set: (value) => both.forEach((one) => one.set(value)) };
+    },
+    histogram: (name, help, labels) => given.histogram(name, help, labels),
+    forget: (name, labels) => {
+      given.forget?.(name, labels);
+      copy.forget(name, labels);
+    },
+  };
+  copies.set(metrics, copy);
+  return metrics;
+}
+
+/** Reads the figures from counters. Its time does not depend on the number of devices. */
+export function readFigures(metrics: Metrics, upMs: number): NodeFigures {
+  const readable = metrics instanceof ProcessMetrics ? metrics : copies.get(metrics);
+  const sum = (figure: keyof typeof figureMetrics, counts: (labels: MetricLabels) => boolean = () => true): number =>
+    readable?.sum(figureMetrics[figure], counts) ?? 0;
+  return {
+    upMs,
+    devices: sum('devices'),
+    connections: sum('connections'),
+    reports: sum('reports', ({ event }) => event === 'published'),
+    alarms: sum('alarms'),
+    bridges: sum('bridges', ({ state }) => state === 'waiting' || state === 'inFlight'),
+    // The queue of a bridge is a stream too. A consumer with a dollar sign is our own, and only keeps records from deletion.
+    consumers: sum(
+      'consumers',
+      ({ stream = '', consumer = '' }) => !stream.startsWith('bridge.') && !consumer.startsWith('$'),
+    ),
+    edges: sum('edges'),
+  };
+}
