@@ -11,6 +11,8 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   ],
   'by input': [
     'GET /api/live',
+    'GET /api/fleet',
+    'GET /api/fleet/day',
     'POST /api/services/{service}/{method}',
     'GET /api/asyncapi.json',
     'GET /api/tokens',

@@ -200,6 +200,8 @@ describe('the OpenAPI document', function document() {
     );
     await check('bench', { kind: 'events', to: 'n1', durationMs: 20, inFlight: 2 });
     await check('registry/voters/add', { node: 'n1' }, /"n1"/);
+    await check('fleet', undefined, /"devices"/);
+    await check('fleet/day', undefined, /"devices":\[/);
     for (const path of ['overview', 'members', 'stats', 'services', 'doctor', 'audit', 'registry/voters']) {
       await check(path, undefined, /n1/);
     }
