@@ -4,8 +4,9 @@ import type { SessionInfo } from '../src/console/access/session-answers.js';
 import { address } from './data/addresses.js';
 import { logOut, messageOf, useApi } from './data/api.js';
 import { useCluster, type ViewProps } from './data/cluster.js';
+import { useModuleProblems } from './data/module-problems.js';
 import { linkTo, viewName } from './data/place.js';
-import { Notice, Text } from './ui/basics.js';
+import { NextStep, Notice, Text } from './ui/basics.js';
 import { ChangePassword } from './ui/change-password.js';
 import { useWork } from './ui/forms.js';
 import { type View, views } from './view-list.js';
@@ -16,7 +17,13 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
   const [place, setPlace] = useState(location.hash);
   const heading = useRef<HTMLHeadingElement>(null);
   const cluster = useCluster(session);
-  const allowed = views.filter(({ area }) => (area === undefined ? session.maySubscribe : session.view.includes(area)));
+  const problems = [...(cluster.data?.problems ?? []), ...useModuleProblems(session)].toSorted((left, right) =>
+    left.tone.localeCompare(right.tone),
+  );
+  const props = { session, cluster, problems };
+  const allowed = views.filter(({ area }) =>
+    area === undefined ? session.maySubscribe : [area].flat().some((one) => session.view.includes(one)),
+  );
   const view = allowed.find(({ name }) => name === viewName() || viewName() === '');
   const title = view?.title ?? 'Not available';
   useEffect(() => {
@@ -43,10 +50,10 @@ export function Shell({ session }: { session: SessionInfo }): VNode {
           </div>
           <div class="row" role="status">
             {session.view.includes('alarms') && session.modules.includes('alarms') && <AlarmCount />}
-            <Health cluster={cluster} session={session} />
+            <Health {...props} />
           </div>
         </header>
-        {view !== undefined && <Content key={view.name} view={view} session={session} cluster={cluster} />}
+        {view !== undefined && <Content key={view.name} view={view} {...props} />}
         {view?.command !== undefined && (
           <p class="muted">
             In a terminal: <code>scalebus {view.command}</code>
@@ -61,17 +68,21 @@ function Content({ view, ...props }: ViewProps & { view: View }): VNode {
   const [error] = useErrorBoundary(reportError);
   if (error !== undefined) return <Notice text={`This view has failed: ${messageOf(error)}`} />;
   if (view.needs !== undefined && !props.session.modules.includes(view.needs[0])) {
-    return <p class="card empty">{view.needs[1]}</p>;
+    // A tenant cannot start a node.
+    if (props.session.tenant !== undefined) {
+      return <NextStep text="The cluster does not offer this yet. Ask its operator." />;
+    }
+    return <NextStep text={view.needs[1]} command={view.needs[2]} />;
   }
   return <view.Content {...props} />;
 }
 
-function Health({ cluster: { data, error } }: ViewProps): VNode | null {
+function Health({ cluster: { data, error }, problems }: ViewProps): VNode | null {
   if (error !== undefined) return <span class="badge large bad">No connection</span>;
-  if (data === undefined) return null;
-  const { length } = data.problems;
+  const { length } = problems;
+  if (data === undefined && length === 0) return null;
   return (
-    <a class={`badge large ${data.problems[0]?.tone ?? 'good'}`} href={linkTo('overview')}>
+    <a class={`badge large ${problems[0]?.tone ?? 'good'}`} href={linkTo(length === 0 ? 'nodes' : 'overview')}>
       {['All nodes healthy', '1 problem'][length] ?? `${length} problems`}
     </a>
   );
@@ -109,12 +120,16 @@ function Navigation({
   skip: () => void;
 }): VNode {
   const { error, start } = useWork();
+  const [isOpen, setOpen] = useState(false);
   return (
-    <header class="side">
+    <header class={isOpen ? 'side open' : 'side'} onKeyDown={({ key }) => key === 'Escape' && setOpen(false)}>
       <button class="skip" onClick={skip}>
         Skip to the content
       </button>
       <Brand />
+      <button class="menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        Menu
+      </button>
       <nav aria-label="Views">
         {[...new Set(allowed.map(({ group }) => group))].map((group) => (
           <div key={group} role="group" aria-label={group}>
@@ -122,7 +137,12 @@ function Navigation({
             {allowed
               .filter((view) => view.group === group)
               .map((view) => (
-                <a key={view.name} href={linkTo(view.name)} aria-current={view === current ? 'page' : undefined}>
+                <a
+                  key={view.name}
+                  href={linkTo(view.name)}
+                  aria-current={view === current ? 'page' : undefined}
+                  onClick={() => setOpen(false)}
+                >
                   <svg viewBox="0 0 24 24" aria-hidden="true">
                     <path d={view.icon} />
                   </svg>

@@ -2,37 +2,117 @@ import type { VNode } from 'preact';
 import type { AdminArea } from '../src/cluster/access/api.js';
 import type { ViewProps } from './data/cluster.js';
 import { lazy } from './ui/lazy.js';
-import { Overview } from './views/overview.js';
+import { Overview } from './views/overview/overview.js';
 
 /** An entry of the navigation. */
 export interface View {
-  readonly group: string;
+  readonly group: 'Fleet' | 'Automation' | 'Cluster' | 'Administration';
   readonly name: string;
   readonly title: string;
-  /** Without it, the view needs a right to subscribe. */
-  readonly area?: AdminArea;
+  /** Of a list, one area is enough. Without it, the view needs a right to subscribe. */
+  readonly area?: AdminArea | readonly AdminArea[];
   readonly about: string;
   /** The command that shows the same. */
   readonly command?: string;
   /** An SVG path in a square of 24. */
   readonly icon: string;
-  readonly needs?: readonly [module: string, ifMissing: string];
+  /** What the view says while no node runs its module. */
+  readonly needs?: readonly [module: string, ifMissing: string, command?: string];
   readonly Content: (props: ViewProps) => VNode;
 }
 
-const noRegistry = 'No node with a registry answers. Start one with --registry.';
+const noRegistry = [
+  'resources',
+  'No node with a registry answers. Start one.',
+  'scalebus node --registry --data data',
+] as const;
+const withBroker = 'scalebus node --mqtt 127.0.0.1:1883';
 
 /** All views, in the order of the navigation. */
 export const views: readonly View[] = [
   {
-    group: 'Cluster',
+    group: 'Fleet',
     name: 'overview',
     title: 'Overview',
+    area: ['cluster', 'devices', 'alarms', 'streams', 'bridges'],
+    about: 'Is the fleet well?',
+    icon: 'M4 4h6v8H4zM14 4h6v4h-6zM14 12h6v8h-6zM4 16h6v4H4z',
+    Content: Overview,
+  },
+  {
+    group: 'Fleet',
+    name: 'devices',
+    title: 'Devices',
+    area: 'devices',
+    about: 'State, latest values, history and log of each device.',
+    command: 'device ls',
+    icon: 'M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3',
+    needs: ['devices', 'No node accepts devices. Start one with a port for MQTT.', withBroker],
+    Content: lazy(async () => (await import('./views/devices.js')).Devices),
+  },
+  {
+    group: 'Fleet',
+    name: 'alarms',
+    title: 'Alarms',
+    area: 'alarms',
+    about: 'Alarms that rules have raised and that are still active.',
+    command: 'alarm ls',
+    icon: 'M4 17h16l-2-3V9A6 6 0 0 0 6 9v5zM10 21h4',
+    needs: ['alarms', 'No rule raises alarms. Give a rule the field alarm.'],
+    Content: lazy(async () => (await import('./views/alarms.js')).Alarms),
+  },
+  {
+    group: 'Fleet',
+    name: 'sessions',
+    title: 'MQTT sessions',
+    area: 'clients',
+    about: 'Clients of the broker, retained messages and the deny list.',
+    command: 'client ls',
+    icon: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4',
+    needs: ['mqtt', 'No node runs an MQTT broker. Start one with a port for MQTT.', withBroker],
+    Content: lazy(async () => (await import('./views/sessions.js')).Sessions),
+  },
+  {
+    group: 'Automation',
+    name: 'rules',
+    title: 'Rules',
+    area: 'rules',
+    about: 'What happens when an event arrives.',
+    command: 'rule ls',
+    icon: 'M13 3L5 14h6l-1 7 9-11h-7z',
+    needs: ['rules', 'No node runs rules. Start one with --rule FILE, or with --registry to edit rules here.'],
+    Content: lazy(async () => (await import('./views/rules.js')).Rules),
+  },
+  {
+    group: 'Automation',
+    name: 'bridges',
+    title: 'Bridges',
+    area: 'bridges',
+    about: 'Connections to other systems, with their queues.',
+    command: 'bridge ls',
+    icon: 'M4 8h16l-4-4M20 16H4l4 4',
+    needs: ['bridges', 'There is no bridge. Add a resource of the kind bridge.'],
+    Content: lazy(async () => (await import('./views/bridges.js')).Bridges),
+  },
+  {
+    group: 'Automation',
+    name: 'streams',
+    title: 'Streams',
+    area: 'streams',
+    about: 'Recorded events, and how far each consumer is behind.',
+    command: 'stream ls',
+    icon: 'M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',
+    Content: lazy(async () => (await import('./views/streams.js')).Streams),
+  },
+  {
+    group: 'Cluster',
+    name: 'nodes',
+    title: 'Nodes',
     area: 'cluster',
     about: 'Who is there, and do all nodes agree?',
     command: 'members',
-    icon: 'M4 4h6v8H4zM14 4h6v4h-6zM14 12h6v8h-6zM4 16h6v4H4z',
-    Content: Overview,
+    icon: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.1M8 17h.1',
+    Content: lazy(async () => (await import('./views/nodes.js')).Nodes),
   },
   {
     group: 'Cluster',
@@ -51,11 +131,11 @@ export const views: readonly View[] = [
     area: 'cluster',
     about: 'What can be called, and on which nodes.',
     command: 'services',
-    icon: 'M4 4h16v6H4zM4 14h16v6H4zM8 7h.1M8 17h.1',
+    icon: 'M8 7l-5 5 5 5M16 7l5 5-5 5M13.5 5l-3 14',
     Content: lazy(async () => (await import('./views/services.js')).Services),
   },
   {
-    group: 'Events',
+    group: 'Cluster',
     name: 'topics',
     title: 'Topics',
     area: 'cluster',
@@ -65,7 +145,7 @@ export const views: readonly View[] = [
     Content: lazy(async () => (await import('./views/topics.js')).Topics),
   },
   {
-    group: 'Events',
+    group: 'Cluster',
     name: 'tap',
     title: 'Live tap',
     about: 'Events of all nodes, as they are published.',
@@ -74,7 +154,7 @@ export const views: readonly View[] = [
     Content: lazy(async () => (await import('./views/tap.js')).Tap),
   },
   {
-    group: 'Events',
+    group: 'Cluster',
     name: 'explain',
     title: 'Explain',
     area: 'cluster',
@@ -84,68 +164,25 @@ export const views: readonly View[] = [
     Content: lazy(async () => (await import('./views/explain.js')).Explain),
   },
   {
-    group: 'Events',
-    name: 'streams',
-    title: 'Streams',
-    area: 'streams',
-    about: 'Recorded events, and how far each consumer is behind.',
-    command: 'stream ls',
-    icon: 'M12 3l9 5-9 5-9-5zM3 12l9 5 9-5M3 16l9 5 9-5',
-    Content: lazy(async () => (await import('./views/streams.js')).Streams),
+    group: 'Cluster',
+    name: 'objects',
+    title: 'Objects',
+    area: 'objects',
+    about: 'Keyed objects and the nodes that own them.',
+    command: 'objects ls',
+    icon: 'M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10',
+    Content: lazy(async () => (await import('./views/objects.js')).Objects),
   },
   {
-    group: 'Events',
-    name: 'bridges',
-    title: 'Bridges',
-    area: 'bridges',
-    about: 'Connections to other systems, with their queues.',
-    command: 'bridge ls',
-    icon: 'M4 8h16l-4-4M20 16H4l4 4',
-    Content: lazy(async () => (await import('./views/bridges/bridges.js')).Bridges),
-  },
-  {
-    group: 'Devices',
-    name: 'devices',
-    title: 'Devices',
-    area: 'devices',
-    about: 'State, latest values, history and log of each device.',
-    command: 'device ls',
-    icon: 'M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3',
-    needs: ['devices', 'No node accepts devices. Start one with --mqtt HOST:PORT.'],
-    Content: lazy(async () => (await import('./views/devices.js')).Devices),
-  },
-  {
-    group: 'Devices',
-    name: 'sessions',
-    title: 'MQTT sessions',
-    area: 'clients',
-    about: 'Clients of the broker, retained messages and the deny list.',
-    command: 'client ls',
-    icon: 'M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4',
-    needs: ['mqtt', 'No node runs an MQTT broker. Start one with --mqtt HOST:PORT.'],
-    Content: lazy(async () => (await import('./views/sessions.js')).Sessions),
-  },
-  {
-    group: 'Devices',
-    name: 'rules',
-    title: 'Rules',
-    area: 'rules',
-    about: 'What happens when an event arrives.',
-    command: 'rule ls',
-    icon: 'M13 3L5 14h6l-1 7 9-11h-7z',
-    needs: ['rules', 'No node runs rules. Start one with --rule FILE, or with --registry to edit rules here.'],
-    Content: lazy(async () => (await import('./views/rules.js')).Rules),
-  },
-  {
-    group: 'Devices',
-    name: 'alarms',
-    title: 'Alarms',
-    area: 'alarms',
-    about: 'Alarms that rules have raised and that are still active.',
-    command: 'alarm ls',
-    icon: 'M4 17h16l-2-3V9A6 6 0 0 0 6 9v5zM10 21h4',
-    needs: ['alarms', 'No rule raises alarms. Give a rule the field alarm.'],
-    Content: lazy(async () => (await import('./views/alarms.js')).Alarms),
+    group: 'Cluster',
+    name: 'registry',
+    title: 'Registry',
+    area: 'registry',
+    about: 'Keys, locks and elections that all nodes agree on.',
+    command: 'registry ls',
+    icon: 'M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0',
+    needs: noRegistry,
+    Content: lazy(async () => (await import('./views/registry.js')).Registry),
   },
   {
     group: 'Administration',
@@ -155,62 +192,8 @@ export const views: readonly View[] = [
     about: 'The documents that configure the running cluster.',
     command: 'get',
     icon: 'M5 3h9l5 5v13H5zM9 13h6M9 17h6M14 3v5h5',
-    needs: ['resources', noRegistry],
-    Content: lazy(async () => (await import('./views/resources/resources.js')).Resources),
-  },
-  {
-    group: 'Administration',
-    name: 'accounts',
-    title: 'Accounts',
-    area: 'resources',
-    about: 'Who can log in, and what each account and role may do.',
-    command: 'get account',
-    icon: 'M12 4a4 4 0 1 0 .01 0M4 21c0-8 16-8 16 0',
-    needs: ['resources', noRegistry],
-    Content: lazy(async () => (await import('./views/access/accounts.js')).Accounts),
-  },
-  {
-    group: 'Administration',
-    name: 'tokens',
-    title: 'API tokens',
-    area: 'resources',
-    about: 'Secrets by which programs use the HTTP API in the name of an account.',
-    command: 'token ls',
-    icon: 'M8 11a4.5 4.5 0 1 0 .01 0M11 12l9-9M16 7l3 3',
-    needs: ['resources', noRegistry],
-    Content: lazy(async () => (await import('./views/access/tokens.js')).Tokens),
-  },
-  {
-    group: 'Administration',
-    name: 'tenants',
-    title: 'Tenants',
-    area: 'resources',
-    about: 'Customers that share the cluster, and see nothing of each other.',
-    command: 'get tenant',
-    icon: 'M4 21V4h10v17M14 10h6v11M2 21h20M8 8h2M8 12h2M8 16h2',
-    needs: ['resources', noRegistry],
-    Content: lazy(async () => (await import('./views/access/tenants.js')).Tenants),
-  },
-  {
-    group: 'Administration',
-    name: 'registry',
-    title: 'Registry',
-    area: 'registry',
-    about: 'Keys, locks and elections that all nodes agree on.',
-    command: 'registry ls',
-    icon: 'M4 6c0-4 16-4 16 0v12c0 4-16 4-16 0zM4 6c0 4 16 4 16 0M4 12c0 4 16 4 16 0',
-    needs: ['resources', noRegistry],
-    Content: lazy(async () => (await import('./views/registry.js')).Registry),
-  },
-  {
-    group: 'Administration',
-    name: 'objects',
-    title: 'Objects',
-    area: 'objects',
-    about: 'Keyed objects and the nodes that own them.',
-    command: 'objects ls',
-    icon: 'M12 3l8 4v10l-8 4-8-4V7zM4 7l8 4 8-4M12 11v10',
-    Content: lazy(async () => (await import('./views/objects.js')).Objects),
+    needs: noRegistry,
+    Content: lazy(async () => (await import('./views/resources.js')).Resources),
   },
   {
     group: 'Administration',

@@ -111,8 +111,9 @@ describe('the page of the console in Chromium', function inChromium() {
     registry: '/locks/nightly-export',
     objects: /^order$/,
     audit: /^login$/,
-    'overview?node=worker': 'clock of hub',
-    overview: '3 of 3',
+    'nodes?node=worker': 'clock of hub',
+    nodes: '3 of 3',
+    overview: 'billing of reports',
   };
   for (const [place, text] of Object.entries(views)) {
     inPage(`shows ${place} in light and dark`, async () => {
@@ -168,7 +169,10 @@ describe('the page of the console in Chromium', function inChromium() {
     await tab.open('overview');
     await page.reload();
     await tab.see('hub, consumer c: it has ended (start it)');
-    await tab.row('What one failure can lose', /registry.*its only voter is hub.*add two voters/).waitFor();
+    await page
+      .getByRole('listitem')
+      .filter({ hasText: /registry.*its only voter is hub.*add two voters/ })
+      .waitFor();
     clear();
     await page.reload();
   });
@@ -178,14 +182,14 @@ describe('the page of the console in Chromium', function inChromium() {
     const sample = await (await page.request.get(`${cluster.url}api/overview`)).text();
     const body = sample.replace('"differences":[]', '"differences":[{"name":"worker","status":"suspect"}]');
     await page.route('**/api/overview', (route) => route.fulfill({ body }));
-    await tab.open('overview');
+    await tab.open('nodes');
     await tab.row('Members as each node sees them', /suspect differs/).waitFor();
     await tab.look('disagreement');
     await page.unrouteAll({ behavior: 'wait' });
   });
 
   inPage('fits a phone, and shows a chart as a table', async () => {
-    await tab.open('overview');
+    await tab.open('nodes');
     await page.setViewportSize({ width: 390, height: 800 });
     await tab.button('Table').first().click();
     await tab.row('Published', /\d\d:\d\d/).waitFor();
@@ -234,7 +238,7 @@ describe('the page of the console in Chromium', function inChromium() {
   });
 
   inPage('shows a killed node within 3 s', async () => {
-    await tab.open('overview');
+    await tab.open('nodes');
     await tab.see('All nodes healthy');
     cluster.worker.kill('SIGKILL');
     // A look that is late counts as a short one, so time in which the machine does not run this process or the browser is left out.
@@ -255,7 +259,7 @@ describe('the page of the console in Chromium', function inChromium() {
     await tab.open('explain');
     await tab.button('Log out').click();
     await tab.logIn('ben', password);
-    assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Devices', 'Rules', 'Alarms']);
+    assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Overview', 'Devices', 'Alarms', 'Rules']);
     await tab.open('devices');
     await tab.see('room/r1');
     assert.equal(await page.locator('tbody tr').count(), 1);

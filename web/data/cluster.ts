@@ -5,7 +5,7 @@ import type { NodeSummary } from '../../src/node/summary/api.js';
 import { address } from './addresses.js';
 import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
-import { type Problem, useModuleProblems } from './module-problems.js';
+import type { Problem } from './module-problems.js';
 
 /** A value at a time. */
 export type Point = readonly [atMs: number, value: number];
@@ -23,6 +23,8 @@ export interface Cluster extends ClusterSampleData {
 export interface ViewProps {
   readonly session: SessionInfo;
   readonly cluster: Loaded<Cluster>;
+  /** What needs a look in all that the session may see, the worst first. */
+  readonly problems: readonly Problem[];
 }
 
 /** A metric of a node, named without `scalebus_`. */
@@ -37,14 +39,19 @@ export function lostOf(stats: NodeSummary | undefined): number {
   );
 }
 
+/** The nodes that answer, and all that should, as a text. */
+export function countNodes({ nodes, gone }: Cluster): string {
+  const failed = gone.filter(({ status }) => status === 'failed');
+  return `${nodes.filter(({ stats }) => stats).length} of ${nodes.length + failed.length}`;
+}
+
 /** A lane that holds more than this does not keep up. */
 export const slowBytes: number = 1024 * 1024;
 const historyMs = 300_000;
 
-/** Follows the overview. The page keeps the history, so the nodes keep none. */
+/** Follows the state of all nodes. Its rates begin when the page opens. */
 export function useCluster(session: SessionInfo): Loaded<Cluster> {
   const loaded = useApi(session.view.includes('cluster') ? address('overview') : undefined, 900);
-  const others = useModuleProblems(session);
   const recent = useRef<readonly Cluster[]>([]);
   const data = useMemo(() => {
     if (loaded.data === undefined) return undefined;
@@ -52,10 +59,7 @@ export function useCluster(session: SessionInfo): Loaded<Cluster> {
     recent.current = [...recent.current.slice(-4), next];
     return next;
   }, [loaded.data]);
-  const problems = [...(data?.problems ?? []), ...others].toSorted((left, right) =>
-    left.tone.localeCompare(right.tone),
-  );
-  return { ...loaded, data: data && { ...data, problems } };
+  return { ...loaded, data };
 }
 
 function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], last: Cluster | undefined): Cluster {
@@ -81,7 +85,11 @@ function toCluster(sample: ClusterSampleData, earlier: readonly SampledNode[], l
     problems: [
       ...sample.gone
         .filter(({ status }) => status === 'failed')
-        .map(({ name }): Problem => ({ tone: 'bad', text: `${name} has failed and is no longer a member.` })),
+        .map(({ name }): Problem => ({
+          tone: 'bad',
+          text: `${name} has failed and is no longer a member.`,
+          view: 'nodes',
+        })),
       ...nodes.flatMap((node) => findProblems(node, sample.by, rate(node, lostOf) ?? 0)),
       ...findRegistryProblems(nodes),
     ],
@@ -113,13 +121,14 @@ function findProblems(
   by: string,
   lost: number,
 ): readonly Problem[] {
-  if (error !== undefined) return [{ tone: 'bad', text: `${name} does not answer: ${error}` }];
+  if (error !== undefined) return [{ tone: 'bad', text: `${name} does not answer: ${error}`, view: 'nodes' }];
   const problems: Problem[] = [];
-  if (status !== 'alive') problems.push({ tone: 'warn', text: `${name} is ${status}.` });
+  if (status !== 'alive') problems.push({ tone: 'warn', text: `${name} is ${status}.`, view: 'nodes' });
   if (differences.length > 0) {
     problems.push({
       tone: 'warn',
       text: `${name} and ${by} disagree about ${differences.map((one) => one.name).join(', ')}.`,
+      view: 'nodes',
     });
   }
   if (lost > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });

@@ -1,6 +1,7 @@
 import type { SessionInfo } from '../../src/console/access/session-answers.js';
 import { address } from './addresses.js';
 import { useApi } from './api.js';
+import { canRead, canReadStatus } from './session.js';
 
 /** Something that needs a look, and the view that shows more. */
 export interface Problem {
@@ -12,11 +13,9 @@ export interface Problem {
 const everyMs = 10_000;
 
 /** What is wrong although all nodes answer: resources that have failed, concerns about stored data, and bridges without a server. */
-export function useModuleProblems({ view, modules }: SessionInfo): readonly Problem[] {
-  const has = (area: 'resources' | 'bridges'): boolean =>
-    view.includes('cluster') && view.includes(area) && modules.includes(area);
-  const reports = useApi(has('resources') ? address('resources/status', { revision: 0 }) : undefined, everyMs);
-  const bridges = useApi(has('bridges') ? address('bridges') : undefined, everyMs);
+export function useModuleProblems(session: SessionInfo): readonly Problem[] {
+  const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, everyMs);
+  const bridges = useApi(canRead(session, 'bridges') ? address('bridges') : undefined, everyMs);
   return [
     ...(reports.data ?? []).flatMap(({ node, resources }) =>
       resources
@@ -33,7 +32,12 @@ export function useModuleProblems({ view, modules }: SessionInfo): readonly Prob
       })),
     ),
     ...(bridges.data ?? [])
-      .filter(({ state }) => state === 'away' || state === 'connecting')
+      // A bridge that makes its first attempt has no problem yet.
+      .filter(
+        ({ state, parts }) =>
+          state === 'away' ||
+          (state === 'connecting' && parts.some(({ servers }) => servers.some(({ failures }) => failures > 0))),
+      )
       .map(({ name }): Problem => ({ tone: 'warn', text: `The bridge ${name} is not connected.`, view: 'bridges' })),
   ];
 }

@@ -54,7 +54,7 @@ export function Value({ of, isText = false, onOpen }: { of: unknown; isText?: bo
 const tones: Readonly<Record<string, RegExp>> = {
   good: /^(ok|alive|online|connected|ready|done|yes|leader|active|running|up|available|out|created)$/,
   warn: /^(suspect|silent|maybe|paused|starting|connecting|recovering|backup|slow|minor|warning|retried|changed|unreadable)$/,
-  bad: /^(failed|not ready|no answer|missing|down|away|unreachable|critical|major|unauthorized|refused|deleted|disabled)$/,
+  bad: /^(failed|not ready|no answer|missing|down|away|unreachable|critical|major|unauthorized|refused|deleted|disabled|stopped)$/,
 };
 
 /** A state as a word. Its colour only repeats the word. */
@@ -107,27 +107,28 @@ export function Card({
   );
 }
 
+/** One large figure. With `href`, its card leads to the details. */
+export type FigureCard = readonly [name: string, value: ComponentChildren, note?: string, href?: string];
+
 /** Some large figures side by side. */
-export function Figures({
-  of,
-}: {
-  of: readonly (readonly [name: string, value: ComponentChildren, note?: string])[];
-}): VNode {
+export function Figures({ of }: { of: readonly (FigureCard | false)[] }): VNode {
   return (
     <dl class="figures">
-      {of.map(([name, value, note]) => (
-        <div key={name} class="card">
-          <dt>{name}</dt>
-          <dd>
-            {typeof value === 'number' ? numberToText(value) : (value ?? '–')}
-            {note !== undefined && (
-              <small>
-                <Text of={note} />
-              </small>
-            )}
-          </dd>
-        </div>
-      ))}
+      {of
+        .filter((one) => one !== false)
+        .map(([name, value, note, href]) => (
+          <div key={name} class="card">
+            <dt>{href === undefined ? name : <a href={href}>{name}</a>}</dt>
+            <dd>
+              {typeof value === 'number' ? numberToText(value) : (value ?? '–')}
+              {note !== undefined && (
+                <small>
+                  <Text of={note} />
+                </small>
+              )}
+            </dd>
+          </div>
+        ))}
     </dl>
   );
 }

@@ -1,3 +1,5 @@
+import { findStorage } from '../data/storage.js';
+
 const key = 'scalebus-theme';
 const { style } = document.documentElement;
 
@@ -11,13 +13,4 @@ export function switchTheme(): void {
   const other = matchMedia('(prefers-color-scheme: dark)').matches ? 'light' : 'dark';
   style.colorScheme = style.colorScheme === other ? '' : other;
   findStorage()?.setItem(key, style.colorScheme);
-}
-
-function findStorage(): Storage | undefined {
-  try {
-    return localStorage;
-  } catch {
-    // The browser blocks the data of sites. The choice then lasts for this visit.
-    return undefined;
-  }
 }

@@ -20,6 +20,11 @@ export function Audit(): VNode {
             <Table
               name="Audit log"
               rows={rows}
+              empty={
+                parameter('search') === ''
+                  ? 'Nobody has logged in or changed anything yet.'
+                  : 'No entry contains this text.'
+              }
               columns={[
                 ['Time', ({ atMs }) => timeToText(atMs)],
                 ['User', ({ user }) => user],

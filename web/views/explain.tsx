@@ -3,8 +3,8 @@ import type { Receivers } from '../../src/node/summary/explain-receivers.js';
 import { address } from '../data/addresses.js';
 import { useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
-import { parameter } from '../data/place.js';
-import { Badge, Card, Code, Notice, Show } from '../ui/basics.js';
+import { linkTo, parameter } from '../data/place.js';
+import { Badge, Card, Code, NextStep, Notice, Show } from '../ui/basics.js';
 import { Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
@@ -27,7 +27,10 @@ export function Explain({ cluster }: ViewProps): VNode {
         ]}
       />
       {topic === '' ? (
-        <p class="card empty">Give a topic without wildcards. Nothing is published.</p>
+        <NextStep
+          text="Give a topic without wildcards. Nothing is published."
+          action={{ label: 'Find a topic', href: linkTo('topics') }}
+        />
       ) : (
         <Show of={loaded}>{(data) => <Result {...data} />}</Show>
       )}
@@ -35,9 +38,13 @@ export function Explain({ cluster }: ViewProps): VNode {
   );
 }
 
-function Result({ from, receivers, responders }: Receivers): VNode {
+function Result({ from, receivers, groups, responders }: Receivers): VNode {
   const reached = receivers.filter(({ gets }) => gets !== 'no');
-  const nodes = [...new Set(reached.map(({ node }) => node))].join(', ');
+  const sure = new Set(reached.filter(({ gets }) => gets === 'yes').map(({ node }) => node));
+  const others = [...new Set(reached.map(({ node }) => node))].filter((node) => !sure.has(node));
+  const nodes = [[...sure].join(', '), others.length > 0 ? `perhaps ${others.join(', ')}` : '']
+    .filter(Boolean)
+    .join(', and ');
   const answer =
     responders.length === 0
       ? 'Nobody answers requests on this topic.'
@@ -49,8 +56,31 @@ function Result({ from, receivers, responders }: Receivers): VNode {
         text={`An event from ${from} would go to ${nodes || 'nobody'}. ${answer}`}
       />
       <List title="Would receive it" rows={reached} />
+      {groups.length > 0 && <Groups rows={groups} />}
       <List title="Would not receive it" rows={receivers.filter(({ gets }) => gets === 'no')} />
     </>
+  );
+}
+
+function Groups({ rows }: { rows: Receivers['groups'] }): VNode {
+  return (
+    <Card title="Groups" note="One member of each group gets the event. The topic counts as its key.">
+      <Table
+        name="Groups"
+        rows={rows}
+        columns={[
+          ['Group', ({ name }) => name],
+          ['Strategy', ({ strategy }) => strategy],
+          ['Chooses', ({ winner }) => winner ?? 'one by the strategy'],
+          [
+            'Members on each node',
+            ({ members }) =>
+              members.map((one) => `${one.node}: ${one.members}${one.usable ? '' : ' (not usable)'}`).join(', '),
+            'wide',
+          ],
+        ]}
+      />
+    </Card>
   );
 }
 

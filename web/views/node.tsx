@@ -14,7 +14,7 @@ export function NodeChecks({ node, session }: { node: string; session: SessionIn
   const own = node === session.node ? ' This console runs on it, and stops too.' : '';
   const drain = async (): Promise<void> => {
     await post('drain', { node });
-    location.hash = linkTo('overview');
+    location.hash = linkTo('nodes');
   };
   const tools = (
     <>
@@ -31,7 +31,7 @@ export function NodeChecks({ node, session }: { node: string; session: SessionIn
   );
   return (
     <>
-      <a href={linkTo('overview')}>← All nodes</a>
+      <a href={linkTo('nodes')}>← All nodes</a>
       <Card title={node} note="Does its machine suit a node?" tools={tools}>
         <Show of={loaded}>
           {(findings) => (

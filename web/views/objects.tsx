@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { address } from '../data/addresses.js';
 import { useApi } from '../data/api.js';
 import { numberToText } from '../data/format.js';
-import { Bar, Card, Losses, Missing, Show } from '../ui/basics.js';
+import { Bar, Card, Losses, Missing, NextStep, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
 
 /** The types of keyed objects on each node. */
@@ -14,24 +14,30 @@ export function Objects(): VNode {
         {({ answers, missing }) => (
           <>
             <Missing nodes={missing.map(({ node }) => node)} />
-            <Table
-              name="Types"
-              rows={answers.flatMap(({ node, answer }) => answer.map((one) => ({ node, ...one })))}
-              empty="No node has defined a type of objects."
-              columns={[
-                ['Type', ({ type }) => type],
-                ['Node', ({ node }) => node],
-                ['Objects', ({ records }) => records, 'right'],
-                ['Loaded', (one) => one.loaded, 'right'],
-                [
-                  'Owned slots',
-                  ({ owned, slots }) => <Bar share={owned / slots} text={numberToText(owned)} />,
-                  'right',
-                ],
-                ['Moving', ({ moving }) => moving, 'right'],
-                ['Without a copy', ({ incomplete }) => <Losses of={incomplete} />, 'right'],
-              ]}
-            />
+            {answers.every(({ answer }) => answer.length === 0) ? (
+              <NextStep
+                text="No node has defined a type of objects. A program defines one, and its objects spread over the nodes."
+                command="await node.objects.define('order', { state, methods })"
+              />
+            ) : (
+              <Table
+                name="Types"
+                rows={answers.flatMap(({ node, answer }) => answer.map((one) => ({ node, ...one })))}
+                columns={[
+                  ['Type', ({ type }) => type],
+                  ['Node', ({ node }) => node],
+                  ['Objects', ({ records }) => records, 'right'],
+                  ['Loaded', (one) => one.loaded, 'right'],
+                  [
+                    'Owned slots',
+                    ({ owned, slots }) => <Bar share={owned / slots} text={numberToText(owned)} />,
+                    'right',
+                  ],
+                  ['Moving', ({ moving }) => moving, 'right'],
+                  ['Without a copy', ({ incomplete }) => <Losses of={incomplete} />, 'right'],
+                ]}
+              />
+            )}
           </>
         )}
       </Show>

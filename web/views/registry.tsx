@@ -11,11 +11,11 @@ import { Voters } from './voters.js';
 const places = { All: '', Locks: '/locks', Elections: '/elections', Directory: '/services', Jobs: '/jobs' };
 
 /** The voters and the keys of the registry. */
-export function Registry({ session, cluster }: ViewProps): VNode {
+export function Registry(props: ViewProps): VNode {
   return (
     <>
-      <Voters session={session} cluster={cluster} />
-      <Keys mayChange={session.manage.includes('registry')} />
+      <Voters {...props} />
+      <Keys mayChange={props.session.manage.includes('registry')} />
     </>
   );
 }
@@ -50,6 +50,7 @@ function Keys({ mayChange }: { mayChange: boolean }): VNode {
           <>
             <Table
               name="Keys"
+              empty="There is no key at this path. Programs write keys with node.registry.put."
               rows={rows}
               keyOf={({ path }) => path}
               columns={[

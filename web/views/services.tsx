@@ -36,6 +36,7 @@ function List({ title, instances }: { title: string; instances: readonly Service
     <Card title={title}>
       <Table
         name={title}
+        empty="No program serves anything yet. A program offers a service with node.rpc.register."
         rows={[...rows.values()].toSorted((left, right) => left.service.name.localeCompare(right.service.name))}
         columns={[
           ['Service', ({ service }) => <Code of={service.name} />],

@@ -33,6 +33,11 @@ function Clients({ mayChange }: { mayChange: boolean }): VNode {
         {({ rows }) => (
           <Table
             name="Sessions"
+            empty={
+              parameter('clientId') === ''
+                ? 'No client has a session. Connect one to the MQTT port of a node.'
+                : 'No client has this id.'
+            }
             rows={rows.toSorted((left, right) => compareNames(left.clientId, right.clientId))}
             keyOf={({ clientId }) => clientId}
             columns={[

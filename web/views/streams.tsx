@@ -6,7 +6,7 @@ import { type Loaded, post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, numberToText, sumOf, timeToText } from '../data/format.js';
 import { linkTo, linkWith, parameter } from '../data/place.js';
-import { Badge, Bar, Card, Code, Link, Losses, Show, Value } from '../ui/basics.js';
+import { Badge, Bar, Card, Code, Link, Losses, NextStep, Show, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
@@ -18,6 +18,7 @@ export function Streams({ session }: ViewProps): VNode {
     <Show of={loaded}>
       {(all) => {
         const streams = all.filter((one) => name === '' || one.name === name);
+        if (all.length === 0 && name === '') return <NoStream session={session} />;
         return (
           <>
             {name !== '' && <a href={linkTo('streams')}>← All streams</a>}
@@ -25,11 +26,7 @@ export function Streams({ session }: ViewProps): VNode {
               <Table
                 name="Streams"
                 rows={streams}
-                empty={
-                  name === ''
-                    ? 'There is no stream. Add a resource of the kind stream.'
-                    : 'There is no stream of this name.'
-                }
+                empty="There is no stream of this name."
                 columns={[
                   ['Stream', (one) => <Link of={one.name} href={linkTo('streams', { name: one.name })} />],
                   ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
@@ -153,4 +150,14 @@ function Records({ info: { name: stream, first = 1, next = 1 } }: { info: Stream
       </Show>
     </Card>
   );
+}
+
+function NoStream({ session: { manage, modules } }: Pick<ViewProps, 'session'>): VNode {
+  const text = 'There is no stream. A stream records the events of some topics, so that programs can read them later.';
+  if (!modules.includes('streams')) {
+    return <NextStep text={`${text} It needs a node with a data folder.`} command="scalebus node --data data" />;
+  }
+  const mayAdd = manage.includes('resources') && modules.includes('resources');
+  const action = mayAdd ? { label: 'New stream', href: linkTo('resources', { new: 'stream' }) } : undefined;
+  return <NextStep text={text} action={action} />;
 }

@@ -6,7 +6,7 @@ import type { ViewProps } from '../data/cluster.js';
 import { numberToText, readValue, timeToText } from '../data/format.js';
 import { eventsToLines, useLiveEvents } from '../data/live-events.js';
 import { linkTo, parameter } from '../data/place.js';
-import { Badge, Card, Code, Notice, Value } from '../ui/basics.js';
+import { Badge, Card, Code, NextStep, Notice, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
 
@@ -23,7 +23,7 @@ export function Tap({ session }: ViewProps): VNode {
         ]}
       />
       {topic === '' ? (
-        <p class="card empty">Choose a pattern. * stands for one segment, and ** for any number of them.</p>
+        <NextStep text="Choose a pattern. * stands for one segment, and ** for any number of them." />
       ) : (
         <Events key={`${topic} ${parameter('search')}`} pattern={topic} session={session} />
       )}
@@ -68,7 +68,7 @@ function Events({ pattern, session }: { pattern: string; session: SessionInfo })
         name="Events"
         rows={rows}
         keyOf={({ id }) => id}
-        empty="No event yet."
+        empty="No event yet. Connect a device, or publish one with: scalebus pub TOPIC VALUE"
         columns={[
           ['Time', ({ atMs }) => timeToText(atMs)],
           ['Node', ({ source }) => source],

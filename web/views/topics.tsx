@@ -50,7 +50,11 @@ function Rates({ cluster, mayTap }: { cluster: Cluster; mayTap: boolean }): VNod
         rows={rows}
         keyOf={({ topic }) => topic}
         keepsOrder
-        empty="None of the busiest topics matches, or nothing was published yet."
+        empty={
+          parameter('search') === ''
+            ? 'Nothing was published since this page opened. Connect a device, or run: scalebus pub TOPIC VALUE'
+            : 'None of the busiest topics matches.'
+        }
         columns={[
           ['Topic', ({ topic }) => <Code of={topic} />, 'wide'],
           ['Published on', ({ nodes }) => nodes.join(', ')],
@@ -84,6 +88,7 @@ function Subscriptions({ cluster: { nodes, rate } }: { cluster: Cluster }): VNod
     <Card title="Subscriptions" note="Slow and failing ones come first.">
       <Table
         name="Subscriptions"
+        empty="No subscription matches. Rules, bridges, streams and programs subscribe to topics."
         rows={rows.slice(0, 100)}
         columns={[
           ['Subscription', ({ one }) => one.id],

@@ -44,7 +44,7 @@ export function Topology({ cluster }: ViewProps): VNode {
               <Table
                 name="Links"
                 rows={lanes.slice(0, 200)}
-                empty="This node is alone."
+                empty="This node is alone. Start another one with --seed and the address of this node."
                 columns={[
                   ['From', ({ from }) => from],
                   ['To', ({ node }) => node],

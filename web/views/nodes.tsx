@@ -1,42 +1,25 @@
 import type { VNode } from 'preact';
 import type { SampledNode } from '../../src/console/cluster-sample.js';
-import { lostOf, type Cluster, type ViewProps } from '../data/cluster.js';
+import { countNodes, lostOf, type Cluster, type ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.js';
 import { linkTo, parameter } from '../data/place.js';
-import { Badge, Bar, Card, Code, Figures, Link, Losses, Show, Text } from '../ui/basics.js';
+import { Badge, Bar, Card, Code, Figures, Link, Losses, Show } from '../ui/basics.js';
 import { Chart } from '../ui/chart.js';
+import { Problems } from '../ui/problems.js';
 import { Table, type Column } from '../ui/table.js';
 import { NodeChecks } from './node.js';
-import { WeakPoints } from './weak-points.js';
-
-const problemsMax = 8;
 
 /** The nodes, their load, and what needs a look. */
-export function Overview({ cluster, session }: ViewProps): VNode {
+export function Nodes({ cluster, session }: ViewProps): VNode {
   if (parameter('node') !== '') return <NodeChecks node={parameter('node')} session={session} />;
   return (
     <Show of={cluster}>
       {(data) => (
         <>
-          {data.problems.length > 0 && (
-            <ul class="problems" aria-label="Problems">
-              {data.problems.slice(0, problemsMax).map(({ tone, text, view }) => (
-                <li key={text} class={`notice ${tone}`}>
-                  <Text of={text} /> {view !== undefined && <a href={linkTo(view)}>Show {view}</a>}
-                </li>
-              ))}
-              {data.problems.length > problemsMax && (
-                <li class="muted">And {data.problems.length - problemsMax} more.</li>
-              )}
-            </ul>
-          )}
+          <Problems of={data.problems} />
           <Figures
             of={[
-              [
-                'Nodes',
-                `${data.nodes.filter(({ stats }) => stats).length} of ${data.nodes.length + data.gone.filter(({ status }) => status === 'failed').length}`,
-                'answer now',
-              ],
+              ['Nodes', countNodes(data), 'answer now'],
               ['Events', rateToText(data.published.at(-1)?.[1]), 'published on all nodes'],
               ['Subscriptions', sumOf(data.nodes, ({ stats }) => stats?.totals?.subscriptions), 'on all nodes'],
               [
@@ -46,12 +29,11 @@ export function Overview({ cluster, session }: ViewProps): VNode {
               ],
             ]}
           />
+          <NodeTable cluster={data} />
           <div class="columns">
             <Chart title="Published" note="Events per second" points={data.published} isFromZero />
             <Chart title="Between nodes" note="Copies per second" points={data.sent} isFromZero />
           </div>
-          <Nodes cluster={data} />
-          <WeakPoints session={session} />
           <Agreement cluster={data} />
         </>
       )}
@@ -59,7 +41,7 @@ export function Overview({ cluster, session }: ViewProps): VNode {
   );
 }
 
-function Nodes({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode {
+function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode {
   const cpuOf = (node: SampledNode): VNode | undefined => {
     const ms = rate(node, ({ totals }) => totals?.process?.cpuMs);
     return ms === undefined ? undefined : <Bar share={ms / 1000} text={`${Math.round(ms / 10)} %`} />;
@@ -74,7 +56,7 @@ function Nodes({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode 
           [
             'Node',
             ({ name, stats }) =>
-              stats === undefined ? name : <Link of={name} href={linkTo('overview', { node: name })} />,
+              stats === undefined ? name : <Link of={name} href={linkTo('nodes', { node: name })} />,
           ],
           ['State', ({ status, error }) => <Badge of={error === undefined ? status : 'no answer'} />],
           ['Address', ({ address }) => <Code of={address} />],

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { listBacklogs } from '../../../../web/views/overview/backlog-rows.js';
+
+const consumer = { position: 1, inFlight: 0, oldestMs: 0, redelivered: 0, deadLettered: 0, members: 1 };
+const dropped = { refused: 0, 'too-large': 0, attempts: 0, mapping: 0, 'queue-limit': 0, damaged: 0 };
+const counters = { taken: 9, delivered: 0, waiting: 7, inFlight: 2, repeated: 0, dropped };
+
+describe('the backlogs of the Overview', () => {
+  it('begin with the queues that do not move, and lack those that only keep records', () => {
+    const upstream = { target: 'all', position: 1, waiting: 4, waitingBytes: 9, oldestMs: 5, unknownSinceMs: 1 };
+    const rows = listBacklogs(
+      [
+        { name: 'sql', state: 'connected', ready: false, counters },
+        { name: 'hook', state: 'connected', ready: true, counters },
+      ],
+      [
+        { name: 'bridge.sql', consumers: [{ ...consumer, name: 'send', pending: 9 }] },
+        { name: 'history.main.days', consumers: [{ ...consumer, name: '$keeper', pending: 99, oldestMs: 1e9 }] },
+        { name: 'log', consumers: [{ ...consumer, name: 'mail', pending: 50 }], upstream: [upstream] },
+        { name: 'old', consumers: [{ ...consumer, name: 'bill', pending: 1, oldestMs: 700_000 }] },
+      ],
+    );
+    assert.deepEqual(
+      rows.map(({ name, waiting, state = 'ok' }) => `${name} ${waiting} ${state}`),
+      ['sql 9 not ready', 'log 4 away', 'bill of old 1 slow', 'mail of log 50 ok', 'hook 9 ok'],
+    );
+  });
+});

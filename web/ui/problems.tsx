@@ -1,0 +1,22 @@
+import type { VNode } from 'preact';
+import type { Problem } from '../data/module-problems.js';
+import { linkTo, viewName } from '../data/place.js';
+import { Text } from './basics.js';
+
+const problemsMax = 8;
+
+/** What needs a look, with the way to the view that shows more. */
+export function Problems({ of }: { of: readonly Problem[] }): VNode | null {
+  if (of.length === 0) return null;
+  return (
+    <ul class="problems" aria-label="Problems">
+      {of.slice(0, problemsMax).map(({ tone, text, view }) => (
+        <li key={text} class={`notice ${tone}`}>
+          <Text of={text} max={600} />{' '}
+          {view !== undefined && view !== viewName() && <a href={linkTo(view)}>Show {view}</a>}
+        </li>
+      ))}
+      {of.length > problemsMax && <li class="muted">And {of.length - problemsMax} more.</li>}
+    </ul>
+  );
+}

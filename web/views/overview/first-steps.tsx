@@ -1,0 +1,83 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { DeviceState } from '../../../src/features/devices/api.js';
+import { type Address, address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { canRead } from '../../data/session.js';
+import { findStorage } from '../../data/storage.js';
+import { Badge, Card, Code } from '../../ui/basics.js';
+import { listSteps } from './step-list.js';
+
+interface FirstStepsProps {
+  readonly session: SessionInfo;
+  readonly counts: Readonly<Record<DeviceState, number>> | undefined;
+}
+
+const key = 'scalebus-first-steps';
+
+/** The way from an empty cluster to a working fleet. It ticks itself off, and is gone when all is done. */
+export function FirstSteps(props: FirstStepsProps): VNode | null {
+  const [isHidden, setHidden] = useState(findStorage()?.getItem(key) === 'hidden');
+  const hide = (): void => {
+    findStorage()?.setItem(key, 'hidden');
+    setHidden(true);
+    document.querySelector('h1')?.focus();
+  };
+  return isHidden || !props.session.manage.includes('devices') ? null : <Steps {...props} hide={hide} />;
+}
+
+/** Reads a list until it has an entry. `isFilled` is `undefined` before the first answer. */
+function useFirst<T>(
+  path: Address<T> | false,
+  findName: (answer: T) => string | undefined,
+): { readonly isFilled: boolean | undefined; readonly name?: string | undefined } {
+  const [found, setFound] = useState<string>();
+  const { data } = useApi(path === false || found !== undefined ? undefined : path, 4000);
+  const name = found ?? (data === undefined ? undefined : findName(data));
+  if (name !== found) setFound(name);
+  return { isFilled: name !== undefined || (path === false || data !== undefined ? false : undefined), name };
+}
+
+function Steps({ session, counts, hide }: FirstStepsProps & { hide: () => void }): VNode | null {
+  const hasDevices = canRead(session, 'devices');
+  const product = useFirst(hasDevices && address('products'), (all) => all[0]?.name);
+  const rule = useFirst(canRead(session, 'rules') && address('rules', { limit: 1 }), ({ rules }) => rules[0]?.name);
+  const history = useFirst(
+    canRead(session, 'devices', 'history') && address('readings/histories'),
+    (all) => all[0]?.name,
+  );
+  const seen = counts && counts.online + counts.offline + counts.silent;
+  const has = {
+    product: product.isFilled,
+    device: hasDevices && counts && (seen ?? 0) + counts.unknown > 0,
+    report: hasDevices && (seen === undefined ? undefined : seen > 0),
+    rule: rule.isFilled,
+    history: history.isFilled,
+  };
+  const steps = listSteps(session, has, product.name);
+  const next = steps.find(({ isDone }) => isDone === false);
+  if (next === undefined || steps.some(({ isDone }) => isDone === undefined)) return null;
+  const note = `${steps.filter(({ isDone }) => isDone).length} of ${steps.length} done`;
+  return (
+    <Card title="First steps" note={note} tools={<button onClick={hide}>Hide</button>}>
+      <ol class="first-steps" aria-label="First steps">
+        {steps.map((step) => (
+          <li key={step.title} class={step.isDone === true ? 'good' : ''} aria-current={step === next && 'step'}>
+            <div>
+              <b>{step.title}</b>
+              {step.isDone === false && <p class="muted">{step.text}</p>}
+              {step === next && step.command !== undefined && <Code of={step.command} />}
+            </div>
+            {step.isDone === true && <Badge of="done" />}
+            {step.isDone === false && step.action !== undefined && (
+              <a class={step === next ? 'button primary' : 'button'} href={step.action.href}>
+                {step.action.label}
+              </a>
+            )}
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
+}

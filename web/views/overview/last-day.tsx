@@ -1,0 +1,164 @@
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Figure } from '../../../src/console/fleet/fleet-figures.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { numberToText, timeToText } from '../../data/format.js';
+import { linkWith, parameter } from '../../data/place.js';
+import { Card, Show } from '../../ui/basics.js';
+import { type Column, Table } from '../../ui/table.js';
+import { countMinutes, type DayLine, findRange, findTop, placeToMs, toDayLine, toRuns } from './day-lines.js';
+
+/** A chart: its title, and the figures whose sum it shows. */
+export type Series = readonly [title: string, names: readonly Figure[]];
+
+interface Drawn {
+  readonly title: string;
+  readonly line: DayLine;
+}
+
+const ranges = [1, 6, 24];
+const tableRows = 12;
+
+/** The record of the fleet. All charts have the same times, and show the values at the same pointer. */
+export function LastDay({ series }: { series: readonly Series[] }): VNode {
+  const loaded = useApi(address('fleet/day'), 30_000);
+  const { columns = {}, endMs = 0 } = loaded.data ?? {};
+  const minutes = countMinutes(columns);
+  // A young record would be a thin stripe in a whole day.
+  const usual = ranges.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
+  const hours = ranges.find((one) => String(one) === parameter('hours')) ?? usual;
+  const [isTable, setTable] = useState(false);
+  const [pointer, setPointer] = useState<number>();
+  useEffect(() => setPointer(undefined), [hours]);
+  const drawn = useMemo(
+    () => series.map(([title, names]) => ({ title, line: toDayLine(columns, names, 60 * hours) })),
+    [loaded.data, hours, series.join()],
+  );
+  const tools = (
+    <>
+      {ranges.map((one) => (
+        <a key={one} class="button" aria-current={one === hours} href={linkWith({ hours: one })}>
+          {one} h
+        </a>
+      ))}
+      <button aria-pressed={isTable} onClick={() => setTable(!isTable)}>
+        Table
+      </button>
+    </>
+  );
+  const title = hours === 1 ? 'Last hour' : `Last ${hours} hours`;
+  return (
+    <Card title={title} note="One value each minute. Grey is a time without a value." tools={tools}>
+      <Show of={loaded}>
+        {() => {
+          if (minutes === 0) {
+            return <p class="empty">The record begins within a minute, once a node runs devices, rules or streams.</p>;
+          }
+          if (isTable) return <Ranges name={title} drawn={drawn} length={60 * hours} endMs={endMs} />;
+          return (
+            <div class="day" onPointerLeave={() => setPointer(undefined)}>
+              {drawn.map((one) => (
+                <DayChart key={one.title} {...one} endMs={endMs} pointer={pointer} point={setPointer} />
+              ))}
+            </div>
+          );
+        }}
+      </Show>
+    </Card>
+  );
+}
+
+interface DayChartProps extends Drawn {
+  readonly endMs: number;
+  /** The place whose value is shown. */
+  readonly pointer: number | undefined;
+  readonly point: (place: number) => void;
+}
+
+function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode {
+  const { length } = line;
+  const top = findTop(findRange(line)?.[1] ?? 0);
+  const shapes = useMemo(() => toShapes(line, top), [line]);
+  const clockAt = (place: number): string => toClock(placeToMs(place, length, endMs));
+  const follow = ({ clientX, currentTarget }: PointerEvent & { readonly currentTarget: Element }): void => {
+    const { left, width } = currentTarget.getBoundingClientRect();
+    point(Math.max(0, Math.min(length - 1, Math.floor((length * (clientX - left)) / width))));
+  };
+  return (
+    <figure>
+      <figcaption>
+        <b>{title}</b>
+        <span class="muted">
+          {pointer === undefined
+            ? rangeToText(line)
+            : `${rangeToText(line.slice(pointer, pointer + 1))} at ${clockAt(pointer)}`}
+        </span>
+      </figcaption>
+      <div class="scale" aria-hidden="true">
+        {[top, top / 2, 0].map((one) => (
+          <span key={one}>{one.toLocaleString('en', { notation: 'compact' })}</span>
+        ))}
+      </div>
+      <svg
+        role="img"
+        aria-label={`${title}: ${rangeToText(line)}`}
+        viewBox={`0 0 ${length} 100`}
+        preserveAspectRatio="none"
+        onPointerMove={follow}
+        onPointerDown={follow}
+      >
+        <path class="gap" d={shapes.gap} />
+        <path class="rules" d={[0, 50, 100].map((y) => `M0 ${y}h${length}`).join('')} />
+        <path class="area" d={shapes.area} />
+        <path class="line" d={shapes.line} />
+        {pointer !== undefined && <path class="pointer" d={`M${pointer + 0.5} 0v100`} />}
+      </svg>
+      <div class="times" aria-hidden="true">
+        {[0, 1, 2, 3].map((third) => (
+          <span key={third}>{clockAt((third * length) / 3 - 1)}</span>
+        ))}
+      </div>
+    </figure>
+  );
+}
+
+function toShapes(line: DayLine, top: number): Readonly<Record<'gap' | 'area' | 'line', string>> {
+  const shapes = { gap: '', area: '', line: '' };
+  const toY = (place: number): string => (100 - (100 * (line[place] ?? 0)) / top).toFixed(1);
+  for (const { from, to, isGap } of toRuns(line)) {
+    if (isGap) shapes.gap += `M${from} 0H${to}V100H${from}Z`;
+    else {
+      const points = line.slice(from, to).map((_, index) => `L${from + index + 0.5} ${toY(from + index)}`);
+      const path = `M${from} ${toY(from)}${points.join('')}H${to}`;
+      shapes.line += path;
+      shapes.area += `${path}V100H${from}Z`;
+    }
+  }
+  return shapes;
+}
+
+function Ranges(props: { name: string; drawn: readonly Drawn[]; length: number; endMs: number }): VNode {
+  const { name, drawn, length, endMs } = props;
+  const size = length / tableRows;
+  const toColumn = ({ title, line }: Drawn): Column<number> => [
+    title,
+    (from) => rangeToText(line.slice(from, from + size)),
+    'right',
+  ];
+  return (
+    <Table<number>
+      name={name}
+      rows={Array.from({ length: tableRows }, (_, row) => length - (row + 1) * size)}
+      columns={[['Until', (from) => timeToText(placeToMs(from + size - 1, length, endMs))], ...drawn.map(toColumn)]}
+    />
+  );
+}
+
+function rangeToText(line: DayLine): string {
+  return [...new Set(findRange(line)?.map(numberToText))].join(' to ') || 'no value';
+}
+
+function toClock(ms: number): string {
+  return new Date(ms).toLocaleTimeString('sv', { timeStyle: 'short' });
+}

@@ -1,0 +1,143 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { Figure, FleetFigures } from '../../../src/console/fleet/fleet-figures.js';
+import type { DeviceState } from '../../../src/features/devices/api.js';
+import { address } from '../../data/addresses.js';
+import { type Loaded, useApi } from '../../data/api.js';
+import { type Cluster, countNodes, type ViewProps } from '../../data/cluster.js';
+import { numberToText, rateToText, sumOf } from '../../data/format.js';
+import { linkTo } from '../../data/place.js';
+import { canRead } from '../../data/session.js';
+import { type FigureCard, Figures, Notice } from '../../ui/basics.js';
+import { Problems } from '../../ui/problems.js';
+import { type Backlog, listBacklogs } from './backlog-rows.js';
+import { FirstSteps } from './first-steps.js';
+import { LastDay, type Series } from './last-day.js';
+import { alarmsRead, Lists } from './lists.js';
+import { WeakPoints } from './weak-points.js';
+
+type Counts = Readonly<Record<DeviceState, number>>;
+
+/** What the Overview has read. A part is `undefined` until it has come. */
+interface Present {
+  readonly counts: Counts | undefined;
+  readonly fleet: FleetFigures | undefined;
+  readonly alarms: number | undefined;
+  readonly backlogs: readonly Backlog[] | undefined;
+  readonly cluster: Cluster | undefined;
+}
+
+const noDevices: Counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
+
+/** Is the fleet well? It shows only what the session may see, and asks for nothing else. */
+export function Overview({ session, cluster, problems }: ViewProps): VNode {
+  const hasAlarms = canRead(session, 'alarms');
+  const series = listSeries(session);
+  const fleet = useApi(series.length > 0 ? address('fleet') : undefined, 3000);
+  const { data: counts, error: countError } = useCounts(canRead(session, 'devices'));
+  const alarms = useApi(hasAlarms ? address('alarms', { limit: alarmsRead }) : undefined, 5000);
+  const backlogs = useBacklogs(session);
+  const present = {
+    counts,
+    fleet: fleet.data,
+    alarms: hasAlarms ? alarms.data?.total : 0,
+    backlogs: backlogs.data,
+    cluster: cluster.data,
+  };
+  const error = cluster.error ?? fleet.error ?? countError;
+  const isEmpty = counts !== undefined && countAll(counts) === 0;
+  const steps = <FirstSteps key="steps" session={session} counts={counts} />;
+  return (
+    <>
+      <Notice text={error && `${error}\nThese are the last known figures.`} />
+      <Problems of={problems} />
+      <Figures of={[...fleetCards(session, present), ...workCards(session, present)]} />
+      {isEmpty && steps}
+      {series.length > 0 && <LastDay series={series} />}
+      <Lists alarms={hasAlarms ? alarms : undefined} backlogs={backlogs} />
+      {!isEmpty && steps}
+      <WeakPoints session={session} />
+    </>
+  );
+}
+
+/** The sums over all nodes that the session may see. They are not kept for a tenant or for some devices. */
+function listSeries({ view, tenant, hasAllDevices }: SessionInfo): readonly Series[] {
+  const queues: Figure[] = view.includes('streams') ? ['consumers', 'edges'] : [];
+  if (view.includes('bridges')) queues.push('bridges');
+  const all: readonly (Series | false)[] = [
+    hasAllDevices && view.includes('devices') && ['Connected devices', ['devices']],
+    hasAllDevices && view.includes('clients') && ['Connections', ['connections']],
+    hasAllDevices && view.includes('devices') && ['Reports a second', ['reports']],
+    hasAllDevices && view.includes('alarms') && ['Active alarms', ['alarms']],
+    tenant === undefined && queues.length > 0 && ['Waiting messages', queues],
+  ];
+  return all.filter((one) => one !== false);
+}
+
+/** The count reads every device, so a large fleet is counted rarely. */
+function useCounts(hasDevices: boolean): Loaded<Counts> {
+  const [isLarge, setLarge] = useState(false);
+  const loaded = useApi(hasDevices ? address('devices/count') : undefined, isLarge ? 30_000 : 5000);
+  if (!isLarge && countAll(loaded.data ?? noDevices) > 5000) setLarge(true);
+  return hasDevices ? loaded : { data: noDevices };
+}
+
+function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
+  const [hasBridges, hasStreams] = [canRead(session, 'bridges'), canRead(session, 'streams')];
+  const bridges = useApi(hasBridges ? address('bridges') : undefined, 5000);
+  const streams = useApi(hasStreams ? address('streams') : undefined, 5000);
+  const [ofBridges, ofStreams] = [hasBridges ? bridges.data : [], hasStreams ? streams.data : []];
+  const error = bridges.error ?? streams.error;
+  return { data: ofBridges && ofStreams && listBacklogs(ofBridges, ofStreams), ...(error !== undefined && { error }) };
+}
+
+function deviceCard(counts: Counts | undefined): FigureCard {
+  if (counts === undefined) return ['Devices online', undefined, 'counting…', linkTo('devices')];
+  const { online, offline, silent, unknown } = counts;
+  const others = Object.entries({ offline, silent, 'never seen': unknown })
+    .filter(([, count]) => count > 0)
+    .map(([state, count]) => `${numberToText(count)} ${state}`);
+  const value = (
+    <>
+      {numberToText(online)} <span class="of">of {numberToText(countAll(counts))}</span>
+    </>
+  );
+  return [
+    'Devices online',
+    value,
+    others.join(', ') || (online === 0 ? 'no device yet' : 'all are online'),
+    linkTo('devices'),
+  ];
+}
+
+function countAll({ online, offline, silent, unknown }: Counts): number {
+  return online + offline + silent + unknown;
+}
+
+function fleetCards({ view, hasAllDevices }: SessionInfo, { counts, fleet }: Present): readonly (FigureCard | false)[] {
+  return [
+    view.includes('devices') && deviceCard(counts),
+    hasAllDevices && view.includes('clients') && ['Connections', fleet?.connections, 'open now', linkTo('sessions')],
+    hasAllDevices && view.includes('devices') && ['Reports', rateToText(fleet?.reports), 'from all devices'],
+  ];
+}
+
+function workCards({ view }: SessionInfo, { alarms, backlogs, cluster }: Present): readonly (FigureCard | false)[] {
+  const stuck = backlogs?.filter(({ state }) => state !== undefined).length ?? 0;
+  return [
+    view.includes('alarms') && [
+      'Active alarms',
+      (alarms ?? 0) > 0 ? <span class="losses">{numberToText(alarms)}</span> : alarms,
+      'raised by rules',
+      linkTo('alarms'),
+    ],
+    (view.includes('bridges') || view.includes('streams')) && [
+      'Waiting messages',
+      backlogs && sumOf(backlogs, ({ waiting }) => waiting),
+      ['in all queues', '1 queue needs a look'][stuck] ?? `${stuck} queues need a look`,
+    ],
+    view.includes('cluster') && ['Nodes', cluster && countNodes(cluster), 'answer now', linkTo('nodes')],
+  ];
+}

@@ -1,0 +1,63 @@
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { canRead } from '../../data/session.js';
+
+/** What the cluster has. `undefined` while the page does not know it. */
+export type Progress = Readonly<Record<'product' | 'device' | 'report' | 'rule' | 'history', boolean | undefined>>;
+
+/** One of the first steps. It has an action only if the session may use it. */
+export interface Step {
+  readonly title: string;
+  readonly text: string;
+  readonly isDone: boolean | undefined;
+  readonly action?: { readonly label: string; readonly href: string } | undefined;
+  readonly command?: string | undefined;
+}
+
+/** The steps from an empty cluster to a fleet that reports. A session that cannot change devices has none. */
+export function listSteps(session: SessionInfo, has: Progress, product = 'PRODUCT'): readonly Step[] {
+  const { manage, modules, tenant, hasAllDevices } = session;
+  if (!manage.includes('devices') || (tenant === undefined && !hasAllDevices)) return [];
+  const offer = (area: 'resources' | 'devices' | 'rules', label: string, href: string): Step['action'] =>
+    manage.includes(area) && modules.includes(area === 'rules' ? 'resources' : area) ? { label, href } : undefined;
+  const isOperator = tenant === undefined;
+  const steps: readonly (Step | false)[] = [
+    isOperator && {
+      title: 'Start a node for devices',
+      text: 'It needs a registry, a data folder and a port for MQTT.',
+      isDone: modules.includes('resources') && modules.includes('devices'),
+      command: 'scalebus node --registry --data data --mqtt 127.0.0.1:1883',
+    },
+    {
+      title: 'Describe a product',
+      text: 'A product says which properties and commands its devices have.',
+      isDone: has.product,
+      action: offer('resources', 'New product', '#/resources?new=product'),
+    },
+    {
+      title: 'Add a device',
+      text: 'Add one, or import a list.',
+      isDone: has.device,
+      action: offer('devices', 'Go to the devices', '#/devices'),
+    },
+    {
+      title: 'Connect it',
+      text: 'The page of the device has the line that sends its first report.',
+      isDone: has.report,
+      action: offer('devices', 'Choose a device', '#/devices'),
+      command: isOperator ? `scalebus device simulate ${product}` : undefined,
+    },
+    session.view.includes('rules') && {
+      title: 'Add a rule',
+      text: 'A rule raises an alarm, sends a command, or calls another system.',
+      isDone: has.rule,
+      action: offer('rules', 'New rule', '#/rules?new=1'),
+    },
+    isOperator && {
+      title: 'Keep the readings',
+      text: 'A history stores the reports, and the page History draws them.',
+      isDone: canRead(session, 'devices', 'history') && has.history,
+      action: offer('resources', 'New history', '#/resources?new=history'),
+    },
+  ];
+  return steps.filter((step) => step !== false);
+}

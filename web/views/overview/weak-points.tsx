@@ -1,0 +1,43 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { WeakPoint } from '../../../src/host/concerns.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { canReadStatus } from '../../data/session.js';
+import { Card, Code, Text } from '../../ui/basics.js';
+
+const subjectsMax = 3;
+
+/** What one failure can lose. It follows from the setup and not from a fault, so it does not count as a problem. */
+export function WeakPoints({ session }: { session: SessionInfo }): VNode | null {
+  const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 30_000);
+  const all = (reports.data ?? []).flatMap(({ weakPoints = [] }) => weakPoints);
+  // Several nodes name the same one, and many streams have the same reason.
+  const reasons = new Map(all.map((one) => [keyOf(one), { ...one, subjects: new Set<string>() }]));
+  for (const one of all) reasons.get(keyOf(one))?.subjects.add(one.subject);
+  if (reasons.size === 0) return null;
+  return (
+    <Card title="What one failure can lose" note="This follows from the setup. It is not a fault.">
+      <ul class="weak-points" aria-label="What one failure can lose">
+        {Array.from(reasons, ([key, { subjects, message, remedy }]) => (
+          <li key={key}>
+            <b>
+              <Text of={[...subjects].slice(0, subjectsMax).join(', ')} />
+              {subjects.size > subjectsMax && ` and ${subjects.size - subjectsMax} more`}
+            </b>
+            <p>
+              <Text of={message} />
+            </p>
+            <p class="muted">
+              Remedy: {remedy.split('`').map((part, index) => (index % 2 === 1 ? <Code of={part} /> : part))}
+            </p>
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+function keyOf({ message, remedy }: WeakPoint): string {
+  return `${message}\n${remedy}`;
+}
