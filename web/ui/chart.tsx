@@ -1,9 +1,15 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type { Point } from '../data/cluster.js';
-import { readingToText, timeToText, toVisible } from '../data/format.js';
+import { numberToText, readingToText, timeToText, toVisible } from '../data/format.js';
 import { Card } from './basics.js';
-import { Table } from './table.js';
+import { joinLines, type Lines } from './chart-lines.js';
+import { lazy } from './lazy.js';
+import type { PlotProps } from './plot.js';
+import { type Column, Table } from './table.js';
+
+const Plot = lazy(async () => (await import('./plot.js')).Plot);
+const pageRows = 100;
 
 interface ChartProps {
   readonly title: string;
@@ -13,10 +19,17 @@ interface ChartProps {
 }
 
 /** A value over time, as a line or as a table. */
-export function Chart(props: ChartProps): VNode {
-  const { title, note, points } = props;
+export function Chart({ points, ...props }: ChartProps): VNode {
+  const data = useMemo(() => joinLines([{ name: 'Value', points }]), [points]);
+  return <LinesChart {...props} data={data} />;
+}
+
+/** Several values over time, as lines or as a table. `data` must be the same object until it changes. */
+export function LinesChart({ note, ...props }: PlotProps & { readonly note?: string | undefined }): VNode {
+  const { title, data, span } = props;
   const [isTable, setTable] = useState(false);
-  const line = points.length < 2 ? <p class="empty">Waiting for more values.</p> : <Line {...props} />;
+  const isDrawable = span !== undefined || data.timesMs.length > 1;
+  const plot = isDrawable ? <Plot {...props} /> : <p class="empty">Waiting for more values.</p>;
   return (
     <Card
       title={title}
@@ -27,88 +40,37 @@ export function Chart(props: ChartProps): VNode {
         </button>
       }
     >
-      <div class="chart">
-        {isTable ? (
-          <Table
-            name={toVisible(title)}
-            rows={points.toReversed()}
-            columns={[
-              ['Time', ([ms]) => timeToText(ms)],
-              ['Value', ([, value]) => readingToText(value), 'right'],
-            ]}
-          />
-        ) : (
-          line
-        )}
-      </div>
+      <div class="chart-body">{isTable ? <Values title={title} data={data} /> : plot}</div>
     </Card>
   );
 }
 
-function Line({ title, points, isFromZero = false }: ChartProps): VNode {
-  const [pointer, setPointer] = useState<number>();
-  const values = points.map(([, value]) => value);
-  const ticks = findTicks(Math.min(...values, ...(isFromZero ? [0] : [])), Math.max(...values));
-  const [low = 0, high = 1, first = 0, last = 1] = [ticks[0], ticks.at(-1), points[0]?.[0], points.at(-1)?.[0]];
-  const toX = (ms: number): number => (100 * (ms - first)) / (last - first || 1);
-  const toY = (value: number): number => (100 * (high - value)) / (high - low);
-  const toPath = (run: readonly Point[]): string =>
-    run.map(([ms, value]) => `${toX(ms).toFixed(2)} ${toY(value).toFixed(2)}`).join('L');
-  const runs = splitAtGaps(points);
-  const near = pointer === undefined ? undefined : points.find(([ms]) => toX(ms) >= pointer);
+function Values({ title, data: { timesMs, lines } }: { title: string; data: Lines }): VNode {
+  const [wanted, setPage] = useState(0);
+  const rows = [...timesMs.keys()].filter((at) => lines.some(({ values }) => values[at] !== null)).toReversed();
+  const pages = Math.ceil(rows.length / pageRows);
+  const page = Math.max(0, Math.min(wanted, pages - 1));
+  const columns = lines.map(({ name, values }): Column<number> => [
+    toVisible(name),
+    (at) => readingToText(values[at] ?? undefined),
+    'right',
+  ]);
   return (
-    <svg
-      role="img"
-      aria-label={`${toVisible(title)}: last value ${readingToText(values.at(-1))}`}
-      onPointerLeave={() => setPointer(undefined)}
-      onPointerMove={({ clientX, currentTarget }) =>
-        setPointer((100 * (clientX - currentTarget.getBoundingClientRect().left)) / currentTarget.clientWidth)
-      }
-    >
-      {ticks.map((tick) => (
-        <g key={tick}>
-          <line x2="100%" y1={`${toY(tick)}%`} y2={`${toY(tick)}%`} />
-          <text x="-10" y={`${toY(tick)}%`} dy="4" text-anchor="end">
-            {tick.toLocaleString('en', { notation: 'compact', maximumSignificantDigits: 5 })}
-          </text>
-        </g>
-      ))}
-      <svg viewBox="0 0 100 100" preserveAspectRatio="none">
-        <path class="area" d={runs.map((run) => `M${toPath(run)}V100H${toX(run[0]?.[0] ?? 0).toFixed(2)}Z`).join('')} />
-        <path class="line" d={runs.map((run) => `M${toPath(run)}h0`).join('')} />
-      </svg>
-      <text y="100%" dy="20">
-        {timeToText(first)}
-      </text>
-      <text x="100%" y="100%" dy="20" text-anchor="end">
-        {timeToText(last)}
-      </text>
-      {near !== undefined && (
-        <>
-          <circle cx={`${toX(near[0])}%`} cy={`${toY(near[1])}%`} r="4" />
-          <text class="reading" x="50%" y="100%" dy="20" text-anchor="middle">
-            {readingToText(near[1])} at {timeToText(near[0])}
-          </text>
-        </>
+    <>
+      <Table
+        name={toVisible(title)}
+        rows={rows.slice(page * pageRows, (page + 1) * pageRows)}
+        columns={[['Time', (at) => timeToText(timesMs[at])], ...columns]}
+      />
+      {pages > 1 && (
+        <div class="row end">
+          <span class="muted">
+            Page {page + 1} of {numberToText(pages)}
+          </span>
+          <button onClick={() => setPage(page - 1)}>Newer</button>
+          <button onClick={() => setPage(page + 1)}>Older</button>
+        </div>
       )}
-    </svg>
+    </>
   );
-}
-
-/** A line across a time without values would invent them. */
-function splitAtGaps(points: readonly Point[]): readonly (readonly Point[])[] {
-  const steps = points.map(([ms], index) => ms - (points[index - 1]?.[0] ?? ms));
-  const usualMs = steps.toSorted((left, right) => left - right)[steps.length >> 1] ?? 0;
-  const starts = steps.flatMap((ms, index) => (index === 0 || ms > 5 * usualMs ? index : []));
-  return starts.map((start, index) => points.slice(start, starts[index + 1]));
-}
-
-/** Round values from below `low` to above `high`. */
-function findTicks(low: number, high: number): readonly number[] {
-  const rough = Math.max(high / 3 - low / 3, Math.abs(high) / 1000) || 1;
-  const power = 10 ** Math.floor(Math.log10(rough));
-  const step = power * ([1, 2, 5].find((one) => one * power >= rough) ?? 10);
-  // A constant value at the bottom would look like 0.
-  const start = Math.floor(low / step) - (low === high && low !== 0 ? 1 : 0);
-  return Array.from({ length: Math.min(6, Math.floor(high / step) - start + 2) }, (_, index) => (start + index) * step);
 }

@@ -1,7 +1,8 @@
 import { readField } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
+import { type AlarmNames, alarmToDevice } from './alarm-device.js';
 import type { Subjects } from './grants.js';
-import { findOwnName, findTenant, toClusterName, toOwnName } from '../../core/tenant-names.js';
+import { findOwnName, findTenant, toOwnName } from '../../core/tenant-names.js';
 import type { Tenant } from './tenant.js';
 
 /** The part of the cluster that a principal lives in. No right reaches beyond it. */
@@ -98,26 +99,15 @@ function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unk
   return (root !== 'device' && root !== 'device-state') || devices.has(`${rest[0]}/${rest[1]}`);
 }
 
-/** What ties an alarm to a device. */
-interface AlarmNames {
-  readonly rule: string;
-  readonly key: string;
-  readonly value?: unknown;
-  readonly tenant?: unknown;
-}
-
 function eventToAlarm(scope: Scope, [rule = '', key = '']: readonly string[], alarm: unknown): AlarmNames {
   // A tenant has no other names than its own.
   const tenant = scope.tenant === undefined ? readField(alarm, 'tenant') : undefined;
   return { rule, key, value: readField(alarm, 'value'), tenant };
 }
 
-/** An alarm belongs to the device that its key names as `product/id`, or that its value names as a report does. The rule of a tenant uses the tenant's names, and so does an event of `tenant`. */
-export function hasAlarm(devices: DeviceSet, { rule, key, value, tenant }: AlarmNames): boolean {
-  const [product, id] = [readField(value, 'product'), readField(value, 'device')];
-  const device = typeof product === 'string' && typeof id === 'string' ? `${product}/${id}` : key;
-  if (typeof tenant !== 'string') return devices.has(toClusterName(findTenant(rule), device));
-  return devices.has(toClusterName(tenant, findOwnName(tenant, device) ?? device));
+/** Says whether an alarm belongs to one of the devices. */
+export function hasAlarm(devices: DeviceSet, alarm: AlarmNames): boolean {
+  return devices.has(alarmToDevice(alarm));
 }
 
 /** An MQTT topic as rights name it; `undefined` if it is outside of the scope. */

@@ -4,7 +4,7 @@ import { toJson } from '../../core/plain-json.js';
 import { follow, requireService } from '../../host/operations/ask-nodes.js';
 import { Live, toMessage } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { boolean, duration, fields } from '../../config/kinds.js';
+import { boolean, choice, duration, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type GuestWork, type Work } from '../../host/commands/command.js';
 import { aboveZero, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
@@ -12,7 +12,7 @@ import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { ResourceDifference } from '../../state/resources/api.js';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
-import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
+import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.js';
 import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from './cluster/rule-answers.js';
 import { alarmToLine } from './commands/alarm-lines.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
@@ -215,7 +215,13 @@ export const operations = [
   defineGroup('alarm', 'list, acknowledge, clear and mute the alarms of rules'),
   defineOperation({
     summary: 'list the active alarms',
-    input: fields({ rule: optional('only this rule'), ...page }),
+    input: fields({
+      rule: optional('only this rule'),
+      device: optional('only those of this device, as product/id'),
+      severity: optional('only those of this severity', choice(alarmSeverities)),
+      seen: optional('only those that are acknowledged, or with false the others', boolean()),
+      ...page,
+    }),
     wire: listAlarms,
     tenants: alarmsOfTenant,
     http: 'GET /api/alarms',
@@ -223,6 +229,7 @@ export const operations = [
     answer: (query, request) => listInScope(query, request.caller, (one) => request.ask(listAlarms, one)),
     relay: (query, { caller, call: listPage }) => listInScope(query, caller, listPage),
     commands: ['alarm ls'],
+    differs: 'also selects by device, severity and `seen`',
   }),
   defineCommand({
     usage: 'alarm ls [rule]',

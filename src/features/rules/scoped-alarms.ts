@@ -1,18 +1,36 @@
+import { alarmToDevice } from '../../cluster/access/alarm-device.js';
 import { hasAlarm } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import { eachPage } from '../../host/operations/paging.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';
-import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
+import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, AlarmSeverity } from './api/rule-state.js';
 import { PageSize } from './state/own-alarms.js';
 import { heapToRoom } from './state/state-room.js';
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 
-/** A page of the alarms of the caller's devices. All pages are read for it, so that `total` and `next` tell nothing about other devices or tenants. */
-export async function listInScope(query: AlarmQuery, { principal }: RightHolder, list: ListAlarms): Promise<AlarmPage> {
+/** Selects alarms. The node that is asked applies it, so the owners of the alarms may be of any release. */
+export interface AlarmFilter {
+  readonly device?: string | undefined;
+  readonly severity?: AlarmSeverity | undefined;
+  readonly seen?: boolean | undefined;
+}
+
+function matchesAlarm({ device, severity, seen }: AlarmFilter, alarm: Alarm): boolean {
+  if ((severity ?? alarm.severity) !== alarm.severity || (seen ?? alarm.seen) !== alarm.seen) return false;
+  return device === undefined || alarmToDevice(alarm) === device;
+}
+
+/** A page of the alarms of the caller's devices that match a filter. All pages are read for it, so that `total` and `next` tell nothing about other devices or tenants. */
+export async function listInScope(
+  given: AlarmQuery & AlarmFilter,
+  { principal }: RightHolder,
+  list: ListAlarms,
+): Promise<AlarmPage> {
   const { devices, tenant } = principal.scope;
-  if (devices === undefined && tenant === undefined) return list(query);
+  const { device, severity, seen, ...query } = given;
+  if ((devices ?? tenant ?? device ?? severity ?? seen) === undefined) return list(query);
   const { rule, after = '', limit = 100 } = query;
   const own: Alarm[] = [];
   const [size, { decodedBytes }] = [new PageSize(), heapToRoom(readHeapLimit())];
@@ -20,6 +38,7 @@ export async function listInScope(query: AlarmQuery, { principal }: RightHolder,
   let last: Alarm | undefined;
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {
     for (const alarm of alarms.filter((one) => devices === undefined || hasAlarm(devices, one))) {
+      if (!matchesAlarm(given, alarm)) continue;
       state.total += 1;
       if (placeOf(alarm) <= after) continue;
       if (own.length < limit && size.add(alarm, decodedBytes)) own.push(alarm);

@@ -23,7 +23,8 @@ function toCells(value: HistoryValue): string {
   return Number.isSafeInteger(value) && Math.abs(value) >= 1e15 ? `'${value},long` : `${value},number`;
 }
 
-function toCell(text: string): string {
+/** A text as a cell that a spreadsheet shows unchanged. */
+export function toCell(text: string): string {
   const cell = protectText(text);
   return /[",;\t\r\n]|\s$/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
 }

@@ -1,0 +1,40 @@
+import { useEffect, useState } from 'preact/hooks';
+import { type Loaded, messageOf, useVisible } from './api.js';
+
+/** Keys that follow each other faster than this, as with typing, cause one load. */
+const settleMs = 150;
+
+/**
+ * Like `useApi`, for an answer that takes several requests. `key` names all that `load` depends on. The earlier answer stays until the new one
+ * is there, so that nothing jumps and the focus stays. With 0 for `everyMs` it loads again only after an error.
+ */
+export function useLoad<T>(
+  key: string,
+  load: () => Promise<T>,
+  everyMs: number,
+): Loaded<T> & { readonly isStale: boolean } {
+  const [state, setState] = useState<Loaded<T> & { readonly key?: string }>({});
+  const isVisible = useVisible();
+  useEffect(() => {
+    if (!isVisible) return undefined;
+    let isWanted = true;
+    const read = async (): Promise<void> => {
+      const startMs = performance.now();
+      const result = await load().then(
+        (data) => ({ data }),
+        (error: unknown) => ({ error: messageOf(error) }),
+      );
+      if (!isWanted) return;
+      setState((before) => ({ key, data: before.key === key ? before.data : undefined, ...result }));
+      const pauseMs = 'error' in result ? everyMs || 10_000 : everyMs;
+      if (pauseMs > 0) timer = window.setTimeout(begin, Math.max(pauseMs, 10 * (performance.now() - startMs)));
+    };
+    const begin = (): void => void read();
+    let timer = window.setTimeout(begin, state.key === undefined ? 0 : settleMs);
+    return () => {
+      isWanted = false;
+      clearTimeout(timer);
+    };
+  }, [key, everyMs, isVisible]);
+  return { ...state, isStale: state.key !== key };
+}

@@ -1,0 +1,185 @@
+import type { VNode } from 'preact';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import uPlot from 'uplot';
+import { readingToText, timeToText, toVisible } from '../data/format.js';
+import { Text } from './basics.js';
+import { findDots, findValueAt, type Lines, type Span, toDrawn } from './chart-lines.js';
+
+/** What a plot draws. */
+export interface PlotProps {
+  readonly title: string;
+  readonly data: Lines;
+  readonly unit?: string | undefined;
+  readonly isFromZero?: boolean;
+  /** @defaultValue from the first time to the last */
+  readonly span?: Span | undefined;
+  /** With it, the pointer can mark a range. */
+  readonly onZoom?: (span: Span) => void;
+  /** With it, the plot takes the focus. `keys` says which keys work. */
+  readonly keyboard?: { readonly keys: string; readonly onKey: (event: KeyboardEvent) => void };
+}
+
+type Latest = PlotProps & ReturnType<typeof toDrawn> & { readonly onCursor: (index: number | undefined) => void };
+
+const colours = 8;
+
+/** Lines on a canvas. The legend is ours, so that names stay text and the keyboard reaches it. */
+export function Plot(props: PlotProps): VNode {
+  const { title, data, unit, span, keyboard } = props;
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  const [cursor, onCursor] = useState<number>();
+  const [hidden, setHidden] = useState<readonly string[]>([]);
+  const { timesMs, drawn } = useMemo(() => toDrawn(data), [data]);
+  const latest = useRef<Latest>({ ...props, timesMs, drawn, onCursor });
+  latest.current = { ...props, timesMs, drawn, onCursor };
+  const theme = useTheme();
+  const shape = data.lines.map(({ colour }) => colour).join() + data.lines.length;
+  useLayoutEffect(() => {
+    if (box.current === null) return undefined;
+    const own = (plot.current = createPlot(box.current, latest));
+    const sizes = new ResizeObserver(() => box.current && own.setSize(sizeOf(box.current)));
+    sizes.observe(box.current);
+    return () => {
+      sizes.disconnect();
+      own.destroy();
+    };
+  }, [theme, shape]);
+  useLayoutEffect(() => {
+    plot.current?.setData([timesMs, ...drawn]);
+    data.lines.forEach(({ name }, index) => plot.current?.setSeries(index + 1, { show: !hidden.includes(name) }));
+  }, [theme, drawn, hidden, span?.fromMs, span?.toMs]);
+  const withUnit = (value: number | undefined): string =>
+    value === undefined || unit === undefined ? readingToText(value) : `${readingToText(value)} ${toVisible(unit, 20)}`;
+  const lasts = drawn.map((values) => withUnit(values.findLast((value) => typeof value === 'number')));
+  const label = `${toVisible(title)}: last value ${lasts.join(', ')}`;
+  return (
+    <>
+      <div
+        ref={box}
+        class="plot"
+        role={keyboard === undefined ? 'img' : 'application'}
+        aria-label={keyboard === undefined ? label : `${label}. ${keyboard.keys}`}
+        tabIndex={keyboard === undefined ? undefined : 0}
+        onKeyDown={keyboard?.onKey}
+      />
+      <div class="legend">
+        {data.lines.map(({ name, colour }, index) => {
+          const isShown = !hidden.includes(name);
+          const toggle = (): void => setHidden(isShown ? [...hidden, name] : hidden.filter((one) => one !== name));
+          const mark = <i class={`line-${(colour ?? index) % colours}`} />;
+          const value = (
+            <b>{cursor === undefined ? lasts[index] : withUnit(findValueAt(drawn[index] ?? [], cursor))}</b>
+          );
+          return data.lines.length === 1 && isShown ? (
+            <span key={name}>
+              {mark} {colour !== undefined && <Text of={name} max={60} />} {value}
+            </span>
+          ) : (
+            <button key={name} aria-pressed={isShown} onClick={toggle}>
+              {mark} <Text of={name} max={60} /> {value}
+            </button>
+          );
+        })}
+        <span class="muted">{cursor === undefined ? 'last value' : timeToText(timesMs[cursor])}</span>
+      </div>
+    </>
+  );
+}
+
+/** Changes with the colours of the page, which a canvas does not follow by itself. */
+function useTheme(): string {
+  const isDark = matchMedia('(prefers-color-scheme: dark)');
+  const read = (): string => `${isDark.matches} ${document.documentElement.style.colorScheme}`;
+  const [theme, setTheme] = useState(read);
+  useEffect(() => {
+    const update = (): void => setTheme(read());
+    const styles = new MutationObserver(update);
+    styles.observe(document.documentElement, { attributeFilter: ['style'] });
+    isDark.addEventListener('change', update);
+    return () => {
+      styles.disconnect();
+      isDark.removeEventListener('change', update);
+    };
+  }, []);
+  return theme;
+}
+
+function sizeOf({ clientWidth, clientHeight }: HTMLElement): { width: number; height: number } {
+  return { width: clientWidth, height: clientHeight };
+}
+
+/** A variable holds both themes, so the browser must choose. */
+function colourOf(box: HTMLElement, variable: string): string {
+  box.style.color = `var(--${variable})`;
+  return getComputedStyle(box).color;
+}
+
+function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPlot {
+  const { data, timesMs, drawn, isFromZero = false, onZoom } = latest.current;
+  const axis = {
+    stroke: colourOf(box, 'muted'),
+    font: '11px Inter, system-ui, sans-serif',
+    ticks: { show: false },
+    grid: { stroke: colourOf(box, 'line'), width: 1 },
+  };
+  const series = data.lines.map(({ colour }, index): uPlot.Series => {
+    const stroke = colourOf(box, `line-${(colour ?? index) % colours}`);
+    const filter = (): number[] => findDots(latest.current.drawn[index] ?? []);
+    const fill = isFromZero && data.lines.length === 1 ? { fill: stroke.replace(')', ', 0.1)') } : {};
+    return { stroke, width: 1.75, ...fill, points: { show: false, size: 5, fill: stroke, filter } };
+  });
+  const zoom = (plot: uPlot): void => {
+    const { left, width } = plot.select;
+    plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+    if (width > 4)
+      latest.current.onZoom?.({ fromMs: plot.posToVal(left, 'x'), toMs: plot.posToVal(left + width, 'x') });
+  };
+  const options: uPlot.Options = {
+    ...sizeOf(box),
+    ms: 1,
+    padding: [10, 24, 0, 4],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: onZoom !== undefined, y: false, setScale: false } },
+    scales: {
+      x: { range: () => findTimeRange(latest.current) },
+      y: { range: (_plot, low, high) => findValueRange(low, high, isFromZero) },
+    },
+    axes: [
+      { ...axis, size: 28, space: 80, values: (_plot, ticks, _axis, _space, stepMs) => timesToTexts(ticks, stepMs) },
+      { ...axis, size: 56, space: 32, values: (_plot, ticks) => ticksToTexts(ticks) },
+    ],
+    series: [{}, ...series],
+    hooks: { setSelect: [zoom], setCursor: [({ cursor }) => latest.current.onCursor(cursor.idx ?? undefined)] },
+  };
+  return new uPlot(options, [timesMs, ...drawn], box);
+}
+
+function findTimeRange({ span, timesMs }: Latest): [number, number] {
+  const [first = span?.fromMs ?? 0, last = span?.toMs ?? 1] = [timesMs[0], timesMs.at(-1)];
+  return [Math.min(first, span?.fromMs ?? first), Math.max(last, span?.toMs ?? last)];
+}
+
+/** Without a visible value, uPlot gives `null`. */
+function findValueRange(low: number | null, high: number | null, isFromZero: boolean): uPlot.Range.MinMax {
+  if (low === null || high === null || (low === 0 && high === 0)) return [0, 1];
+  return uPlot.rangeNum(isFromZero ? Math.min(0, low) : low, high, 0.1, true);
+}
+
+const dayMs = 86_400_000;
+
+function timesToTexts(ticks: readonly number[], stepMs: number): string[] {
+  return ticks.map((ms) => {
+    const [date = '', time = ''] = new Date(ms).toLocaleString('sv').split(' ');
+    if (stepMs >= 28 * dayMs) return date.slice(0, -3);
+    if (stepMs >= dayMs || time === '00:00:00') return date;
+    return stepMs < 60_000 ? time : time.slice(0, -3);
+  });
+}
+
+/** The shortest form in which the ticks still differ. */
+function ticksToTexts(ticks: readonly number[]): string[] {
+  const write = (maximumSignificantDigits: number): string[] =>
+    ticks.map((tick) => tick.toLocaleString('en', { notation: 'compact', maximumSignificantDigits }));
+  return new Set(write(5)).size === ticks.length ? write(5) : write(8);
+}

@@ -1,0 +1,64 @@
+import { readField } from '../../../src/core/errors.js';
+import type { HistoryEntry } from '../../../src/features/history/api.js';
+
+/** One alarm from its raise to its end, as far as some entries of the timeline tell. */
+export interface Episode {
+  readonly id: string;
+  readonly rule: string;
+  readonly key: string;
+  readonly device: string | undefined;
+  /** The highest that it had. */
+  readonly severity: string;
+  readonly raisedMs: number;
+  /** That of its first entry, because the one at its end is the good value. */
+  readonly value: unknown;
+  readonly endedMs?: number;
+  /** What people did, and whether it was muted or escalated. */
+  readonly handling: readonly string[];
+}
+
+/** The highest first. */
+export const severities: readonly string[] = ['critical', 'major', 'minor', 'warning', 'info'];
+
+/** Joins the changes of each alarm, which come by time. The newest alarm is the first. */
+export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Episode[] {
+  const episodes = new Map<string, Episode>();
+  for (const { device, timeMs, name: rule, value: entry } of entries) {
+    const [key, severity] = [textOf(entry, 'key'), textOf(entry, 'severity')];
+    const raisedMs = Number(readField(entry, 'raisedMs') ?? timeMs);
+    const id = JSON.stringify([rule, key, device, raisedMs]);
+    const before = episodes.get(id) ?? {
+      id,
+      rule,
+      key,
+      device: device || undefined,
+      severity,
+      raisedMs,
+      value: readField(entry, 'value'),
+      handling: [],
+    };
+    episodes.set(id, {
+      ...before,
+      severity: severities.find((one) => one === severity || one === before.severity) ?? severity,
+      handling: [...new Set([...before.handling, ...describeChange(entry, before)])],
+      ...(textOf(entry, 'change') === 'cleared' && { endedMs: timeMs }),
+    });
+  }
+  return [...episodes.values()].toSorted((left, right) => right.raisedMs - left.raisedMs);
+}
+
+function describeChange(entry: unknown, before: Episode): readonly string[] {
+  const [change, by, note] = [textOf(entry, 'change'), textOf(entry, 'by'), textOf(entry, 'note')];
+  const person = `by ${by || 'somebody'}${note && `: ${note}`}`;
+  if (change === 'seen') return [`acknowledged ${person}`];
+  if (change === 'escalated') return ['escalated'];
+  if (change === 'raised') return textOf(entry, 'muted') === '' ? [] : ['muted'];
+  // An alarm that ends by itself still names the person who has acknowledged it.
+  const isNews = by !== '' && !before.handling.includes(`acknowledged ${person}`);
+  return change === 'cleared' && isNews ? [`handled ${person}`] : [];
+}
+
+function textOf(entry: unknown, name: string): string {
+  const value = readField(entry, name);
+  return typeof value === 'string' ? value : '';
+}

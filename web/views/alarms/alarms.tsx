@@ -1,0 +1,100 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { numberToText } from '../../data/format.js';
+import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { Card, NextStep, Show } from '../../ui/basics.js';
+import { type FieldProps, Filter } from '../../ui/forms.js';
+import { Pages } from '../../ui/table.js';
+import { ActiveAlarms } from './active-alarms.js';
+import { severities } from './alarm-episodes.js';
+import type { AlarmFilter } from './alarm-parts.js';
+import { Mutes } from './mutes.js';
+import { PastAlarms } from './past-alarms.js';
+
+const fields: readonly FieldProps[] = [
+  { name: 'device', label: 'Device', hint: 'product/id' },
+  { name: 'rule', label: 'Rule' },
+  { name: 'severity', label: 'Severity', hint: 'All', choices: ['', ...severities] },
+];
+const seenField: FieldProps = { name: 'acknowledged', label: 'Acknowledged', hint: 'All', choices: ['', 'no', 'yes'] };
+
+/** Active and past alarms, and the mutes. */
+export function Alarms({ session }: ViewProps): VNode {
+  const lists = [
+    ['', 'Active'] as const,
+    ...(session.view.includes('devices') ? [['past', 'Past'] as const] : []),
+    ...(session.modules.includes('mutes') ? [['mutes', 'Mutes'] as const] : []),
+  ];
+  const shown = lists.find(([name]) => name === parameter('show'))?.[0] ?? '';
+  const filter = {
+    device: parameter('device').trim(),
+    rule: parameter('rule').trim(),
+    severity: parameter('severity'),
+  };
+  return (
+    <>
+      <div class="joined" role="group" aria-label="Lists of alarms">
+        {lists.map(([show, title]) => (
+          <a key={show} class="button" aria-current={show === shown} href={linkWith({ show, after: '' })}>
+            {title}
+          </a>
+        ))}
+      </div>
+      {shown === '' &&
+        (session.modules.includes('alarms') ? (
+          <Active filter={filter} session={session} />
+        ) : (
+          <NoRule session={session} />
+        ))}
+      {shown === 'past' && (
+        <Card title="Past alarms" note="Each alarm that began, changed or ended in the range.">
+          <Filter fields={fields} />
+          <PastAlarms filter={filter} session={session} />
+        </Card>
+      )}
+      {shown === 'mutes' && <Mutes session={session} />}
+    </>
+  );
+}
+
+function NoRule({ session }: { session: SessionInfo }): VNode {
+  const mayAdd = session.manage.includes('rules') && session.modules.includes('resources');
+  return (
+    <div class="card">
+      <NextStep
+        text="No rule raises alarms yet. A rule watches the reports of devices, and raises an alarm while its condition holds."
+        action={mayAdd ? { label: 'Add a rule', href: linkTo('rules', { new: 1 }) } : undefined}
+      />
+    </div>
+  );
+}
+
+function Active({ filter, session }: { filter: AlarmFilter; session: SessionInfo }): VNode {
+  const seen = { yes: 'true', no: 'false' }[parameter('acknowledged')] ?? '';
+  const isFiltered = seen !== '' || Object.values(filter).some((text) => text !== '');
+  // A filter makes the node read all alarms.
+  const loaded = useApi(address('alarms', { ...filter, seen, after: parameter('after') }), isFiltered ? 5000 : 2000);
+  return (
+    <Card
+      title="Active alarms"
+      note={loaded.data && `${numberToText(loaded.data.total)} ${isFiltered ? 'found' : 'in all'}`}
+    >
+      <Filter fields={[...fields, seenField]} />
+      <Show of={loaded}>
+        {(page) => (
+          <>
+            <ActiveAlarms
+              page={page}
+              session={session}
+              empty={isFiltered ? 'No active alarm matches.' : 'No alarm is active.'}
+            />
+            <Pages next={page.next} />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,29 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { linkTo } from '../../data/place.js';
+import { Card, Show } from '../../ui/basics.js';
+import { ActiveAlarms } from './active-alarms.js';
+
+/** The active alarms on the page of a device. It shows nothing to a session that may not see alarms. */
+export function DeviceAlarms({ device, session }: { device: string; session: SessionInfo }): VNode | null {
+  const mayView = session.view.includes('alarms');
+  const hasRules = session.modules.includes('alarms');
+  const loaded = useApi(mayView && hasRules ? address('alarms', { device }) : undefined, 5000);
+  if (!mayView) return null;
+  const past = (
+    <a class="button" href={linkTo('alarms', { show: 'past', device, from: '7d' })}>
+      Past alarms
+    </a>
+  );
+  return (
+    <Card title="Alarms" tools={past}>
+      <Show of={hasRules ? loaded : { data: { alarms: [], total: 0, partial: false } }}>
+        {(page) => (
+          <ActiveAlarms page={page} session={session} hasDevices={false} empty="No alarm of this device is active." />
+        )}
+      </Show>
+    </Card>
+  );
+}

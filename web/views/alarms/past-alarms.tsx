@@ -1,0 +1,105 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { durationToText, timeToText } from '../../data/format.js';
+import { linkTo, parameter } from '../../data/place.js';
+import { Badge, NextStep, Notice, Show } from '../../ui/basics.js';
+import { Pages, Table } from '../../ui/table.js';
+import { findHistory, joinNames } from '../history/history-series.js';
+import { RangeBar, readRange } from '../history/range-bar.js';
+import { spanToRange } from '../history/time-range.js';
+import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
+import { type AlarmFilter, AlarmValue, RuleLink, Subject } from './alarm-parts.js';
+
+const usual = '24h';
+const changesMax = 500;
+
+interface PastProps {
+  readonly filter: AlarmFilter;
+  readonly session: SessionInfo;
+}
+
+/** The alarms of a range of time, from the timeline. The session needs the right to view devices too. */
+export function PastAlarms(props: PastProps): VNode {
+  const { device = '' } = props.filter;
+  return (
+    <Show of={useApi(address('readings/histories'), 30_000)}>
+      {(histories) =>
+        (device === '' ? histories[0] : findHistory(histories, device)) === undefined ? (
+          <NextStep
+            text={
+              device === ''
+                ? 'Past alarms are kept in the history, and none is switched on.'
+                : 'No history records this device. Give its name as product/id.'
+            }
+            command={device === '' ? 'scalebus node --data data --history' : undefined}
+          />
+        ) : (
+          <Timeline {...props} />
+        )
+      }
+    </Show>
+  );
+}
+
+function Timeline({ filter: { rule, device = '', severity = '' }, session }: PastProps): VNode {
+  const range = readRange(usual);
+  const query = { ...range, device, name: rule ?? '', kind: 'alarm', after: parameter('after'), limit: changesMax };
+  const loaded = useApi(address('timeline', query), range.to === '' ? 5000 : 0);
+  return (
+    <>
+      <div class="stack">
+        <RangeBar usual={usual} />
+      </div>
+      <Show of={loaded}>
+        {({ items, next, notes = [] }) => (
+          <>
+            <Notice tone="warn" text={notes.join('\n')} />
+            <Notice
+              tone="info"
+              text={next && `This page ends at ${timeToText(items.at(-1)?.timeMs)}. Later alarms are on the next page.`}
+            />
+            <Table
+              name="Past alarms"
+              rows={entriesToEpisodes(items).filter((one) => severity === '' || one.severity === severity)}
+              keyOf={({ id }) => id}
+              empty={
+                next === undefined ? 'No such alarm began or ended in this range.' : 'This page has no such alarm.'
+              }
+              columns={[
+                ['Severity', (one) => <Badge of={one.severity} />],
+                ['Rule', (one) => <RuleLink rule={one.rule} session={session} />],
+                ['Device or key', (one) => <Subject device={one.device} name={one.key} session={session} />],
+                ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
+                [
+                  'Ended',
+                  ({ endedMs }) =>
+                    endedMs === undefined
+                      ? range.to === '' && next === undefined
+                        ? 'not yet'
+                        : 'later'
+                      : timeToText(endedMs),
+                ],
+                ['Lasted', ({ raisedMs, endedMs }) => endedMs && durationToText(endedMs - raisedMs), 'right'],
+                ['Value', ({ value }) => <AlarmValue of={value} />, 'wide'],
+                ['Handling', ({ handling }) => handling.join('; ')],
+                ['Readings', (one) => one.device && <a href={toChartLink(one.device, one)}>Chart</a>, 'right'],
+              ]}
+            />
+            <Pages next={next} />
+          </>
+        )}
+      </Show>
+    </>
+  );
+}
+
+/** Shows what led to an alarm, and what followed. */
+function toChartLink(device: string, { raisedMs, endedMs = raisedMs }: Episode): string {
+  const marginMs = Math.max(900_000, (endedMs - raisedMs) / 2);
+  return linkTo('history', {
+    devices: joinNames([device]),
+    ...spanToRange({ fromMs: raisedMs - marginMs, toMs: endedMs + marginMs }),
+  });
+}

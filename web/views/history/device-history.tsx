@@ -1,0 +1,21 @@
+import type { VNode } from 'preact';
+import { linkTo, parameter } from '../../data/place.js';
+import { HistoryCharts } from './history-charts.js';
+import { joinNames } from './history-series.js';
+
+/** The charts on the page of a device. They use the parameters `from`, `to`, `every`, `aggregate` and `properties` of the address. */
+export function DeviceHistory({ device }: { device: string }): VNode {
+  const kept = Object.fromEntries(
+    ['from', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
+  );
+  const compare = (
+    <a class="button" href={linkTo('history', { devices: joinNames([device]), ...kept })}>
+      Compare with other devices
+    </a>
+  );
+  return (
+    <HistoryCharts key={device} devices={[device]} tools={compare}>
+      <h2 tabIndex={-1}>History</h2>
+    </HistoryCharts>
+  );
+}

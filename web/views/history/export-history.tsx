@@ -1,0 +1,93 @@
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import type { HistoryPoint } from '../../../src/features/history/api.js';
+import { csvHeader, pointsToCsv } from '../../../src/features/history/files/write-csv.js';
+import { address } from '../../data/addresses.js';
+import { get } from '../../data/api.js';
+import { numberToText, sumOf } from '../../data/format.js';
+import { Notice } from '../../ui/basics.js';
+import { Dialog } from '../../ui/forms.js';
+import { reportToPoint, seriesToCsv } from './history-csv.js';
+import type { ShownHistory } from './load-history.js';
+
+interface ExportProps {
+  readonly shown: ShownHistory;
+  readonly products: readonly ProductModel[];
+}
+
+/** The file is in the memory of the browser until it is complete. */
+const readingsMax = 1_000_000;
+const [ofCharts, ofReadings] = ['The values of the charts', 'Each reading, as it was reported'];
+
+/** Saves the range as a CSV file. */
+export function ExportHistory(props: ExportProps): VNode {
+  const [asked, setAsked] = useState<ExportProps>();
+  return (
+    <>
+      <button aria-haspopup="dialog" onClick={() => setAsked(props)}>
+        Export
+      </button>
+      {asked !== undefined && <ExportDialog {...asked} onClose={() => setAsked(undefined)} />}
+    </>
+  );
+}
+
+function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () => void }): VNode {
+  const [count, setCount] = useState(0);
+  const stop = useMemo(() => new AbortController(), []);
+  useEffect(() => () => stop.abort(), []);
+  const saveReadings = async (): Promise<void> => {
+    const parts = [csvHeader];
+    let total = 0;
+    for await (const points of readPoints(shown)) {
+      stop.signal.throwIfAborted();
+      setCount((total += sumOf(points, ({ properties }) => Object.keys(properties).length)));
+      if (total > readingsMax) {
+        throw new Error(
+          `The range has more than ${numberToText(readingsMax)} readings. Choose a shorter one, or use scalebus readings export.`,
+        );
+      }
+      parts.push(pointsToCsv(points));
+    }
+    save('readings.csv', parts);
+  };
+  return (
+    <Dialog
+      label="Save as CSV"
+      question="The file has the chosen devices, properties and range. Its times are in UTC."
+      fields={[{ name: 'content', label: 'Content', choices: [ofCharts, ofReadings] }]}
+      run={async ({ content }) =>
+        content === ofReadings
+          ? saveReadings()
+          : save('history.csv', [seriesToCsv(shown.series, products, shown.every)])
+      }
+      onClose={onClose}
+    >
+      <Notice tone="info" text={count === 0 ? '' : `${numberToText(count)} readings so far.`} />
+    </Dialog>
+  );
+}
+
+async function* readPoints({ wish, recorded, series }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
+  const { from, to, properties } = wish;
+  let after = recorded.length === 0 ? undefined : '';
+  while (after !== undefined) {
+    const page = await get(
+      address('readings', { device: recorded, property: properties, from, to, after, limit: 5000 }),
+    );
+    yield page.items;
+    after = page.next;
+  }
+  for (const device of new Set(series.map((one) => one.device).filter((one) => !recorded.includes(one)))) {
+    const { points } = await get(address('devices/history', { device, from, to }));
+    yield points.map((report) => reportToPoint(device, report, properties));
+  }
+}
+
+function save(name: string, parts: string[]): void {
+  const href = URL.createObjectURL(new Blob(parts, { type: 'text/csv' }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  // Some browsers read the address only after the click has returned.
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,246 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useId, useMemo } from 'preact/hooks';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import type { HistoryAggregate } from '../../../src/features/history/api.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { toVisible } from '../../data/format.js';
+import { linkWith, parameter } from '../../data/place.js';
+import { useLoad } from '../../data/use-load.js';
+import { NextStep, Notice, Show, Text } from '../../ui/basics.js';
+import { LinesChart } from '../../ui/chart.js';
+import { ExportHistory } from './export-history.js';
+import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
+import { type HistoryWish, loadHistory, type ShownHistory } from './load-history.js';
+import { goBy, goToRange, RangeBar, readRange } from './range-bar.js';
+import { findLengthMs, type Move, spanToRange } from './time-range.js';
+
+const usual = '1h';
+const aggregates: readonly (readonly [HistoryAggregate, string])[] = [
+  ['mean', 'Mean'],
+  ['min', 'Minimum'],
+  ['max', 'Maximum'],
+  ['sum', 'Sum'],
+  ['count', 'Count'],
+  ['first', 'First'],
+  ['last', 'Last'],
+  ['increase', 'Increase'],
+];
+const periods = [
+  ['', 'Automatic'],
+  ['1m', 'Minute'],
+  ['15m', '15 minutes'],
+  ['1h', 'Hour'],
+  ['day', 'Day'],
+  ['week', 'Week'],
+  ['month', 'Month'],
+] as const;
+const moves: Readonly<Record<string, Move>> = {
+  '+': 'in',
+  '=': 'in',
+  '-': 'out',
+  ArrowLeft: 'earlier',
+  ArrowRight: 'later',
+};
+const keyboard = {
+  keys: 'Plus and minus zoom, and the left and right arrows move the range.',
+  onKey: (event: KeyboardEvent): void => {
+    const move = moves[event.key];
+    if (move === undefined || event.ctrlKey || event.metaKey || event.altKey) return;
+    event.preventDefault();
+    goBy(move, usual);
+  },
+};
+const none: readonly ProductModel[] = [];
+
+/** The charts of some devices, with all that chooses what they show. `children` begin its card. */
+export function HistoryCharts({
+  devices,
+  tools,
+  children,
+}: {
+  devices: readonly string[];
+  tools?: ComponentChildren;
+  children?: ComponentChildren;
+}): VNode {
+  const wish = readWish(devices);
+  const everyMs = wish.to !== '' ? 0 : (findLengthMs(wish.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
+  const loaded = useLoad(JSON.stringify(wish), () => loadHistory(wish), everyMs);
+  const products = useApi(address('products'), 60_000).data ?? none;
+  const shown = loaded.data;
+  return (
+    <>
+      <section class="card history-tools">
+        {children}
+        {devices.length > 0 && (
+          <>
+            <div class="top">
+              <RangeBar usual={usual} />
+              <div class="row">
+                {tools}
+                {shown !== undefined && shown.series.length > 0 && <ExportHistory shown={shown} products={products} />}
+              </div>
+            </div>
+            <Choices wish={wish} shown={shown} products={products} />
+          </>
+        )}
+      </section>
+      {devices.length > 0 && (
+        <div class="stack history-charts" aria-busy={loaded.isStale ? true : undefined}>
+          <Show of={loaded}>{(data) => <Charts shown={data} products={products} />}</Show>
+        </div>
+      )}
+    </>
+  );
+}
+
+function readWish(devices: readonly string[]): HistoryWish {
+  return {
+    ...readRange(usual),
+    devices,
+    properties: splitNames(parameter('properties')),
+    aggregate: aggregates.find(([name]) => name === parameter('aggregate'))?.[0] ?? 'mean',
+    every: periods.find(([name]) => name === parameter('every'))?.[0] ?? '',
+  };
+}
+
+function Choices({
+  wish,
+  shown,
+  products,
+}: {
+  wish: HistoryWish;
+  shown: ShownHistory | undefined;
+  products: readonly ProductModel[];
+}): VNode {
+  const { properties, devices } = wish;
+  const titleOf = (property: string): string => {
+    const device = shown?.known.find((one) => one.property === property)?.device ?? devices[0] ?? '';
+    return describeProperty(products, { device, property }).title;
+  };
+  const offered = (shown?.known ?? []).map(({ property }) => property).filter((one) => !properties.includes(one));
+  const choose = (names: readonly string[]): void => go({ properties: joinNames(names) });
+  return (
+    <div class="filter">
+      <Select label="Aggregate" value={wish.aggregate} choices={aggregates} take={(aggregate) => go({ aggregate })} />
+      <Select label="Period" value={wish.every} choices={periods} take={(every) => go({ every })} />
+      <Select
+        label="Properties"
+        value=""
+        choices={[
+          ['', properties.length === 0 ? 'All' : 'Add another'],
+          ...offered.slice(0, 1000).map((one) => [one, titleOf(one)] as const),
+        ]}
+        take={(one) => choose([...properties, one])}
+      />
+      {properties.map((one) => (
+        <Chip key={one} name={titleOf(one)} remove={() => choose(properties.filter((other) => other !== one))} />
+      ))}
+    </div>
+  );
+}
+
+function go(query: Readonly<Record<string, string>>): void {
+  location.hash = linkWith(query);
+}
+
+function Select({
+  label,
+  value,
+  choices,
+  take,
+}: {
+  label: string;
+  value: string;
+  choices: readonly (readonly [value: string, text: string])[];
+  take: (value: string) => void;
+}): VNode {
+  const id = useId();
+  return (
+    <div class="field narrow">
+      <label for={id}>{label}</label>
+      <select id={id} value={value} onInput={({ currentTarget }) => take(currentTarget.value)}>
+        {choices.map(([one, text]) => (
+          <option key={one} value={one}>
+            {toVisible(text, 60)}
+          </option>
+        ))}
+      </select>
+    </div>
+  );
+}
+
+/** Something chosen, which a click removes. The focus then goes to the input that adds such things. */
+export function Chip({ name, colour, remove }: { name: string; colour?: number; remove: () => void }): VNode {
+  return (
+    <button
+      type="button"
+      class="choice-chip"
+      aria-label={`Remove ${toVisible(name, 60)}`}
+      onClick={({ currentTarget }) => {
+        [...(currentTarget.parentElement?.querySelectorAll<HTMLElement>('input, select') ?? [])].at(-1)?.focus();
+        remove();
+      }}
+    >
+      {colour !== undefined && <i class={`line-${colour}`} />}
+      <Text of={name} max={60} /> <span aria-hidden="true">×</span>
+    </button>
+  );
+}
+
+function Charts({ shown, products }: { shown: ShownHistory; products: readonly ProductModel[] }): VNode {
+  const { wish, span, every, series, known, notes, hasHistory } = shown;
+  const charts = useMemo(() => seriesToCharts(series, products, wish), [shown, products]);
+  const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];
+  const isCut = known.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
+  return (
+    <>
+      <Notice tone="warn" text={notes.join('\n')} />
+      <Notice
+        tone="info"
+        text={
+          isCut
+            ? `At most ${chartsMax} of the ${known.length} properties are drawn. Choose others under Properties.`
+            : ''
+        }
+      />
+      {charts.length === 0 ? (
+        <div class="card">
+          {hasHistory || notes.length === 0 ? (
+            <NextStep
+              text="No numbers were reported in this range."
+              action={
+                wish.from === '30d'
+                  ? undefined
+                  : { label: 'Show the last 30 days', href: linkWith({ from: '30d', to: '', every: '' }) }
+              }
+            />
+          ) : (
+            <NextStep
+              text="No history records these reports. Start the nodes with a history, and charts appear here."
+              command="scalebus node --data data --history"
+            />
+          )}
+        </div>
+      ) : (
+        <>
+          <div class="columns">
+            {charts.map(({ key, title, unit, data }) => (
+              <LinesChart
+                key={key}
+                title={unit === undefined ? title : `${title} (${unit})`}
+                note={`${aggregate} of each ${every}`}
+                unit={unit}
+                data={data}
+                span={span}
+                keyboard={keyboard}
+                onZoom={(marked) => goToRange(spanToRange(marked))}
+              />
+            ))}
+          </div>
+          <p class="muted">Drag across a chart to zoom. In a chart, + and − zoom, and ← and → move the range.</p>
+        </>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,157 @@
+import { findTenant } from '../../../src/core/tenant-names.js';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import type { HistoryAggregate, HistoryAnswer, HistoryInfo } from '../../../src/features/history/api.js';
+import { compareNames } from '../../data/format.js';
+import { joinLines, type Lines } from '../../ui/chart-lines.js';
+
+/** The values of one property of one device. */
+export interface Series {
+  readonly device: string;
+  /** A path, as the history writes it. */
+  readonly property: string;
+  readonly aggregate: HistoryAggregate;
+  readonly points: readonly (readonly [timeMs: number, value: number])[];
+}
+
+/** One property of all devices that have the same unit for it. */
+export interface PropertyChart {
+  readonly key: string;
+  readonly title: string;
+  readonly unit: string | undefined;
+  readonly data: Lines;
+}
+
+/** Each device has a colour of its own. */
+export const devicesMax = 8;
+
+/** The properties that are drawn at one time. */
+export const chartsMax = 12;
+
+/** Names from a parameter of the address. */
+export function splitNames(text: string): readonly string[] {
+  const names = text.split(',').map((name) => name.replaceAll(/%2[C5]/g, decodeURIComponent));
+  return [...new Set(names)].filter((name) => name !== '');
+}
+
+/** The opposite of `splitNames`. */
+export function joinNames(names: readonly string[]): string {
+  return names.map((name) => name.replaceAll(/[,%]/g, encodeURIComponent)).join(',');
+}
+
+function productOf(device: string): string {
+  return device.split('/', 1)[0] ?? '';
+}
+
+/** The history that records a device. */
+export function findHistory(histories: readonly HistoryInfo[], device: string): HistoryInfo | undefined {
+  const product = productOf(device);
+  return (
+    histories.find(({ products }) => products?.includes(product)) ??
+    histories.find(({ name, products }) => products === undefined && findTenant(name) === findTenant(product))
+  );
+}
+
+/** JSON brings a long integer as a text. */
+function findNumber(value: unknown): number | undefined {
+  if (typeof value === 'string') return /^-?\d{16,20}$/.test(value) ? Number(value) : undefined;
+  return typeof value === 'number' || typeof value === 'boolean' ? Number(value) : undefined;
+}
+
+/** The series of an answer that have numbers. */
+export function answerToSeries(
+  {
+    timesMs,
+    series,
+  }: Pick<HistoryAnswer, 'timesMs'> & {
+    readonly series: readonly {
+      group: string;
+      property: string;
+      values: Partial<Record<HistoryAggregate, readonly unknown[]>>;
+    }[];
+  },
+  aggregate: HistoryAggregate,
+): readonly Series[] {
+  return series.flatMap(({ group, property, values }) => {
+    const points = timesMs.flatMap((ms, at) => {
+      const value = findNumber(values[aggregate]?.[at]);
+      return value === undefined ? [] : [[ms, value] as const];
+    });
+    return points.length === 0 ? [] : [{ device: group, property, aggregate, points }];
+  });
+}
+
+/** The values of a report by the paths that the history would give them. A list stays one value. */
+export function toPaths(fields: object, prefix = ''): readonly (readonly [path: string, value: unknown])[] {
+  return Object.entries(fields).flatMap(([name, value]: [string, unknown]) => {
+    const path = prefix + name.replaceAll(/[.\\]/g, String.raw`\$&`);
+    if (value === null) return [];
+    return typeof value === 'object' && !Array.isArray(value) ? toPaths(value, `${path}.`) : [[path, value] as const];
+  });
+}
+
+/** The series of the means that a stream gives. */
+export function reportsToSeries(
+  device: string,
+  reports: readonly { readonly timeMs: number; readonly properties: object }[],
+): readonly Series[] {
+  const byPath = new Map<string, [number, number][]>();
+  for (const { timeMs, properties } of reports) {
+    for (const [path, given] of toPaths(properties)) {
+      const value = findNumber(given);
+      if (value === undefined) continue;
+      if (byPath.get(path)?.push([timeMs, value]) === undefined) byPath.set(path, [[timeMs, value]]);
+    }
+  }
+  return Array.from(byPath, ([property, points]) => ({ device, property, aggregate: 'mean', points }));
+}
+
+/** The path of an object selects all that is in it. */
+export function isSelected(path: string, properties: readonly string[]): boolean {
+  return properties.some((one) => path === one || path.startsWith(`${one}.`));
+}
+
+/** The title and the unit that the model of a device has for a path. */
+export function describeProperty(
+  products: readonly ProductModel[],
+  { device, property }: Pick<Series, 'device' | 'property'>,
+): { readonly title: string; readonly unit: string | undefined } {
+  let model: Pick<ValueModel, 'fields' | 'items' | 'unit'> | undefined = {
+    fields: products.find(({ name }) => name === productOf(device))?.properties ?? {},
+  };
+  const titles: string[] = [];
+  // The length of a path is limited, but not that of a name in a stream.
+  for (const part of property.length > 1000 ? [property] : (property.match(/(?:\\.|[^.\\])+/gs) ?? [property])) {
+    const name = part.replaceAll(/\\(.)/gs, '$1');
+    const fields: Readonly<Record<string, ValueModel>> = model?.fields ?? {};
+    const known = Object.hasOwn(fields, name) ? fields[name] : undefined;
+    titles.push(known?.title ?? name);
+    model = known ?? model?.items;
+  }
+  return { title: titles.join(' · '), unit: model?.unit };
+}
+
+/** Values with different units must not share an axis. `devices` gives each line its colour. */
+export function seriesToCharts(
+  series: readonly Series[],
+  products: readonly ProductModel[],
+  { devices, aggregate }: { readonly devices: readonly string[]; readonly aggregate: HistoryAggregate },
+): readonly PropertyChart[] {
+  const groups = new Map<string, { title: string; unit: string | undefined; own: Series[] }>();
+  for (const one of series) {
+    const { title, unit: measured } = describeProperty(products, one);
+    const unit = one.aggregate === 'count' ? undefined : measured;
+    const key = `${one.property}\n${unit ?? ''}`;
+    if (groups.get(key)?.own.push(one) === undefined) groups.set(key, { title, unit, own: [one] });
+  }
+  const toLine = ({ device, points, aggregate: own }: Series): Parameters<typeof joinLines>[0][number] => ({
+    name: own === aggregate ? device : `${device} (${own})`,
+    colour: devices.indexOf(device),
+    points,
+  });
+  return Array.from(groups, ([key, { title, unit, own }]) => ({
+    key,
+    title,
+    unit,
+    data: joinLines(own.map(toLine).toSorted((left, right) => (left.colour ?? 0) - (right.colour ?? 0))),
+  })).toSorted((left, right) => compareNames(left.key, right.key));
+}

@@ -1,0 +1,100 @@
+import type { VNode } from 'preact';
+import { useId, useState } from 'preact/hooks';
+import { address } from '../../data/addresses.js';
+import { get } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { useLoad } from '../../data/use-load.js';
+import { NextStep, Notice, Text } from '../../ui/basics.js';
+import { Chip, HistoryCharts } from './history-charts.js';
+import { devicesMax, joinNames, splitNames } from './history-series.js';
+
+const offersMax = 12;
+
+/** The readings of several devices side by side. */
+export function History({ session }: ViewProps): VNode {
+  const named = splitNames(parameter('devices'));
+  const devices = named.slice(0, devicesMax);
+  return (
+    <HistoryCharts devices={devices}>
+      <DeviceChoice devices={devices} mayAdd={session.manage.includes('devices')} />
+      <Notice
+        tone="info"
+        text={named.length > devicesMax ? `Only the first ${devicesMax} of ${named.length} devices are drawn.` : ''}
+      />
+    </HistoryCharts>
+  );
+}
+
+function choose(devices: readonly string[]): void {
+  location.hash = linkWith({ devices: joinNames(devices) });
+}
+
+async function findDevices(search: string): Promise<readonly string[]> {
+  const page = await get(address('devices', { search, limit: offersMax + devicesMax }));
+  return page.devices.map(({ device }) => device);
+}
+
+function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd: boolean }): VNode {
+  const id = useId();
+  const [typed, setTyped] = useState('');
+  const search = typed.trim();
+  const found = useLoad(search, () => findDevices(search), devices.length === 0 ? 5000 : 0);
+  const offers = (found.data ?? []).filter((one) => !devices.includes(one)).slice(0, offersMax);
+  const isFull = devices.length >= devicesMax;
+  const add = (device: string | undefined): void => {
+    if (device === undefined || isFull) return;
+    choose([...devices, device]);
+    setTyped('');
+    document.getElementById(id)?.focus();
+  };
+  if (devices.length === 0 && search === '' && !found.isStale && found.data?.length === 0) {
+    const action = mayAdd ? { label: 'Add a device', href: linkTo('devices') } : undefined;
+    return (
+      <NextStep text="There is no device yet. When one reports numbers, you can draw them here." action={action} />
+    );
+  }
+  const isOpen = search !== '' || devices.length === 0;
+  return (
+    <>
+      <form
+        class="filter"
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (!found.isStale) add(offers.find((one) => one === search) ?? offers[0]);
+        }}
+      >
+        <div class="field narrow">
+          <label for={id}>Add a device</label>
+          <input
+            id={id}
+            type="search"
+            value={typed}
+            placeholder="A part of its name"
+            autocomplete="off"
+            spellcheck={false}
+            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+          />
+        </div>
+        {devices.map((one, colour) => (
+          <Chip key={one} name={one} colour={colour} remove={() => choose(devices.filter((other) => other !== one))} />
+        ))}
+      </form>
+      <Notice text={found.error} />
+      {isOpen && isFull && <Notice tone="info" text={`A chart has at most ${devicesMax} devices. Remove one first.`} />}
+      {isOpen && !isFull && (
+        <div class="row" role="group" aria-label="Devices to add" aria-busy={found.isStale ? true : undefined}>
+          {offers.map((one) => (
+            <button key={one} class="choice-chip" onClick={() => add(one)}>
+              <span aria-hidden="true">+</span> <Text of={one} max={60} />
+            </button>
+          ))}
+          {offers.length === 0 && !found.isStale && <span class="muted">No further device has such a name.</span>}
+        </div>
+      )}
+      {devices.length === 0 && (
+        <p class="muted">Choose up to {devicesMax} devices. Each property gets a chart, with a line for each device.</p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,106 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { timeToText } from '../../data/format.js';
+import { linkWith, parameter } from '../../data/place.js';
+import { Dialog, type FormValues } from '../../ui/forms.js';
+import {
+  findLengthMs,
+  findSpan,
+  type Move,
+  moveRange,
+  spanToRange,
+  type TimeRange,
+  toLocalInput,
+} from './time-range.js';
+
+const presets = ['5m', '1h', '24h', '7d', '30d'];
+const buttons: readonly (readonly [Move, label: string, sign: string])[] = [
+  ['earlier', 'Earlier', '←'],
+  ['out', 'Zoom out', '−'],
+  ['in', 'Zoom in', '+'],
+  ['later', 'Later', '→'],
+];
+
+/** The range in the address, or the usual one if that has none which can be read. */
+export function readRange(usual: string): TimeRange {
+  const given = { from: parameter('from'), to: parameter('to') };
+  return findSpan(given, Date.now()) === undefined ? { from: usual, to: '' } : given;
+}
+
+/** Shows another range. A chosen period and a page belong to the old one. */
+export function goToRange(range: TimeRange): void {
+  location.hash = linkWith({ ...range, every: '', after: '' });
+}
+
+/** Zooms or moves the range in the address. */
+export function goBy(move: Move, usual: string): void {
+  goToRange(moveRange(readRange(usual), move, Date.now()));
+}
+
+/** Chooses the range in the address. */
+export function RangeBar({ usual }: { usual: string }): VNode {
+  const range = readRange(usual);
+  const [asked, setAsked] = useState<readonly [from: string, to: string]>();
+  const { fromMs = 0, toMs = 0 } = findSpan(range, Date.now()) ?? {};
+  const isPreset = range.to === '' && presets.includes(range.from);
+  const isLast = range.to === '' && findLengthMs(range.from) !== undefined;
+  const text = isLast
+    ? `The last ${range.from}`
+    : `${timeToText(fromMs)} to ${range.to === '' ? 'now' : timeToText(toMs)}`;
+  return (
+    <div class="row" role="group" aria-label="Range of time">
+      <div class="joined">
+        {presets.map((from) => (
+          <a
+            key={from}
+            class="button"
+            aria-current={isPreset && from === range.from}
+            href={linkWith({ from, to: '', every: '', after: '' })}
+          >
+            {from}
+          </a>
+        ))}
+        <button
+          aria-haspopup="dialog"
+          aria-current={!isPreset}
+          onClick={() => setAsked([toLocalInput(fromMs), toLocalInput(toMs)])}
+        >
+          Other range
+        </button>
+      </div>
+      <div class="joined">
+        {buttons.map(([move, label, sign]) => (
+          <button key={move} aria-label={label} title={label} onClick={() => goBy(move, usual)}>
+            {sign}
+          </button>
+        ))}
+      </div>
+      <span class="muted" role="status">
+        {isPreset ? '' : text}
+      </span>
+      {asked !== undefined && (
+        <Dialog
+          label="Show the range"
+          question="The times are those of this computer."
+          run={takeRange}
+          onClose={() => setAsked(undefined)}
+        >
+          <label class="field">
+            From
+            <input name="from" type="datetime-local" step="1" required defaultValue={asked[0]} />
+          </label>
+          <label class="field">
+            To
+            <input name="to" type="datetime-local" step="1" required defaultValue={asked[1]} />
+          </label>
+        </Dialog>
+      )}
+    </div>
+  );
+}
+
+async function takeRange({ from = '', to = '' }: FormValues): Promise<void> {
+  const span = findSpan({ from, to }, Date.now());
+  if (span === undefined) throw new Error('The range must begin before its end.');
+  goToRange(spanToRange(span));
+}

@@ -1,0 +1,68 @@
+import type { Span } from '../../ui/chart-lines.js';
+
+/** A range as the address has it: `from` is a duration before now or a date, and `to` is a date or empty for now. */
+export interface TimeRange {
+  readonly from: string;
+  readonly to: string;
+}
+
+const unitsMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const spanMsMin = 10_000;
+const periodsMax = 400;
+const periods = '1s 2s 5s 10s 15s 30s 1m 2m 5m 10m 15m 30m 1h 2h 3h 6h 12h day week month'.split(' ');
+const calendar: Readonly<Record<string, string>> = { day: '1d', week: '7d', month: '30d' };
+
+/** The length of a duration such as `5m`, or the usual one of `day`, `week` and `month`. */
+export function findLengthMs(text: string): number | undefined {
+  const [, count, unit = ''] = /^(\d{1,9})([smhd])$/.exec(calendar[text] ?? text) ?? [];
+  return count === undefined ? undefined : Number(count) * (unitsMs[unit] ?? 0);
+}
+
+/** `undefined` if the range cannot be read, or ends before it begins. */
+export function findSpan({ from, to }: TimeRange, nowMs: number): Span | undefined {
+  const agoMs = findLengthMs(from);
+  const fromMs = Math.max(0, agoMs === undefined ? Date.parse(from) : nowMs - agoMs);
+  const toMs = to === '' ? nowMs : Date.parse(to);
+  return fromMs < toMs ? { fromMs, toMs } : undefined;
+}
+
+/** A fixed range in whole seconds. It is long enough to have several periods. */
+export function spanToRange({ fromMs, toMs }: Span): TimeRange {
+  const lackMs = Math.max(0, spanMsMin - (toMs - fromMs)) / 2;
+  const write = (ms: number): string =>
+    new Date(Math.max(0, Math.round(ms / 1000) * 1000)).toISOString().replace('.000', '');
+  return { from: write(fromMs - lackMs), to: write(toMs + lackMs) };
+}
+
+/** How a range can change. */
+export type Move = 'in' | 'out' | 'earlier' | 'later';
+
+/** The new ends, as shares of the length from the old ones. */
+const moves = { in: [0.25, -0.25], out: [-0.5, 0.5], earlier: [-0.5, -0.5], later: [0.5, 0.5] } as const;
+
+/** Halves, doubles or moves a range. A range that reaches the present keeps its newest values in view, and follows the clock. */
+export function moveRange(range: TimeRange, move: Move, nowMs: number): TimeRange {
+  const span = findSpan(range, nowMs);
+  if (span === undefined) return range;
+  const [fromMs, toMs] = [span.fromMs, span.toMs].map(
+    (ms, end) => ms + (moves[move][end] ?? 0) * (span.toMs - span.fromMs),
+  );
+  const moved = { fromMs: fromMs ?? 0, toMs: toMs ?? 0 };
+  if (moved.toMs < nowMs && !(move === 'in' && range.to === '')) return spanToRange(moved);
+  const lengthMs = Math.round(Math.min(nowMs, Math.max(spanMsMin, moved.toMs - moved.fromMs)) / 1000) * 1000;
+  const [unit, unitMs] = Object.entries(unitsMs).findLast(
+    ([name, ms]) => lengthMs % ms === 0 && (name !== 'd' || lengthMs > ms),
+  ) ?? ['s', 1000];
+  return { from: `${lengthMs / unitMs}${unit}`, to: '' };
+}
+
+/** The finest period that a chart can show. Before `hoursUntilMs` the history has only a summary of each hour. */
+export function choosePeriod({ fromMs, toMs }: Span, hoursUntilMs = 0): string {
+  const leastMs = Math.max((toMs - fromMs) / periodsMax, fromMs < hoursUntilMs ? 3_600_000 : 0);
+  return periods.find((period) => (findLengthMs(period) ?? 0) >= leastMs) ?? 'month';
+}
+
+/** A time as an input of the type `datetime-local` takes it. */
+export function toLocalInput(ms: number): string {
+  return new Date(ms).toLocaleString('sv').replace(' ', 'T');
+}
