@@ -8,7 +8,7 @@ import { loadDevices } from '../devices/api/directory.js';
 import type { RolloutDevice, RolloutDevicePage, RolloutDeviceQuery, RolloutDeviceState, RolloutStatus } from './api.js';
 import type { LedRollout } from './led-rollout.js';
 import { type DeviceRow, shownStateOf } from './machine/device-rows.js';
-import type { RolloutSettings } from './machine/rollout-head.js';
+import { countWaves, type RolloutSettings } from './machine/rollout-head.js';
 import type { RolloutLeader } from './rollout-leader.js';
 import type { AboutRollout, InScope } from './wires.js';
 
@@ -119,6 +119,11 @@ export class LeaderAnswers {
       reason: state === 'running' ? findWait(rollout) : head.haltReason,
       wave: head.wave + 1,
       waves: waves.length,
+      byWave: countWaves(head, {
+        total: rows.all.length - rows.counts.skipped,
+        ordered: rows.ordered,
+        waiting: rows.waiting,
+      }),
       total: rows.all.length,
       devices: { ...rows.counts, ...left },
       startedMs: head.startedMs,

@@ -80,6 +80,20 @@ export function countWave({ settings: { waves }, wave }: RolloutHead, total: num
   return 'count' in size ? size.count : Math.ceil((size.percent * total) / 100);
 }
 
+/** Shares the orders among the waves. `total` is that of `countWave`, and `waiting` counts the devices that still need an order. */
+export function countWaves(
+  head: RolloutHead,
+  { total, ordered, waiting }: { readonly total: number; readonly ordered: number; readonly waiting: number },
+): readonly { readonly size: number; readonly ordered: number }[] {
+  let before = 0;
+  return head.settings.waves.map((_size, wave) => {
+    const start = before;
+    // A number of devices can be larger than the share that follows it.
+    before = Math.max(start, Math.min(countWave({ ...head, wave }, total), ordered + waiting));
+    return { size: before - start, ordered: Math.max(0, Math.min(ordered, before) - start) };
+  });
+}
+
 /** Says whether orders may leave at this time. `localMs` has the offset of the time zone. */
 export function isInHours({ hours }: Pick<RolloutSettings, 'hours'>, localMs: number): boolean {
   if (hours === undefined) return true;

@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import type { DeviceRow } from '../../../../src/features/rollouts/machine/device-rows.js';
 import type { DeviceFacts, SendOutcome } from '../../../../src/features/rollouts/machine/device-signs.js';
-import { createHead, type RolloutSettings } from '../../../../src/features/rollouts/machine/rollout-head.js';
+import {
+  countWaves,
+  createHead,
+  type RolloutSettings,
+} from '../../../../src/features/rollouts/machine/rollout-head.js';
 import { quietMs, RolloutMachine } from '../../../../src/features/rollouts/machine/rollout-machine.js';
 
 const settings: RolloutSettings = {
@@ -270,5 +274,25 @@ describe('features/rollouts/machine/rollout-machine', () => {
       bench.pass(1000);
       assert.equal(bench.row.state, state);
     }
+  });
+});
+
+describe('the orders of each wave', () => {
+  const head = createHead(
+    'r',
+    { ...settings, waves: [{ count: 20 }, { percent: 10 }, { percent: 50 }, { percent: 100 }] },
+    0,
+  );
+  const count = (ordered: number, waiting: number): string =>
+    countWaves(head, { total: 100, ordered, waiting })
+      .map((wave) => `${wave.ordered}/${wave.size}`)
+      .join(' ');
+
+  it('fill one wave after the other', () => {
+    assert.equal(count(25, 75), '20/20 0/0 5/30 0/50');
+  });
+
+  it('leave no room for devices that have the version already', () => {
+    assert.equal(count(25, 5), '20/20 0/0 5/10 0/0');
   });
 });
