@@ -30,9 +30,15 @@ export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]
   // A gap needs a time of its own for its `null`. Half a millisecond is never the time of a value.
   const all = [...new Set([...timesMs, ...gaps.flatMap((own) => [...own])])].toSorted((left, right) => left - right);
   const places = new Map(timesMs.map((ms, index) => [ms, index]));
-  const drawn = lines.map(({ values }, line) =>
-    all.map((ms) => (gaps[line]?.has(ms) === true ? null : (values[places.get(ms) ?? -1] ?? undefined))),
-  );
+  const drawn = lines.map(({ values }, line) => {
+    let isInGap = false;
+    // uPlot leaves out only the room of each `null`, so every time in a gap needs one.
+    return all.map((ms) => {
+      const value = values[places.get(ms) ?? -1] ?? undefined;
+      isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);
+      return isInGap ? null : value;
+    });
+  });
   return { timesMs: all, drawn };
 }
 
@@ -47,7 +53,7 @@ function findGaps(timesMs: readonly number[], values: Line['values']): ReadonlyS
 export function findDots(drawn: Drawn): number[] {
   const marked = drawn.flatMap((value, index) => (value === undefined ? [] : index));
   const isValue = (index: number | undefined): boolean => typeof drawn[index ?? -1] === 'number';
-  const isFew = marked.length <= 40;
+  const isFew = marked.filter(isValue).length <= 40;
   return marked.filter(
     (index, at) => isValue(index) && (isFew || !(isValue(marked[at - 1]) || isValue(marked[at + 1]))),
   );

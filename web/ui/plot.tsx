@@ -138,6 +138,7 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
   const options: uPlot.Options = {
     ...sizeOf(box),
     ms: 1,
+    pxAlign: false,
     padding: [10, 24, 0, 4],
     legend: { show: false },
     cursor: { y: false, drag: { x: onZoom !== undefined, y: false, setScale: false } },

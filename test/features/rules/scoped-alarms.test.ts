@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import type { Alarm, AlarmPage, AlarmQuery } from '../../../src/features/rules/api/rule-state.js';
+import { listInScope } from '../../../src/features/rules/scoped-alarms.js';
+import type { RightHolder } from '../../../src/host/operations/operation-request.js';
+
+const alarms = Array.from({ length: 2500 }, (_, index): Alarm => {
+  const key = String(index).padStart(4, '0');
+  const times = { raisedMs: 0, atMs: 0 };
+  const state = { change: 'raised', active: true, seen: index % 2 === 0 } as const;
+  const severity = index % 500 === 499 ? 'critical' : 'minor';
+  return { id: key, rule: 'hot', key, ...times, ...state, severity, value: { product: 'p', device: key } };
+});
+const caller = { principal: { scope: {} } } as RightHolder;
+
+/** Like a node of an earlier release, it knows no filter. */
+async function list({ after = '', limit = 100, rule: _rule, ...unknown }: AlarmQuery): Promise<AlarmPage> {
+  assert.deepEqual(unknown, {});
+  const rest = alarms.filter(({ key }) => `hot ${key}` > after);
+  const page = rest.slice(0, limit);
+  return {
+    alarms: page,
+    total: alarms.length,
+    partial: false,
+    ...(rest.length > limit && { next: `hot ${page.at(-1)?.key}` }),
+  };
+}
+
+async function find(query: Parameters<typeof listInScope>[0]): Promise<unknown> {
+  const page = await listInScope(query, caller, list);
+  return [page.alarms.map(({ key }) => key).join(), page.total, page.next];
+}
+
+describe('a filter for active alarms', () => {
+  it('counts the alarms of all pages, and has pages of its own', async () => {
+    assert.deepEqual(await find({ severity: 'critical', limit: 3 }), ['0499,0999,1499', 5, 'hot 1499']);
+    assert.deepEqual(await find({ severity: 'critical', after: 'hot 1499' }), ['1999,2499', 5, undefined]);
+  });
+
+  it('needs all of its fields to match', async () => {
+    assert.deepEqual(await find({ device: 'p/2001', seen: false }), ['2001', 1, undefined]);
+    assert.deepEqual(await find({ device: 'p/2001', seen: true }), ['', 0, undefined]);
+  });
+});

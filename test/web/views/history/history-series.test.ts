@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import type { ProductModel } from '../../../../src/features/devices/api/product.js';
+import { flattenReadings } from '../../../../src/features/history/intake/flatten-readings.js';
+import { reportToPoint, seriesToCsv } from '../../../../web/views/history/history-csv.js';
+import {
+  answerToSeries,
+  findHistory,
+  joinNames,
+  reportsToSeries,
+  seriesToCharts,
+  splitNames,
+} from '../../../../web/views/history/history-series.js';
+
+const products: readonly ProductModel[] = [
+  {
+    name: 'a',
+    properties: {
+      motor: { type: 'object', title: 'Motor', fields: { heat: { type: 'number', title: 'Heat', unit: '°C' } } },
+    },
+  },
+  { name: 'b', properties: { motor: { type: 'object', items: { type: 'number', unit: '°F' } } } },
+];
+
+describe('the series of the history page', () => {
+  it('keeps any names in the address', () => {
+    const names = ['p/a,b', 'p/100%', 'p/%2C'];
+    assert.deepEqual(splitNames(joinNames(names)), names);
+    assert.deepEqual(splitNames('p/a,,p/b,p/a'), ['p/a', 'p/b']);
+  });
+
+  it('finds the history of a product, and not that of another tenant', () => {
+    const kept = { keepMs: 1, keepSummariesMs: 1 };
+    const histories = [
+      { name: 'tenant--acme.all', ...kept },
+      { name: 'own', products: ['a'], ...kept },
+    ];
+    const found = ['a/1', 'b/1', 'tenant--acme.b/1'].map((device) => findHistory(histories, device)?.name);
+    assert.deepEqual(found, ['own', undefined, 'tenant--acme.all']);
+  });
+
+  it('draws numbers, booleans and long integers, and no gaps or texts', () => {
+    const series = [
+      [0, null, true, '9007199254740994'],
+      ['on', '12', null, null],
+    ].map((last) => ({ group: 'a/1', property: 'x', values: { last } }));
+    const found = answerToSeries({ timesMs: [1, 2, 3, 4], series }, 'last');
+    assert.deepEqual(
+      found.map(({ points }) => points),
+      [
+        [
+          [1, 0],
+          [3, 1],
+          [4, 2 ** 53 + 2],
+        ],
+      ],
+    );
+  });
+
+  it('gives the reports of a stream the paths of the history', () => {
+    const properties = { 'a.b': { 'c\\': 1, none: null }, list: [1, 2], on: true };
+    assert.deepEqual(
+      reportToPoint('a/1', { timeMs: 0, properties }, []).properties,
+      flattenReadings(properties).properties,
+    );
+  });
+
+  it('takes titles and units from the model, and puts other units into another chart', () => {
+    const devices = ['a/1', 'b/1', 'a/2'];
+    const series = devices.flatMap((device) =>
+      reportsToSeries(device, [{ timeMs: 0, properties: { motor: { heat: 1 } } }]),
+    );
+    const charts = seriesToCharts(series, products, { devices, aggregate: 'max' });
+    assert.deepEqual(
+      charts.map(({ title, unit, data }) => [title, unit, data.lines.map(({ name, colour }) => `${colour} ${name}`)]),
+      [
+        ['Motor · Heat', '°C', ['0 a/1 (mean)', '2 a/2 (mean)']],
+        ['motor · heat', '°F', ['1 b/1 (mean)']],
+      ],
+    );
+  });
+
+  it('exports the texts of a device so that a spreadsheet runs none', () => {
+    const series = reportsToSeries('a/x;=1', [{ timeMs: 0, properties: { '=SUM(1,2)': -1 } }]);
+    assert.equal(
+      seriesToCsv(series, products, 'day').split('\r\n')[1],
+      `"'a/x;'=1",1970-01-01T00:00:00.000Z,day,"'=SUM(1,2)",mean,-1,`,
+    );
+  });
+});
