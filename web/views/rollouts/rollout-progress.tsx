@@ -1,0 +1,66 @@
+import type { VNode } from 'preact';
+import type { RolloutDeviceState, RolloutState, RolloutStatus } from '../../../src/features/rollouts/api.js';
+import { numberToText } from '../../data/format.js';
+
+const tones: Readonly<Record<RolloutState | RolloutDeviceState, string>> = {
+  running: 'info',
+  paused: 'warn',
+  halted: 'bad',
+  cancelled: '',
+  done: 'good',
+  failed: 'bad',
+  ordered: 'info',
+  downloading: 'info',
+  installing: 'info',
+  waiting: '',
+  absent: '',
+  skipped: '',
+};
+
+/** The state of a rollout or of one of its devices. */
+export function StateBadge({ of }: { of: RolloutState | RolloutDeviceState }): VNode {
+  return <span class={`badge ${tones[of]}`}>{of}</span>;
+}
+
+/** The devices with an open order. */
+export function countOpen({ devices }: RolloutStatus): number {
+  return devices.ordered + devices.downloading + devices.installing;
+}
+
+/** A bar of several parts. It only repeats the text beside it. */
+export function Shares({
+  parts,
+  total,
+  text,
+}: {
+  parts: readonly (readonly [tone: string, count: number])[];
+  total: number;
+  text: string;
+}): VNode {
+  return (
+    <span class="shares">
+      <span aria-hidden="true">
+        {parts.map(
+          ([tone, count]) => count > 0 && <i key={tone} class={tone} style={{ width: `${(100 * count) / total}%` }} />,
+        )}
+      </span>
+      {text}
+    </span>
+  );
+}
+
+/** How many devices of a rollout are done, have failed, and are at work. */
+export function Progress({ of }: { of: RolloutStatus }): VNode {
+  const { done, failed } = of.devices;
+  return (
+    <Shares
+      parts={[
+        ['good', done],
+        ['bad', failed],
+        ['info', countOpen(of)],
+      ]}
+      total={of.total}
+      text={`${numberToText(done)} of ${numberToText(of.total)} done`}
+    />
+  );
+}

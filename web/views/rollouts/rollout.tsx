@@ -1,0 +1,209 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { RolloutDeviceState, RolloutStatus } from '../../../src/features/rollouts/api.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import { numberToText, timeToText } from '../../data/format.js';
+import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { Card, Figures, Link, Losses, Notice, Show } from '../../ui/basics.js';
+import { Action } from '../../ui/forms.js';
+import { Pages, Table } from '../../ui/table.js';
+import { countOpen, Progress, Shares, StateBadge } from './rollout-progress.js';
+
+interface RolloutProps {
+  readonly status: RolloutStatus;
+  readonly session: SessionInfo;
+}
+
+const states: readonly RolloutDeviceState[] = [
+  'failed',
+  'ordered',
+  'downloading',
+  'installing',
+  'waiting',
+  'absent',
+  'done',
+  'skipped',
+];
+
+/** One rollout with its waves and devices. */
+export function Rollout(props: RolloutProps): VNode {
+  const { name, product, version, file, state, reason, devices, startedMs } = props.status;
+  return (
+    <>
+      <Card
+        title={name}
+        note={`Version ${version} for ${product}, from the file ${file}. Started ${timeToText(startedMs)}.`}
+        tools={<Controls {...props} />}
+      >
+        <Notice
+          tone={state === 'halted' ? 'bad' : 'info'}
+          text={reason && `${state === 'halted' ? 'Halted' : 'Note'}: ${reason}.`}
+        />
+        <div class="stack">
+          <Progress of={props.status} />
+        </div>
+      </Card>
+      <Figures
+        of={[
+          ['State', <StateBadge key="state" of={state} />],
+          ['Done', devices.done],
+          ['Updating', countOpen(props.status)],
+          ['Failed', <Losses key="failed" of={devices.failed} />],
+          ['Waiting', devices.waiting + devices.absent, `${numberToText(devices.absent)} of them are absent`],
+          ['Skipped', devices.skipped],
+        ]}
+      />
+      <Waves status={props.status} />
+      <Devices {...props} />
+    </>
+  );
+}
+
+function Controls({ status: { name, state, devices }, session }: RolloutProps): VNode {
+  const maySteer = session.manage.includes('devices') && state !== 'cancelled';
+  const mayEdit = session.manage.includes('resources');
+  const remove = async (): Promise<void> => {
+    await post('resources/delete', { ids: [`rollout/${name}`] });
+    location.hash = linkTo('rollouts');
+  };
+  return (
+    <>
+      {maySteer && state === 'running' && (
+        <Action
+          label="Pause"
+          question={`No more orders of ${name} leave. Devices that have one go on.`}
+          run={() => post('rollouts/pause', { name })}
+        />
+      )}
+      {maySteer && state !== 'running' && (
+        <Action
+          label="Resume"
+          question={
+            state === 'done' ? `${name} looks for new devices, and updates them.` : `${name} sends orders again.`
+          }
+          run={() => post('rollouts/resume', { name })}
+        />
+      )}
+      {maySteer && devices.failed > 0 && (
+        <Action
+          label="Retry the failed"
+          question={`All failed devices of ${name} wait for a new order. This does not end a pause or a halt.`}
+          run={() => post('rollouts/retry', { name })}
+        />
+      )}
+      {maySteer && state !== 'done' && (
+        <Action
+          label="Cancel the rollout"
+          isDangerous
+          question={`This ends ${name} for good. Devices that have an order go on.`}
+          run={() => post('rollouts/cancel', { name })}
+        />
+      )}
+      {mayEdit && (
+        <a class="button" href={linkTo('resources', { id: `rollout/${name}` })}>
+          Edit
+        </a>
+      )}
+      {mayEdit && (state === 'done' || state === 'cancelled') && (
+        <Action
+          label="Delete"
+          isDangerous
+          question={`This deletes ${name} with the results of its devices. The file stays.`}
+          run={remove}
+        />
+      )}
+    </>
+  );
+}
+
+function Waves({ status }: { status: RolloutStatus }): VNode {
+  const { byWave, wave, waves, state } = status;
+  const stateOf = (number: number): VNode | string => {
+    if (number === wave && state !== 'done') return <StateBadge of={state} />;
+    if (number <= wave) return 'ended';
+    return state === 'done' || state === 'cancelled' ? 'not begun' : 'to come';
+  };
+  return (
+    <Card title="Waves" note={`Wave ${wave} of ${waves}. The next one begins when all orders of a wave have ended.`}>
+      <Table
+        name="Waves"
+        rows={(byWave ?? []).map((one, index) => ({ ...one, number: index + 1 }))}
+        empty="The leading node has an earlier release, which does not count the orders of each wave."
+        columns={[
+          ['Wave', ({ number }) => number],
+          ['State', ({ number }) => stateOf(number)],
+          [
+            'Orders',
+            ({ number, size, ordered }) => {
+              const open = number === wave ? Math.min(ordered, countOpen(status)) : 0;
+              const text = `${numberToText(ordered - open)} of ${numberToText(size)} ended${open === 0 ? '' : `, ${numberToText(open)} open`}`;
+              return (
+                <Shares
+                  parts={[
+                    ['ended', ordered - open],
+                    ['info', open],
+                  ]}
+                  total={size}
+                  text={size === 0 ? 'no devices' : text}
+                />
+              );
+            },
+            'wide',
+          ],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Devices({ status, session }: RolloutProps): VNode {
+  const { name } = status;
+  const shown = states.find((one) => one === parameter('state')) ?? '';
+  const loaded = useApi(address('rollouts/devices', { name, state: shown, after: parameter('after'), limit: 50 }));
+  const choices = [['', status.total] as const, ...states.map((one) => [one, status.devices[one]] as const)];
+  const links = choices
+    .filter(([state, count]) => count > 0 || state === '' || state === shown)
+    .map(([state, count]) => (
+      <a key={state} class="button" aria-current={state === shown} href={linkWith({ state, after: '' })}>
+        {state || 'all'} {numberToText(count)}
+      </a>
+    ));
+  const mayRetry = session.manage.includes('devices') && status.state !== 'cancelled' && status.devices.failed > 0;
+  return (
+    <Card title="Devices" tools={links}>
+      <Show of={loaded}>
+        {({ devices, next }) => (
+          <>
+            <Table
+              name="Devices of the rollout"
+              rows={devices}
+              keyOf={({ device }) => device}
+              empty={shown === '' ? 'No device matches the rollout yet.' : 'No device is in this state.'}
+              columns={[
+                ['Device', ({ device }) => <Link of={device} href={linkTo('devices', { device })} />],
+                ['State', ({ state }) => <StateBadge of={state} />],
+                ['Progress', ({ percent }) => (percent === undefined ? '' : `${numberToText(percent)}%`), 'right'],
+                ['Ordered', ({ orderedMs }) => orderedMs && timeToText(orderedMs)],
+                ['Reason', ({ reason }) => reason, 'wide'],
+                mayRetry && [
+                  'Actions',
+                  ({ device, state }) =>
+                    state === 'failed' && (
+                      <Action
+                        label="Retry"
+                        question={`${device} waits for a new order. This does not end a pause or a halt.`}
+                        run={() => post('rollouts/retry', { name, device })}
+                      />
+                    ),
+                  'right',
+                ],
+              ]}
+            />
+            <Pages next={next} />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}

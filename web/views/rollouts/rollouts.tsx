@@ -1,0 +1,105 @@
+import type { VNode } from 'preact';
+import type { RolloutStatus } from '../../../src/features/rollouts/api.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { timeToText } from '../../data/format.js';
+import { linkTo, parameter } from '../../data/place.js';
+import { Card, Link, Losses, NextStep, Show, Text } from '../../ui/basics.js';
+import { Pages, Table } from '../../ui/table.js';
+import { Files } from './files.js';
+import { Progress, StateBadge } from './rollout-progress.js';
+import { Rollout } from './rollout.js';
+import { StartRollout } from './start-rollout.js';
+
+const pageRows = 50;
+
+/** Updates of firmware, and the files that they bring. */
+export function Rollouts({ session }: ViewProps): VNode {
+  const { view, manage, modules } = session;
+  const hasStore = modules.includes('files');
+  const mayStart = manage.includes('resources') && modules.includes('resources') && hasStore;
+  const isForm = mayStart && parameter('new') !== '';
+  // The list also serves one rollout, whose own address fails until the leader has taken its document.
+  const loaded = useApi(isForm ? undefined : address('rollouts'), 2000);
+  const name = parameter('name');
+  if (isForm) return <StartRollout session={session} />;
+  if (name !== '') {
+    return (
+      <>
+        <a href={linkTo('rollouts')}>← All rollouts</a>
+        <Show of={loaded}>
+          {(all) => {
+            const status = all.find((one) => one.name === name);
+            if (status !== undefined) return <Rollout key={name} status={status} session={session} />;
+            return (
+              <p class="card empty" role="status">
+                <Text of={`No rollout ${name} runs. A new one appears here within seconds.`} />
+              </p>
+            );
+          }}
+        </Show>
+      </>
+    );
+  }
+  const start = (
+    <a class="button primary" href={linkTo('rollouts', { new: 1 })}>
+      Start a rollout
+    </a>
+  );
+  return (
+    <>
+      <Card title="Rollouts" tools={mayStart && start}>
+        <Show of={loaded}>
+          {(all) =>
+            all.length === 0 ? <NoRollout hasStore={hasStore} mayStart={mayStart} /> : <List rollouts={all} />
+          }
+        </Show>
+      </Card>
+      {hasStore && view.includes('files') && (
+        <Files rollouts={loaded.data ?? []} mayChange={manage.includes('files')} mayStart={mayStart} />
+      )}
+    </>
+  );
+}
+
+function NoRollout({ hasStore, mayStart }: { hasStore: boolean; mayStart: boolean }): VNode {
+  if (!hasStore) {
+    return (
+      <NextStep
+        text="Rollouts and their files need a node with a registry and a data folder."
+        command="scalebus node --data data --registry"
+      />
+    );
+  }
+  const advice = mayStart ? ' Upload the firmware as a file, and then roll it out.' : '';
+  return (
+    <NextStep
+      text={`There is no rollout yet. A rollout brings a firmware to the devices of a product, in waves.${advice}`}
+    />
+  );
+}
+
+function List({ rollouts }: { rollouts: readonly RolloutStatus[] }): VNode {
+  const skip = Math.max(0, Number(parameter('skip')) || 0);
+  return (
+    <>
+      <Table
+        name="Rollouts"
+        rows={rollouts.toSorted((left, right) => right.startedMs - left.startedMs).slice(skip, skip + pageRows)}
+        keyOf={({ name }) => name}
+        columns={[
+          ['Name', ({ name }) => <Link of={name} href={linkTo('rollouts', { name })} />],
+          ['State', ({ state }) => <StateBadge of={state} />],
+          ['Product', ({ product }) => product],
+          ['Version', ({ version }) => version],
+          ['Wave', ({ wave, waves }) => `${wave} of ${waves}`],
+          ['Progress', (status) => <Progress of={status} />, 'wide'],
+          ['Failed', ({ devices }) => <Losses of={devices.failed} />, 'right'],
+          ['Started', ({ startedMs }) => timeToText(startedMs), 'right'],
+        ]}
+      />
+      <Pages by="skip" next={rollouts.length > skip + pageRows ? String(skip + pageRows) : undefined} />
+    </>
+  );
+}

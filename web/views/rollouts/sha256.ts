@@ -1,0 +1,70 @@
+const primes = Array.from({ length: 310 }, (_, index) => index + 2).filter((one, _index, all) =>
+  all.every((other) => other >= one || one % other !== 0),
+);
+const toFraction = (root: number): number => Math.floor((root % 1) * 2 ** 32);
+const constants = Int32Array.from(primes, (prime) => toFraction(Math.cbrt(prime)));
+
+function rotate(word: number, by: number): number {
+  return (word >>> by) | (word << (32 - by));
+}
+
+/** SHA-256 of bytes that come in parts. `crypto.subtle` takes only a whole file, and a page on plain HTTP does not have it. */
+export class Sha256 {
+  readonly #state = Int32Array.from(primes.slice(0, 8), (prime) => toFraction(Math.sqrt(prime)));
+  readonly #words = new Int32Array(64);
+  #rest = new Uint8Array(0);
+  #length = 0;
+
+  add(bytes: Uint8Array): void {
+    this.#length += bytes.length;
+    const all = new Uint8Array(this.#rest.length + bytes.length);
+    all.set(this.#rest);
+    all.set(bytes, this.#rest.length);
+    const [view, end] = [new DataView(all.buffer), all.length - (all.length % 64)];
+    for (let start = 0; start < end; start += 64) this.#mix(view, start);
+    this.#rest = all.slice(end);
+  }
+
+  /** The checksum in hexadecimal. Call it once. */
+  finish(): string {
+    const padding = new Uint8Array(((119 - this.#rest.length) % 64) + 9);
+    padding[0] = 0x80;
+    new DataView(padding.buffer).setBigUint64(padding.length - 8, BigInt(this.#length) * 8n);
+    this.add(padding);
+    return Array.from(this.#state, (word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
+  }
+
+  #mix(view: DataView, start: number): void {
+    const words = this.#words;
+    const state = this.#state;
+    for (let at = 0; at < 16; at += 1) words[at] = view.getInt32(start + 4 * at);
+    for (let at = 16; at < 64; at += 1) {
+      const far = words[at - 15] ?? 0;
+      const near = words[at - 2] ?? 0;
+      const spread =
+        (rotate(far, 7) ^ rotate(far, 18) ^ (far >>> 3)) + (rotate(near, 17) ^ rotate(near, 19) ^ (near >>> 10));
+      words[at] = (words[at - 16] ?? 0) + (words[at - 7] ?? 0) + spread;
+    }
+    // The names are those of the standard, FIPS 180-4.
+    let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = state;
+    for (let at = 0; at < 64; at += 1) {
+      const first =
+        (h +
+          (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) +
+          ((e & f) ^ (~e & g)) +
+          (constants[at] ?? 0) +
+          (words[at] ?? 0)) |
+        0;
+      const second = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + ((a & b) ^ (a & c) ^ (b & c));
+      h = g;
+      g = f;
+      f = e;
+      e = (d + first) | 0;
+      d = c;
+      c = b;
+      b = a;
+      a = (first + second) | 0;
+    }
+    for (const [at, word] of [a, b, c, d, e, f, g, h].entries()) state[at] = (state[at] ?? 0) + word;
+  }
+}
