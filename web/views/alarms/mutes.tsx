@@ -8,14 +8,14 @@ import { Action, type FieldProps, type FormValues } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { RuleLink, Subject } from './alarm-parts.js';
 
-const lengths: Readonly<Record<string, string>> = {
-  '15 minutes': '15m',
-  '1 hour': '1h',
-  '4 hours': '4h',
-  '12 hours': '12h',
-  '1 day': '1d',
-  '7 days': '7d',
-  '30 days': '30d',
+const hours: Readonly<Record<string, number>> = {
+  '15 minutes': 0.25,
+  '1 hour': 1,
+  '4 hours': 4,
+  '12 hours': 12,
+  '1 day': 24,
+  '7 days': 168,
+  '30 days': 720,
 };
 const effect = 'are still raised and listed, but run no action.';
 const lengthFields: readonly FieldProps[] = [
@@ -23,7 +23,7 @@ const lengthFields: readonly FieldProps[] = [
     name: 'length',
     label: 'For',
     initial: '1 hour',
-    choices: Object.keys(lengths),
+    choices: Object.keys(hours),
   },
   { name: 'note', label: 'Note', hint: 'Why' },
 ];
@@ -37,7 +37,7 @@ const targetFields: readonly FieldProps[] = [
 function mute({ length = '', from = '', ...texts }: FormValues): Promise<unknown> {
   const given = Object.entries(texts).filter(([, text]) => text.trim() !== '');
   const begin = from === '' ? {} : { fromMs: Date.parse(from) };
-  return post('alarms/mute', { ...Object.fromEntries(given), ...begin, forMs: lengths[length] ?? length });
+  return post('alarms/mute', { ...Object.fromEntries(given), ...begin, forMs: (hours[length] ?? 1) * 3_600_000 });
 }
 
 /** The button that mutes a rule for a device, or the whole rule if its alarm has no device. */

@@ -33,7 +33,7 @@ export const muteOperations = [
       ...target,
       fromMs: optional('when it begins, in milliseconds since 1970; now unless given', whole),
       untilMs: optional('when it ends, in place of for', whole),
-      forMs,
+      forMs: optional('how long, such as 2h', duration()),
       note,
     }),
     wire: muteWire,
