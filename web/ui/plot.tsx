@@ -1,4 +1,4 @@
-import type { VNode } from 'preact';
+import type { RefObject, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { readingToText, timeToText, toVisible } from '../data/format.js';
@@ -25,30 +25,11 @@ const colours = 8;
 
 /** Lines on a canvas. The legend is ours, so that names stay text and the keyboard reaches it. */
 export function Plot(props: PlotProps): VNode {
-  const { title, data, unit, span, keyboard } = props;
-  const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot | undefined>(undefined);
+  const { title, data, unit, keyboard } = props;
   const [cursor, onCursor] = useState<number>();
   const [hidden, setHidden] = useState<readonly string[]>([]);
   const { timesMs, drawn } = useMemo(() => toDrawn(data), [data]);
-  const latest = useRef<Latest>({ ...props, timesMs, drawn, onCursor });
-  latest.current = { ...props, timesMs, drawn, onCursor };
-  const theme = useTheme();
-  const shape = data.lines.map(({ colour }) => colour).join() + data.lines.length;
-  useLayoutEffect(() => {
-    if (box.current === null) return undefined;
-    const own = (plot.current = createPlot(box.current, latest));
-    const sizes = new ResizeObserver(() => box.current && own.setSize(sizeOf(box.current)));
-    sizes.observe(box.current);
-    return () => {
-      sizes.disconnect();
-      own.destroy();
-    };
-  }, [theme, shape]);
-  useLayoutEffect(() => {
-    plot.current?.setData([timesMs, ...drawn]);
-    data.lines.forEach(({ name }, index) => plot.current?.setSeries(index + 1, { show: !hidden.includes(name) }));
-  }, [theme, drawn, hidden, span?.fromMs, span?.toMs]);
+  const box = usePlot({ ...props, timesMs, drawn, onCursor }, hidden);
   const withUnit = (value: number | undefined): string =>
     value === undefined || unit === undefined ? readingToText(value) : `${readingToText(value)} ${toVisible(unit, 20)}`;
   const lasts = drawn.map((values) => withUnit(values.findLast((value) => typeof value === 'number')));
@@ -85,6 +66,41 @@ export function Plot(props: PlotProps): VNode {
       </div>
     </>
   );
+}
+
+/** Keeps a uPlot in the element that it returns. */
+function usePlot(now: Latest, hidden: readonly string[]): RefObject<HTMLDivElement | null> {
+  const { data, span, timesMs, drawn } = now;
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot | undefined>(undefined);
+  const latest = useRef(now);
+  latest.current = now;
+  const theme = useTheme();
+  const shape = data.lines.map(({ colour }) => colour).join() + data.lines.length;
+  useLayoutEffect(() => {
+    if (box.current === null) return undefined;
+    const own = (plot.current = createPlot(box.current, latest));
+    const sizes = new ResizeObserver(() => box.current && own.setSize(sizeOf(box.current)));
+    sizes.observe(box.current);
+    return () => {
+      sizes.disconnect();
+      own.destroy();
+    };
+  }, [theme, shape]);
+  useLayoutEffect(() => {
+    plot.current?.setData([timesMs, ...drawn]);
+    for (const [at, { name }] of data.lines.entries()) {
+      plot.current?.setSeries(at + 1, { show: !hidden.includes(name) });
+    }
+  }, [theme, drawn, hidden, span?.fromMs, span?.toMs]);
+  useLayoutEffect(() => {
+    const own = box.current;
+    // A key can lead to a range without values. The focus then stays near.
+    return () => {
+      if (own === document.activeElement) own?.closest<HTMLElement>('[tabindex="-1"]')?.focus({ preventScroll: true });
+    };
+  }, []);
+  return box;
 }
 
 /** Changes with the colours of the page, which a canvas does not follow by itself. */
@@ -126,14 +142,14 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
   const series = data.lines.map(({ colour }, index): uPlot.Series => {
     const stroke = colourOf(box, `line-${(colour ?? index) % colours}`);
     const filter = (): number[] => findDots(latest.current.drawn[index] ?? []);
-    const fill = isFromZero && data.lines.length === 1 ? { fill: stroke.replace(')', ', 0.1)') } : {};
-    return { stroke, width: 1.75, ...fill, points: { show: false, size: 5, fill: stroke, filter } };
+    const fill = isFromZero && data.lines.length === 1 ? stroke.replace(')', ', 0.1)') : 'transparent';
+    return { stroke, width: 1.75, fill, points: { show: false, size: 5, fill: stroke, filter } };
   });
   const zoom = (plot: uPlot): void => {
     const { left, width } = plot.select;
     plot.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
-    if (width > 4)
-      latest.current.onZoom?.({ fromMs: plot.posToVal(left, 'x'), toMs: plot.posToVal(left + width, 'x') });
+    if (width <= 4) return;
+    latest.current.onZoom?.({ fromMs: plot.posToVal(left, 'x'), toMs: plot.posToVal(left + width, 'x') });
   };
   const options: uPlot.Options = {
     ...sizeOf(box),
@@ -147,7 +163,7 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
       y: { range: (_plot, low, high) => findValueRange(low, high, isFromZero) },
     },
     axes: [
-      { ...axis, size: 28, space: 80, values: (_plot, ticks, _axis, _space, stepMs) => timesToTexts(ticks, stepMs) },
+      { ...axis, size: 28, space: 80, values: (_plot, ticks) => timesToTexts(ticks) },
       { ...axis, size: 56, space: 32, values: (_plot, ticks) => ticksToTexts(ticks) },
     ],
     series: [{}, ...series],
@@ -169,11 +185,12 @@ function findValueRange(low: number | null, high: number | null, isFromZero: boo
 
 const dayMs = 86_400_000;
 
-function timesToTexts(ticks: readonly number[], stepMs: number): string[] {
+function timesToTexts(ticks: readonly number[]): string[] {
+  const stepMs = (ticks[1] ?? 0) - (ticks[0] ?? 0);
   return ticks.map((ms) => {
     const [date = '', time = ''] = new Date(ms).toLocaleString('sv').split(' ');
-    if (stepMs >= 28 * dayMs) return date.slice(0, -3);
-    if (stepMs >= dayMs || time === '00:00:00') return date;
+    if (stepMs > 27 * dayMs) return date.slice(0, -3);
+    if (time === '00:00:00') return date;
     return stepMs < 60_000 ? time : time.slice(0, -3);
   });
 }

@@ -30,7 +30,7 @@ export async function listInScope(
 ): Promise<AlarmPage> {
   const { devices, tenant } = principal.scope;
   const { device, severity, seen, ...query } = given;
-  if ((devices ?? tenant ?? device ?? severity ?? seen) === undefined) return list(query);
+  if ([devices, tenant, device, severity, seen].every((one) => one === undefined)) return list(query);
   const { rule, after = '', limit = 100 } = query;
   const own: Alarm[] = [];
   const [size, { decodedBytes }] = [new PageSize(), heapToRoom(readHeapLimit())];

@@ -77,7 +77,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     const served = createConsole(node, { listen: '127.0.0.1:0' });
     await Promise.all([broker.start(), served.start()]);
     [brokerUrl = ''] = broker.urls;
-    tab = await openConsoleTab(served.url ?? '', stops);
+    tab = await openConsoleTab(served.url, stops);
     ({ page } = tab);
     await tab.logIn('anna', password);
   });
@@ -212,6 +212,9 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await page.getByLabel('Aggregate').selectOption('Maximum');
     await page.getByLabel('Properties').selectOption('Temperature');
     await chart('last value 30 °C').waitFor();
+    await chart('Temperature').press('ArrowRight');
+    await tab.see('No numbers were reported in this range');
+    await page.keyboard.press('ArrowLeft');
     await tab.button('Table').click();
     await tab.row('Temperature (°C)', /:00\s*30$/).waitFor();
     assert.match(await download('The values of the charts'), /\r\nboiler\/b1,[^,]+Z,'10s,temperature,max,30,'°C\r\n$/);
@@ -247,7 +250,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await confirm('Clear', tab.row('Active alarms', 'by anna: on my way'));
     await tab.see('No active alarm matches');
     await link('Past').click();
-    await tab.row('Past alarms', /boiler\/b2.*\d s.*acknowledged by anna: on my way/).waitFor();
+    await tab.row('Past alarms', /boiler\/b2.*\d s.*acknowledged by anna: on my way; cleared by anna/).waitFor();
     await tab.row('Past alarms', /boiler\/b1.*not yet/).waitFor();
     await tab.look('alarms-past');
     await link('Mutes').click();

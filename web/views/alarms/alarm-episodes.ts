@@ -12,6 +12,8 @@ export interface Episode {
   readonly raisedMs: number;
   /** That of its first entry, because the one at its end is the good value. */
   readonly value: unknown;
+  /** The entries begin with its raise. */
+  readonly hasRaise: boolean;
   readonly endedMs?: number;
   /** What people did, and whether it was muted or escalated. */
   readonly handling: readonly string[];
@@ -35,6 +37,7 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
       severity,
       raisedMs,
       value: readField(entry, 'value'),
+      hasRaise: textOf(entry, 'change') === 'raised',
       handling: [],
     };
     episodes.set(id, {
@@ -53,9 +56,10 @@ function describeChange(entry: unknown, before: Episode): readonly string[] {
   if (change === 'seen') return [`acknowledged ${person}`];
   if (change === 'escalated') return ['escalated'];
   if (change === 'raised') return textOf(entry, 'muted') === '' ? [] : ['muted'];
-  // An alarm that ends by itself still names the person who has acknowledged it.
-  const isNews = by !== '' && !before.handling.includes(`acknowledged ${person}`);
-  return change === 'cleared' && isNews ? [`handled ${person}`] : [];
+  // An alarm that ends by itself still names the person who has acknowledged it, perhaps before the range.
+  if (change !== 'cleared' || by === '' || before.handling.includes(`acknowledged ${person}`)) return [];
+  const isCertain = before.hasRaise || before.handling.some((one) => one.startsWith('acknowledged'));
+  return [`${isCertain ? 'cleared' : 'handled'} ${person}`];
 }
 
 function textOf(entry: unknown, name: string): string {

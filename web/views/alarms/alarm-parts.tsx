@@ -1,5 +1,7 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { hasFields } from '../../../src/core/value-paths.js';
+import { readingToText } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
 import { Link, Text, Value } from '../../ui/basics.js';
 
@@ -50,5 +52,10 @@ export function Subject({
 /** The value of an alarm. Of a report only the properties are news. */
 export function AlarmValue({ of }: { of: unknown }): VNode {
   const isReport = typeof of === 'object' && of !== null && 'device' in of && 'properties' in of;
-  return <Value of={isReport ? of.properties : of} />;
+  const value = isReport ? of.properties : of;
+  const fields = hasFields(value) ? Object.entries(value) : [];
+  const line = fields
+    .map(([name, one]) => `${name} ${typeof one === 'number' ? readingToText(one) : JSON.stringify(one)}`)
+    .join(', ');
+  return line === '' || line.length > 80 ? <Value of={value} /> : <Text of={line} />;
 }

@@ -72,18 +72,9 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
                 ['Rule', (one) => <RuleLink rule={one.rule} session={session} />],
                 ['Device or key', (one) => <Subject device={one.device} name={one.key} session={session} />],
                 ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
-                [
-                  'Ended',
-                  ({ endedMs }) =>
-                    endedMs === undefined
-                      ? range.to === '' && next === undefined
-                        ? 'not yet'
-                        : 'later'
-                      : timeToText(endedMs),
-                ],
-                ['Lasted', ({ raisedMs, endedMs }) => endedMs && durationToText(endedMs - raisedMs), 'right'],
+                ['Ended', (one) => <End of={one} isKnown={range.to === '' && next === undefined} />],
                 ['Value', ({ value }) => <AlarmValue of={value} />, 'wide'],
-                ['Handling', ({ handling }) => handling.join('; ')],
+                ['Handling', ({ handling }) => handling.join('; '), 'wide'],
                 ['Readings', (one) => one.device && <a href={toChartLink(one.device, one)}>Chart</a>, 'right'],
               ]}
             />
@@ -91,6 +82,17 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
           </>
         )}
       </Show>
+    </>
+  );
+}
+
+/** `isKnown`: the page has all entries until now. */
+function End({ of: { raisedMs, endedMs }, isKnown }: { of: Episode; isKnown: boolean }): VNode {
+  if (endedMs === undefined) return <span>{isKnown ? 'not yet' : 'later'}</span>;
+  return (
+    <>
+      {timeToText(endedMs)}
+      <div class="muted">after {durationToText(endedMs - raisedMs)}</div>
     </>
   );
 }

@@ -86,7 +86,14 @@ export function HistoryCharts({
         )}
       </section>
       {devices.length > 0 && (
-        <div class="stack history-charts" aria-busy={loaded.isStale ? true : undefined}>
+        <div
+          class="stack history-charts"
+          role="group"
+          aria-label="Charts"
+          tabIndex={-1}
+          aria-busy={loaded.isStale ? true : undefined}
+          onKeyDown={(event) => event.target === event.currentTarget && keyboard.onKey(event)}
+        >
           <Show of={loaded}>{(data) => <Charts shown={data} products={products} />}</Show>
         </div>
       )}
@@ -119,7 +126,6 @@ function Choices({
     return describeProperty(products, { device, property }).title;
   };
   const offered = (shown?.known ?? []).map(({ property }) => property).filter((one) => !properties.includes(one));
-  const choose = (names: readonly string[]): void => go({ properties: joinNames(names) });
   return (
     <div class="filter">
       <Select label="Aggregate" value={wish.aggregate} choices={aggregates} take={(aggregate) => go({ aggregate })} />
@@ -138,6 +144,10 @@ function Choices({
       ))}
     </div>
   );
+}
+
+function choose(properties: readonly string[]): void {
+  go({ properties: joinNames(properties) });
 }
 
 function go(query: Readonly<Record<string, string>>): void {

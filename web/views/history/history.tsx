@@ -81,20 +81,36 @@ function DeviceChoice({ devices, mayAdd }: { devices: readonly string[]; mayAdd:
         ))}
       </form>
       <Notice text={found.error} />
-      {isOpen && isFull && <Notice tone="info" text={`A chart has at most ${devicesMax} devices. Remove one first.`} />}
-      {isOpen && !isFull && (
-        <div class="row" role="group" aria-label="Devices to add" aria-busy={found.isStale ? true : undefined}>
-          {offers.map((one) => (
-            <button key={one} class="choice-chip" onClick={() => add(one)}>
-              <span aria-hidden="true">+</span> <Text of={one} max={60} />
-            </button>
-          ))}
-          {offers.length === 0 && !found.isStale && <span class="muted">No further device has such a name.</span>}
-        </div>
-      )}
+      {isOpen &&
+        (isFull ? (
+          <Notice tone="info" text={`A chart has at most ${devicesMax} devices. Remove one first.`} />
+        ) : (
+          <Offers offers={offers} isStale={found.isStale} add={add} />
+        ))}
       {devices.length === 0 && (
         <p class="muted">Choose up to {devicesMax} devices. Each property gets a chart, with a line for each device.</p>
       )}
     </>
+  );
+}
+
+function Offers({
+  offers,
+  isStale,
+  add,
+}: {
+  offers: readonly string[];
+  isStale: boolean;
+  add: (device: string) => void;
+}): VNode {
+  return (
+    <div class="row" role="group" aria-label="Devices to add" aria-busy={isStale ? true : undefined}>
+      {offers.map((one) => (
+        <button key={one} class="choice-chip" onClick={() => add(one)}>
+          <span aria-hidden="true">+</span> <Text of={one} max={60} />
+        </button>
+      ))}
+      {offers.length === 0 && !isStale && <span class="muted">No further device has such a name.</span>}
+    </div>
   );
 }

@@ -26,12 +26,14 @@ export function findSpan({ from, to }: TimeRange, nowMs: number): Span | undefin
   return fromMs < toMs ? { fromMs, toMs } : undefined;
 }
 
+function timeToAddress(ms: number): string {
+  return new Date(Math.max(0, Math.round(ms / 1000) * 1000)).toISOString().replace('.000', '');
+}
+
 /** A fixed range in whole seconds. It is long enough to have several periods. */
 export function spanToRange({ fromMs, toMs }: Span): TimeRange {
   const lackMs = Math.max(0, spanMsMin - (toMs - fromMs)) / 2;
-  const write = (ms: number): string =>
-    new Date(Math.max(0, Math.round(ms / 1000) * 1000)).toISOString().replace('.000', '');
-  return { from: write(fromMs - lackMs), to: write(toMs + lackMs) };
+  return { from: timeToAddress(fromMs - lackMs), to: timeToAddress(toMs + lackMs) };
 }
 
 /** How a range can change. */

@@ -109,15 +109,13 @@ function FileList({ files, rollouts, mayChange, mayStart }: FilesProps & { files
   );
 }
 
-function Upload({
-  files,
-  rollouts,
-  onClose,
-}: {
-  files: readonly FileInfo[];
-  rollouts: readonly RolloutStatus[];
-  onClose: () => void;
-}): VNode {
+interface UploadProps {
+  readonly files: readonly FileInfo[];
+  readonly rollouts: readonly RolloutStatus[];
+  readonly onClose: () => void;
+}
+
+function Upload({ files, rollouts, onClose }: UploadProps): VNode {
   const [file, setFile] = useState<File>();
   const [typed, setTyped] = useState<string>();
   const [progress, onProgress] = useState<UploadProgress>();

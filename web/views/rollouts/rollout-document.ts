@@ -43,12 +43,18 @@ const textFields = [
   'hours',
 ];
 
+function quote(text: string): string {
+  return JSON.stringify(text);
+}
+
+function listOf(items: readonly string[]): string {
+  return items.length === 0 ? '' : `[${items.map(quote).join(', ')}]`;
+}
+
 /** The YAML of a rollout. Each text is in quotes, so `2.10` stays a version. Empty fields keep their defaults. */
 export function formToDocument(form: RolloutForm): { readonly name: string; readonly text: string } {
   const read = (field: string): string => form[field]?.trim() ?? '';
   const name = read('name') || suggestName(form);
-  const quote = (text: string): string => JSON.stringify(text);
-  const listOf = (items: readonly string[]): string => (items.length === 0 ? '' : `[${items.map(quote).join(', ')}]`);
   const labels = readLabels(form['labels']).map(([label, value]) => `${quote(label)}: ${quote(value)}`);
   const values = [
     ['kind', 'rollout'],

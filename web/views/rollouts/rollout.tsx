@@ -128,7 +128,7 @@ function Waves({ status }: { status: RolloutStatus }): VNode {
     <Card title="Waves" note={`Wave ${wave} of ${waves}. The next one begins when all orders of a wave have ended.`}>
       <Table
         name="Waves"
-        rows={(byWave ?? []).map((one, index) => ({ ...one, number: index + 1 }))}
+        rows={(byWave ?? []).map(({ size, ordered }, index) => ({ size, ordered, number: index + 1 }))}
         empty="The leading node has an earlier release, which does not count the orders of each wave."
         columns={[
           ['Wave', ({ number }) => number],

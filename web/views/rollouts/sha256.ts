@@ -21,7 +21,10 @@ export class Sha256 {
     all.set(this.#rest);
     all.set(bytes, this.#rest.length);
     const [view, end] = [new DataView(all.buffer), all.length - (all.length % 64)];
-    for (let start = 0; start < end; start += 64) this.#mix(view, start);
+    for (let start = 0; start < end; start += 64) {
+      this.#spread(view, start);
+      this.#mix();
+    }
     this.#rest = all.slice(end);
   }
 
@@ -34,9 +37,8 @@ export class Sha256 {
     return Array.from(this.#state, (word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
   }
 
-  #mix(view: DataView, start: number): void {
+  #spread(view: DataView, start: number): void {
     const words = this.#words;
-    const state = this.#state;
     for (let at = 0; at < 16; at += 1) words[at] = view.getInt32(start + 4 * at);
     for (let at = 16; at < 64; at += 1) {
       const far = words[at - 15] ?? 0;
@@ -45,6 +47,11 @@ export class Sha256 {
         (rotate(far, 7) ^ rotate(far, 18) ^ (far >>> 3)) + (rotate(near, 17) ^ rotate(near, 19) ^ (near >>> 10));
       words[at] = (words[at - 16] ?? 0) + (words[at - 7] ?? 0) + spread;
     }
+  }
+
+  #mix(): void {
+    const words = this.#words;
+    const state = this.#state;
     // The names are those of the standard, FIPS 180-4.
     let [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0, g = 0, h = 0] = state;
     for (let at = 0; at < 64; at += 1) {

@@ -26,8 +26,9 @@ export function StartRollout({ session: { view, modules } }: { session: SessionI
   const review = (form: RolloutForm): void =>
     start(async () => {
       const file = files.data?.find(({ name }) => name === form['file']?.trim());
-      if (files.data !== undefined && file === undefined)
+      if (files.data !== undefined && file === undefined) {
         throw new Error(`There is no file ${form['file']}. Upload it first.`);
+      }
       setPlan(await makePlan({ ...form, sha256: file?.sha256 ?? '' }, hasDevices));
     });
   return (
