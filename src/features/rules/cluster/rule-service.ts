@@ -146,7 +146,7 @@ async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<
   return { nodes: answers.flatMap(({ nodes }) => nodes), missing };
 }
 
-function addRows<Row extends RuleRow>(sum: Row, { nodes, pausedOn, counters: more, lastError }: Row): Row {
+function addRows<Row extends ServedRow>(sum: Row, { nodes, pausedOn, counters: more, lastError, hasAlarm }: Row): Row {
   const counters = { ...sum.counters };
   for (const [name, count] of Object.entries(more)) counters[name] = (counters[name] ?? 0) + count;
   const isNewer = lastError !== undefined && lastError.timeMs >= (sum.lastError?.timeMs ?? 0);
@@ -156,6 +156,8 @@ function addRows<Row extends RuleRow>(sum: Row, { nodes, pausedOn, counters: mor
     pausedOn: [...sum.pausedOn, ...pausedOn],
     counters,
     ...(isNewer ? { lastError } : {}),
+    // A node of an earlier release does not say it, and may be the first to answer.
+    ...(hasAlarm === true ? { hasAlarm } : {}),
   };
 }
 

@@ -40,6 +40,15 @@ describe('the service for rules', () => {
     assert.match(second?.hint ?? '', /nobody subscribes/);
   });
 
+  it('does not say so either if the first node does not tell that the rule has an alarm', async () => {
+    const plain = 'name: alarm\nfrom: /in/{id}\nto: /out';
+    await cluster.settle(runRuleText(cluster.node('a'), plain));
+    await cluster.settle(runRuleText(cluster.node('c'), `${plain}\nalarm: { raise: value.t > 30 }`));
+    await publish(1, { t: 40 });
+    const [row] = (await cluster.settle(rules.list({}))).rules;
+    assert.deepEqual([row?.counters['unheard'], row?.hint], [1, undefined]);
+  });
+
   it('lists pages with the sums of all nodes, the last failure and hints', async () => {
     await publish(20, { t: 1 });
     await publish(1, { x: 1 });
