@@ -9,7 +9,7 @@ import { defineCommand, defineGroup, type GuestWork, type Work } from '../../hos
 import { aboveZero, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import { contractOf, defineWire, idempotent, type WireInput } from '../../host/operations/wire.js';
 import type { ResourceDifference } from '../../state/resources/api.js';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
 import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.js';
@@ -34,8 +34,8 @@ const rules = {
 const list = defineWire(rules, 'list', call<Ask<{ after?: string; limit?: number }>, RulePage>(idempotent));
 const info = defineWire(rules, 'info', call<Ask<{ name: string; key?: string }>, RuleInfo>(idempotent));
 const pause = defineWire(rules, 'pause', call<Ask<{ name: string; paused: boolean }>, Paused>(idempotent));
-/** At most 200 entries a second from each node. */
-const tap = defineWire(rules, 'tap', stream<Ask<{ name: string }>, RuleActivity>());
+/** At most 200 entries a second from each node. A node of an earlier release ignores `summary`, so its entries have no `count`. */
+const tap = defineWire(rules, 'tap', stream<Ask<{ name: string; summary?: boolean }>, RuleActivity>());
 
 const alarms = {
   name: 'scalebus.alarms',
@@ -135,7 +135,10 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'give what a rule does with each event',
-    input: fields({ name: rule }),
+    input: fields({
+      name: rule,
+      summary: optional('each second one entry for each step and outcome, with their `count`', boolean()),
+    }),
     wire: tap,
     tenants: { input: toClusterRule, output: unchanged },
     http: 'GET /api/rules/live',
@@ -304,7 +307,7 @@ async function diffRules(
   return changes;
 }
 
-function followRule(input: { readonly name: string }, { node, caller }: OperationRequest): Live<RuleActivity> {
+function followRule(input: WireInput<typeof tap>, { node, caller }: OperationRequest): Live<RuleActivity> {
   caller.require('manage', 'rules');
   requireService(node.rpc, rules);
   return new Live(async (send, cancel) => {

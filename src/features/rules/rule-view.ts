@@ -48,8 +48,8 @@ export interface TrialDevice {
   readonly latest?: Readonly<Record<string, unknown>>;
 }
 
-/** One thing that happened in a rule, as a trial and a tap show it. */
-export type RuleActivity = { readonly atMs: number; readonly node?: string } & (
+/** One thing that happened in a rule, as a trial and a tap show it. In a summary it is the first of `count` with the same step and outcome. */
+export type RuleActivity = { readonly atMs: number; readonly node?: string; readonly count?: number } & (
   | {
       readonly kind: 'event';
       /** Empty for `unmatched`: the topic is in the `from` of no rule. */

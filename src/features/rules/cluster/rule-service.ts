@@ -54,7 +54,10 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         rules.pause(name, paused);
         return { nodes: [node.name], missing: [] };
       },
-      tap: ({ name, here = false }) => withOverflow(here ? rules.tap(name) : tapAll(node, name), 'drop-oldest', 4096),
+      tap: ({ name, summary = false, here = false }) => {
+        checkFlag('summary', summary);
+        return withOverflow(here ? rules.tap(name, summary) : tapAll(node, name, summary), 'drop-oldest', 4096);
+      },
       check: ({ text }) =>
         withHeap(pool, (heap) =>
           withSources(node, { text, heap }, (sources) =>
@@ -170,13 +173,13 @@ function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm'> {
 }
 
 /** Goes on while one of the nodes that ran the rule at the beginning still runs it. */
-function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
+function tapAll(self: HostNode, name: string, summary: boolean): Observable<RuleActivity> {
   return new Observable((subscriber) => {
     const abort = new AbortController();
     const read = async ({ node }: { readonly node: string }): Promise<void> => {
       for await (const entry of self.rpc
         .client(ruleContract)
-        .tap({ name, here: true }, { node, signal: abort.signal })) {
+        .tap({ name, summary, here: true }, { node, signal: abort.signal })) {
         subscriber.next(entry);
       }
     };

@@ -6,7 +6,6 @@ import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
 import { toJson } from '../../../core/plain-json.js';
-import { WindowLimit } from '../../../core/time/rate-limit.js';
 import { describeFlow } from '../check/describe-flow.js';
 import type { RuleExtensions } from '../api.js';
 import type { RuleLanguage } from '../rule-compiler.js';
@@ -24,6 +23,7 @@ import type { RuleInfo, RuleRow, ServedRow } from './rule-answers.js';
 import { hideSecrets } from '../../../state/resources/api/hide-secrets.js';
 import { ruleFields } from '../options.js';
 import { keepFirstParts, valueToText } from './value-text.js';
+import { createExcerpt, createSummary } from './tap-limits.js';
 import { watchRule } from './watch-rule.js';
 
 interface Served {
@@ -31,8 +31,6 @@ interface Served {
   readonly host: RuleHost;
   readonly ended: Listeners<undefined>;
 }
-
-const tapPerSecondMax = 200;
 
 /** The rules of one node, as its service shows them. */
 export class ServedRules {
@@ -116,22 +114,18 @@ export class ServedRules {
   }
 
   /** Completes when the rule stops here. */
-  tap(name: string): Observable<RuleActivity> {
+  tap(name: string, isSummary: boolean): Observable<RuleActivity> {
     const { runner, ended } = this.#find(name);
     const {
       name: node,
       parts: { clock },
     } = this.#node;
     return new Observable((subscriber) => {
-      const budget = new WindowLimit(tapPerSecondMax, 1000);
-      let count = 0;
+      const send = (activity: RuleActivity): void => subscriber.next({ ...activity, node });
+      const { offer, stop } = (isSummary ? createSummary : createExcerpt)({ clock, send, shorten: shortenActivity });
+      subscriber.add(stop);
       subscriber.add(ended.add(() => subscriber.complete()));
-      return watchRule({ runner, clock, services: actionServicesOf(this.#node) }, name, (create) => {
-        if (!budget.take(clock.now())) return void (count += 1);
-        if (count > 0) subscriber.next({ kind: 'omitted', atMs: clock.wallMs(), node, count });
-        count = 0;
-        return subscriber.next({ ...shortenActivity(create()), node });
-      });
+      return watchRule({ runner, clock, services: actionServicesOf(this.#node) }, name, offer);
     });
   }
 

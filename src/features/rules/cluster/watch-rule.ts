@@ -12,12 +12,11 @@ export interface RuleSources {
   readonly services: { watchSteps(watcher: (report: StepReport) => void): Unlisten };
 }
 
-/** Reports the events and steps of one rule. `offer` gets a function, so that what it omits costs little. */
-export function watchRule(
-  { runner, clock, services }: RuleSources,
-  rule: string,
-  offer: (create: () => RuleActivity) => void,
-): Unlisten {
+/** Takes an entry as a function, so that what it omits costs little. `step` is empty for an event. */
+export type OfferActivity = (create: () => RuleActivity, step: string, outcome: string) => void;
+
+/** Reports the events and steps of one rule. */
+export function watchRule({ runner, clock, services }: RuleSources, rule: string, offer: OfferActivity): Unlisten {
   let hasStepFailed = false;
   const explain = ({ outcome, message, error }: RuleTrace): { why?: string } => {
     if (outcome !== 'filtered') return error === undefined ? {} : { why: error };
@@ -32,21 +31,25 @@ export function watchRule(
     // The runner reports the failure of a step again.
     if (hasStepFailed) hasStepFailed = false;
     else {
-      offer(() => ({
-        kind: 'event',
-        atMs: clock.wallMs(),
-        rule,
+      offer(
+        () => ({
+          kind: 'event',
+          atMs: clock.wallMs(),
+          rule,
+          outcome,
+          topic: message.topic,
+          value: message.value,
+          ...explain(trace),
+        }),
+        '',
         outcome,
-        topic: message.topic,
-        value: message.value,
-        ...explain(trace),
-      }));
+      );
     }
   });
   const endSteps = services.watchSteps((report) => {
     if (report.rule !== rule) return;
     hasStepFailed = report.outcome === 'failed';
-    offer(() => ({ kind: 'step', atMs: clock.wallMs(), ...report }));
+    offer(() => ({ kind: 'step', atMs: clock.wallMs(), ...report }), report.step, report.outcome);
   });
   return () => {
     endEvents();

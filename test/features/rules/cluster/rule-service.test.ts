@@ -49,6 +49,26 @@ describe('the service for rules', () => {
     assert.deepEqual([row?.counters['unheard'], row?.hint], [1, undefined]);
   });
 
+  it('sums up a tap with exact counts, so that a flood does not hide a rare step', async () => {
+    const counts: Record<string, number> = {};
+    let entries = 0;
+    const reading = (async (): Promise<void> => {
+      for await (const entry of rules.tap({ name: 'hot', summary: true })) {
+        const name = entry.kind === 'step' ? entry.step : entry.kind === 'event' ? entry.outcome : entry.kind;
+        counts[name] = (counts[name] ?? 0) + (entry.count ?? 0);
+        entries += 1;
+        if (counts['filtered'] === 1000 && counts['steps.1.parallel.1'] === 3) return;
+      }
+    })();
+    await publish(1000, { t: 29 });
+    for (const id of [1, 2, 3]) cluster.node('c').bus.publish(`/in/${id}`, { t: 31 });
+    await cluster.settle(reading);
+    assert.deepEqual(counts, { filtered: 1000, out: 3, 'steps.1.parallel.1': 3 });
+    assert.ok(entries <= 6, `${entries} entries`);
+    await cluster.pass(500);
+    assert.equal(actionServicesOf(cluster.node('a')).onStep, undefined);
+  });
+
   it('lists pages with the sums of all nodes, the last failure and hints', async () => {
     await publish(20, { t: 1 });
     await publish(1, { x: 1 });

@@ -1,0 +1,65 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { WindowLimit } from '../../../core/time/rate-limit.js';
+import type { RuleActivity } from '../rule-view.js';
+import type { OfferActivity } from './watch-rule.js';
+
+/** Decides which entries a tap sends. */
+export interface TapLimit {
+  readonly offer: OfferActivity;
+  readonly stop: () => void;
+}
+
+interface TapParts {
+  readonly clock: Clock;
+  readonly shorten: (activity: RuleActivity) => RuleActivity;
+  readonly send: (activity: RuleActivity) => void;
+}
+
+const entriesMax = 200;
+const periodMs = 1000;
+
+/** Sends the first 200 entries of each second, and the number of the others. */
+export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
+  const budget = new WindowLimit(entriesMax, periodMs);
+  let count = 0;
+  return {
+    offer: (create) => {
+      if (!budget.take(clock.now())) return void (count += 1);
+      if (count > 0) send({ kind: 'omitted', atMs: clock.wallMs(), count });
+      count = 0;
+      return send(shorten(create()));
+    },
+    stop: () => undefined,
+  };
+}
+
+/** Sends once a second the first entry of each step and outcome, with their count. What has no room among 200 entries is `omitted`. */
+export function createSummary({ clock, shorten, send }: TapParts): TapLimit {
+  const steps = new Map<string, Map<string, { readonly first: RuleActivity; count: number }>>();
+  let [size, omitted] = [0, 0];
+  let cancelTimer: (() => void) | undefined;
+  const flush = (): void => {
+    const entries: RuleActivity[] = [];
+    for (const outcomes of steps.values()) {
+      for (const { first, count } of outcomes.values()) entries.push({ ...first, count });
+    }
+    if (omitted > 0) entries.push({ kind: 'omitted', atMs: clock.wallMs(), count: omitted });
+    steps.clear();
+    [size, omitted, cancelTimer] = [0, 0, undefined];
+    for (const entry of entries) send(entry);
+  };
+  return {
+    offer: (create, step, outcome) => {
+      const outcomes = steps.get(step);
+      const known = outcomes?.get(outcome);
+      if (known !== undefined) known.count += 1;
+      else if (size >= entriesMax) omitted += 1;
+      else {
+        steps.set(step, (outcomes ?? new Map()).set(outcome, { first: shorten(create()), count: 1 }));
+        size += 1;
+        cancelTimer ??= clock.setTimer(after(clock.now(), periodMs), flush);
+      }
+    },
+    stop: () => cancelTimer?.(),
+  };
+}
