@@ -56,6 +56,16 @@ export function moveInYaml(text: string, listPath: Path, from: number, to: numbe
   });
 }
 
+/** The path of the innermost entry at a line and column, which begin at 1. Throws if the text has a mistake. */
+export function pathInYaml(text: string, line: number, column: number): Path {
+  const offset = text.split('\n', line - 1).reduce((sum, one) => sum + one.length + 1, column - 1);
+  const find = (node: ParsedNode | null): Path => {
+    const entry = entriesOf(text, node).findLast(({ start }) => start <= offset);
+    return entry === undefined ? [] : [entry.name, ...find(entry.node)];
+  };
+  return find(parse(text).contents);
+}
+
 interface Span {
   readonly start: number;
   readonly end: number;

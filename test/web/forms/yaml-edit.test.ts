@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { moveInYaml, type Path, readYaml, setInYaml, valueAt } from '../../../web/forms/yaml-edit.js';
 
 const sample = `# c1
