@@ -70,7 +70,7 @@ describe('the page of the console in Chromium', function inChromium() {
     await editor.fill(text.replace('> 90', '>'));
     await tab.see(/^Line \d+: expected/);
     await editor.fill(text.replace('> 90', '> 42'));
-    await page.getByRole('list', { name: 'Flow' }).getByText('> 42').waitFor();
+    await page.getByRole('list', { name: 'Stages' }).getByText('is above 42').waitFor();
     await tab.button('Load from a stream').click();
     await page.getByLabel('Stream', { exact: true }).selectOption('reports');
     await tab.button('Load from a stream', page.getByRole('dialog')).click();

@@ -1,12 +1,11 @@
 import type { VNode } from 'preact';
-import type { FlowBox, RuleFlow } from '../../src/features/rules/rule-view.js';
-import { Code, Text } from '../ui/basics.js';
-import { goToLine } from '../ui/editor.js';
+import type { FlowBox, RuleFlow } from '../../../src/features/rules/rule-view.js';
+import { Code, Text } from '../../ui/basics.js';
 
 /** A rule as boxes and arrows. They are nested lists, so a screen reader follows the same way. */
 export function Flow({ flow: { stages, actions, onFailure } }: { flow: RuleFlow }): VNode {
   return (
-    <div class="flow">
+    <div class="flow" tabIndex={0} role="group" aria-label="Drawing of the rule">
       <ol aria-label="Flow">
         {stages.map((box) => (
           <Box key={box.id} box={box} tone={box.kind === 'from' ? 'info' : 'warn'} />
@@ -31,7 +30,7 @@ function Box({ box, tone }: { box: FlowBox; tone: string }): VNode {
   const isParallel = box.kind === 'parallel';
   return (
     <li>
-      <button class={tone} onClick={() => goToLine(box.line)}>
+      <div class={`box ${tone}`}>
         <b>
           <Text of={box.name === undefined ? box.kind : `${box.kind}: ${box.name}`} />
         </b>
@@ -44,7 +43,7 @@ function Box({ box, tone }: { box: FlowBox; tone: string }): VNode {
               </small>
             ),
         )}
-      </button>
+      </div>
       {box.steps !== undefined && (
         <div class="branch">
           <Boxes boxes={box.steps} isParallel={isParallel} />

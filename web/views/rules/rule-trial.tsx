@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { SessionInfo } from '../../src/console/access/session-answers.js';
-import type { RuleActivity } from '../../src/features/rules/rule-view.js';
-import type { TrialResult } from '../../src/features/rules/cluster/rule-answers.js';
-import { address } from '../data/addresses.js';
-import { get, post, useApi } from '../data/api.js';
-import { readValue, sumOf, timeToText } from '../data/format.js';
-import { eventsToLines, useLiveEvents } from '../data/live-events.js';
-import { Badge, Card, Code, Notice, Value } from '../ui/basics.js';
-import { Action, onSubmit, useWork, type FormValues } from '../ui/forms.js';
-import { Table } from '../ui/table.js';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
+import type { TrialResult } from '../../../src/features/rules/cluster/rule-answers.js';
+import { address } from '../../data/addresses.js';
+import { get, post, useApi } from '../../data/api.js';
+import { readValue, sumOf, timeToText } from '../../data/format.js';
+import { eventsToLines, useLiveEvents } from '../../data/live-events.js';
+import { Badge, Card, Code, Notice, Value } from '../../ui/basics.js';
+import { Action, onSubmit, useWork, type FormValues } from '../../ui/forms.js';
+import { Table } from '../../ui/table.js';
 
 const shownMax = 300;
 

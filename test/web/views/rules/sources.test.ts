@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { topicSegment } from '../../../../src/core/topic.js';
+import { alarmSeverities } from '../../../../src/features/rules/api/rule-state.js';
+import {
+  conditionToWords,
+  findDeviceSource,
+  findOffers,
+  severities,
+  sourceToPattern,
+  usualKeyOf,
+} from '../../../../web/views/rules/sources.js';
+import { Spot } from '../../../../web/views/rules/spot.js';
+
+const number = { type: 'number' } as const;
+const boiler = {
+  name: 'boiler',
+  properties: { t: { ...number, title: 'Heat', unit: '°C' }, 'a b': { type: 'object', fields: { x: number } } },
+  events: { leak: { data: { type: 'object', fields: { liters: number } } } },
+} as const;
+const offersOf = (rule: object, phase: 'event' | 'action') =>
+  findOffers(new Spot(rule, () => undefined), [boiler], phase);
+
+describe('the sources of the composer', () => {
+  it('write and read the patterns of devices, with names as the bus escapes them', () => {
+    const source = { kind: 'message/event', product: 'a/b, 5%', event: '' };
+    assert.equal(sourceToPattern(source), `/device/${topicSegment(source.product)}/{device}/message/event/{event}`);
+    assert.deepEqual(findDeviceSource(sourceToPattern(source)), source);
+    for (const from of ['/device/a/b1/online', '/device/a,b/{device}/online', ['/a']]) {
+      assert.equal(findDeviceSource(from), undefined);
+    }
+  });
+
+  it('keep the devices of different products apart', () => {
+    assert.equal(usualKeyOf('/device/{product}/{device}/message/event/{event}'), 'product + "/" + device');
+    assert.equal(usualKeyOf(['/a/{id}/{x}', '/b/{id}']), 'id');
+  });
+
+  it('offer what each phase knows', () => {
+    const rule = { from: '/device/boiler/{device}/message/property/report', window: '1m', alarm: {} };
+    const names = (offers: ReturnType<typeof findOffers>): string[] => offers.list.map(({ expression }) => expression);
+    assert.deepEqual(names(offersOf(rule, 'event')), ['value.properties.t', 'value.properties["a b"].x', 'device']);
+    assert.match(names(offersOf(rule, 'action')).join(), /^count,.*alarm\.change/);
+    assert.deepEqual(names(offersOf({ from: '/device/boiler/*/message/event/leak' }, 'event')), ['value.data.liters']);
+    assert.equal(conditionToWords('value.properties.t > 3', offersOf(rule, 'event')), 'Heat is above 3 °C');
+    assert.deepEqual(severities, alarmSeverities);
+  });
+});

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { pathInYaml, readYaml } from '../../../../web/forms/yaml-edit.js';
+import { Spot } from '../../../../web/views/rules/spot.js';
+
+function changed(text: string, change: (rule: Spot) => void): string {
+  const read = readYaml(text);
+  assert.ok('value' in read);
+  let result = text;
+  change(new Spot(read.value, (edit) => void (result = edit(result))));
+  return result;
+}
+
+describe('a place in a rule', () => {
+  it('keeps the spelling of the author, and puts a new field where it works', () => {
+    const text = changed('from: /a\neveryMs: 5\nto: /b\n', (rule) => {
+      rule.field('every').set('1s');
+      rule.field('where').set('x');
+    });
+    assert.equal(text, 'from: /a\nwhere: x\neveryMs: 1s\nto: /b\n');
+  });
+
+  it('makes a list of a single step, and removes a list with its last step', () => {
+    assert.equal(
+      changed('steps: { to: /a }\n', (rule) => rule.field('steps').append({ to: '/b' })),
+      'steps:\n  - to: /a\n  - to: /b\n',
+    );
+    assert.equal(
+      changed('a: 1\nsteps: [{ to: /a }]\n', (rule) => rule.field('steps').removeItem(0)),
+      'a: 1\n',
+    );
+  });
+
+  it('renames an entry in its place', () => {
+    assert.equal(
+      changed('m:\n  a: 1\n  b: 2\n', (rule) => rule.field('m').rename('a', 'z')),
+      'm:\n  z: 1\n  b: 2\n',
+    );
+  });
+
+  it('is found by the line and column of a mistake', () => {
+    assert.deepEqual(pathInYaml('a: 1\nsteps:\n  - to: /a\n  - { if: x, to: /b }\n', 4, 11), ['steps', 1, 'if']);
+  });
+});

@@ -1,0 +1,252 @@
+import type { VNode } from 'preact';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { useComposing } from './composing.js';
+import { ConditionField } from './condition-field.js';
+import {
+  type Choice,
+  ChoiceField,
+  Entries,
+  ExpressionField,
+  Input,
+  OtherFields,
+  Select,
+  TextField,
+  TextsField,
+  toChoices,
+  ValueField,
+} from './inputs.js';
+import type { Spot } from './spot.js';
+import { ValuesField } from './stage-forms.js';
+
+/** `of` is the field that names the action, such as `http`. */
+export interface ActionProps {
+  readonly of: Spot;
+}
+
+/** `to`. */
+export function PublishForm({ of }: ActionProps): VNode {
+  return <TextField label="Topic" of={of} hint="/hot/{device}" isKept isCode isWide />;
+}
+
+/** `delay`. */
+export function DelayForm({ of }: ActionProps): VNode {
+  return <TextField label="Time" of={of} hint="5s" isKept />;
+}
+
+/** `where` among steps. */
+export function FilterForm({ of }: ActionProps): VNode {
+  return <ConditionField label="Go on only if" of={of} phase="action" />;
+}
+
+/** `command`, with the commands and inputs of the model. */
+export function CommandForm({ of }: ActionProps): VNode {
+  const { products } = useComposing();
+  const [product, name, input] = [of.field('product'), of.field('name'), of.field('input')];
+  const commands = commandsOf(products.find((one) => one.name === product.text));
+  const model = commands.find((one) => one.name === name.text)?.input;
+  const fields = input.isMap || !input.isGiven ? model?.fields : undefined;
+  const choose = (one: string): void => {
+    name.set(one);
+    input.set(undefined);
+  };
+  return (
+    <>
+      <TextField label="Product" of={product} suggestions={products.map((one) => one.name)} isKept />
+      <TextField label="Device" of={of.field('device')} hint="{device}" isKept isCode />
+      {commands.length === 0 ? (
+        <TextField label="Command" of={name} isKept />
+      ) : (
+        <Select
+          label="Command"
+          value={name.text}
+          choices={commands.map((one): Choice => [one.name, one.title])}
+          onInput={choose}
+        />
+      )}
+      {Object.entries(fields ?? {}).map(([field, one]) => (
+        <ValueField key={`${name.text} ${field}`} label={one.title ?? field} of={input.entry(field)} model={one} />
+      ))}
+      {fields !== undefined && <OtherFields of={input} known={Object.keys(fields)} />}
+      {fields === undefined &&
+        (model === undefined || model.type === 'object' || input.isMap ? (
+          <ValuesField label="Input" of={input} />
+        ) : (
+          <ValueField label="Input" of={input} model={model} />
+        ))}
+      <ChoiceField
+        label="If the device is offline"
+        of={of.field('ifOffline')}
+        choices={Object.entries({ fail: 'Fail', keep: 'Keep the command' })}
+      />
+      {(of.field('ifOffline').text === 'keep' || of.field('keep').isGiven) && (
+        <TextField label="Keep it for" of={of.field('keep')} />
+      )}
+      <ChoiceField
+        label="Wait"
+        of={of.field('wait')}
+        choices={Object.entries({ replied: 'For the answer', sent: 'Until it is sent' })}
+      />
+      <Timeout of={of} />
+      <TextField label="Topic for the answer" of={of.field('answerTo')} isCode />
+      <OtherFields
+        of={of}
+        known={['product', 'device', 'name', 'input', 'ifOffline', 'keep', 'wait', 'timeout', 'answerTo']}
+      />
+    </>
+  );
+}
+
+function commandsOf(
+  product: ProductModel | undefined,
+): { name: string; title: string; input?: ValueModel | undefined }[] {
+  const own = Object.entries(product?.commands ?? {}).map(([name, { title = name, input }]) => ({
+    name,
+    title,
+    input,
+  }));
+  const writable = Object.entries(product?.properties ?? {}).filter(([, { write }]) => write === true);
+  if (writable.length === 0 || own.some(({ name }) => name === 'write')) return own;
+  return [
+    ...own,
+    { name: 'write', title: 'Set properties', input: { type: 'object', fields: Object.fromEntries(writable) } },
+  ];
+}
+
+/** `notify`. */
+export function NotifyForm({ of }: ActionProps): VNode {
+  const { offers } = useComposing();
+  const [mail, webhook, text] = [of.field('mail'), of.field('webhook'), of.field('text')];
+  const choose = (way: string): void => {
+    mail.set(way === 'mail' ? { server: '', from: '', to: '' } : undefined);
+    webhook.set(way === 'mail' ? undefined : '');
+    for (const name of way === 'mail' ? ['body', 'headers'] : ['subject']) of.field(name).set(undefined);
+  };
+  const hasWebhook = webhook.isGiven || !mail.isGiven;
+  return (
+    <>
+      <Select
+        label="Send by"
+        value={mail.isGiven ? 'mail' : 'webhook'}
+        choices={Object.entries({ webhook: 'Webhook', mail: 'Mail' })}
+        onInput={choose}
+      />
+      <TextField label="At most once in" of={of.field('every')} hint="No limit" />
+      {hasWebhook && (
+        <TextField
+          label="URL"
+          of={webhook}
+          hint="https://chat.example.com/hook or ${RULE_CHAT_URL}"
+          isKept
+          isCode
+          isWide
+        />
+      )}
+      {mail.isGiven && (
+        <>
+          <TextField label="Server" of={mail.field('server')} hint="smtp://mail.example.com:587" isKept isCode isWide />
+          <TextField label="User" of={mail.field('user')} />
+          <TextField label="Password" of={mail.field('password')} hint="${RULE_MAIL_PASSWORD}" isCode />
+          <TextField label="Sender" of={mail.field('from')} isKept />
+          <TextsField label="Receiver" of={mail.field('to')} hint="ann@example.com" />
+          <TextField label="Subject" of={of.field('subject')} hint="The message" isWide />
+          <OtherFields of={mail} known={['server', 'user', 'password', 'from', 'to']} />
+        </>
+      )}
+      <div class="line">
+        <TextField label="Message" of={text} isKept isWide />
+        <Select
+          label="Insert a field"
+          value=""
+          choices={offers.action.list.map(({ expression, label }) => [expression, label])}
+          onInput={(expression) => text.set(`${text.text} {${expression}}`.trimStart())}
+        />
+      </div>
+      {hasWebhook && <Headers of={of} />}
+      <OtherFields
+        of={of}
+        known={['mail', 'webhook', 'text', 'every', mail.isGiven ? 'subject' : '', hasWebhook ? 'headers' : '']}
+      />
+    </>
+  );
+}
+
+/** `http`. */
+export function HttpForm({ of }: ActionProps): VNode {
+  return (
+    <>
+      <TextField label="URL" of={of.field('url')} hint="https://erp.example.com/meters/{device}" isKept isCode isWide />
+      <ChoiceField
+        label="Method"
+        of={of.field('method')}
+        choices={toChoices(['POST', 'GET', 'PUT', 'PATCH', 'DELETE'])}
+      />
+      <Timeout of={of} />
+      <Headers of={of} />
+      <ValuesField label="Body, if it is not the output of the rule" of={of.field('body')} />
+      <OtherFields of={of} known={['url', 'method', 'timeout', 'headers', 'body']} />
+    </>
+  );
+}
+
+/** `call`. */
+export function CallForm({ of }: ActionProps): VNode {
+  return (
+    <>
+      <TextField label="Service" of={of.field('service')} isKept />
+      <TextField label="Method" of={of.field('method')} isKept />
+      <Timeout of={of} />
+      <ValuesField label="Input, if it is not the output of the rule" of={of.field('input')} />
+      <OtherFields of={of} known={['service', 'method', 'timeout', 'input']} />
+    </>
+  );
+}
+
+/** `set`. */
+export function SetForm({ of }: ActionProps): VNode {
+  return (
+    <>
+      <TextField label="Shared map" of={of.field('map')} isKept />
+      <ExpressionField label="Key" of={of.field('key')} phase="action" isKept />
+      <TextField label="Keep it for" of={of.field('ttl')} hint="For ever" />
+      <ValuesField label="Value, if it is not the output of the rule" of={of.field('value')} />
+      <OtherFields of={of} known={['map', 'key', 'ttl', 'value']} />
+    </>
+  );
+}
+
+/** `stream` and `bridge`. A name alone becomes a map when it gets a topic. */
+export function QueueForm({ of }: ActionProps): VNode {
+  const { streams, bridges } = useComposing();
+  const isStream = /^stream$/i.test(String(of.path.at(-1)));
+  const topic = of.field('topic');
+  return (
+    <>
+      <TextField
+        label={isStream ? 'Stream' : 'Bridge'}
+        of={of.isMap ? of.field('name') : of}
+        suggestions={isStream ? streams : bridges}
+        isKept
+      />
+      <Input
+        label="Topic there"
+        hint="That of the event"
+        value={topic.text}
+        isCode
+        onInput={(typed) => (of.isMap ? topic.set(typed || undefined) : of.set({ name: of.value, topic: typed }))}
+      />
+      <OtherFields of={of} known={['name', 'topic']} />
+    </>
+  );
+}
+
+function Timeout({ of }: ActionProps): VNode {
+  return <TextField label="Timeout" of={of.field('timeout')} hint="10s" />;
+}
+
+function Headers({ of }: ActionProps): VNode {
+  return (
+    <Entries label="Headers" noun="header" of={of.field('headers')} added={['authorization', '']}>
+      {(entry) => <TextField label="Text" of={entry} hint="Bearer ${RULE_TOKEN}" isKept isCode />}
+    </Entries>
+  );
+}

@@ -1,0 +1,112 @@
+import type { VNode } from 'preact';
+import {
+  type ActionProps,
+  CallForm,
+  CommandForm,
+  DelayForm,
+  FilterForm,
+  HttpForm,
+  NotifyForm,
+  PublishForm,
+  QueueForm,
+  SetForm,
+} from './action-forms.js';
+import type { Composing } from './composing.js';
+import { firstCondition } from './condition-field.js';
+import { capturesOf, conditionToWords, findDeviceSource, usualKeyOf } from './sources.js';
+import type { Spot } from './spot.js';
+
+/** What the composer knows of an action. */
+export interface ActionKind {
+  /** Its field. */
+  readonly name: string;
+  readonly title: string;
+  /** Its value is a list of steps, which have their own cards. */
+  readonly isGroup?: true;
+  readonly Form?: (props: ActionProps) => VNode;
+  /** The value of a new one. */
+  readonly create: (composing: Composing) => unknown;
+  readonly describe?: (of: Spot, composing: Composing) => string;
+}
+
+const texts =
+  (...names: string[]) =>
+  (of: Spot): string =>
+    names
+      .map((name) => of.field(name).text)
+      .filter(Boolean)
+      .join(' · ');
+
+const hasDevice = (rule: Spot): boolean => capturesOf(rule.field('from').value).includes('device');
+
+/** The actions that can also stand at the top of a rule, where they run side by side. */
+export const topKinds: readonly ActionKind[] = [
+  {
+    name: 'notify',
+    title: 'Notify people',
+    Form: NotifyForm,
+    create: ({ rule }) => ({
+      webhook: '',
+      text: rule.field('alarm').isGiven ? 'The alarm {alarm.rule} of {alarm.key} is {alarm.change}.' : '',
+    }),
+    describe: texts('text'),
+  },
+  {
+    name: 'command',
+    title: 'Send a command',
+    Form: CommandForm,
+    create: ({ rule }) => {
+      const source = findDeviceSource(rule.field('from').value);
+      return {
+        product: source ? source.product || '{product}' : '',
+        device: hasDevice(rule) ? '{device}' : '',
+        name: '',
+      };
+    },
+    describe: texts('name', 'product', 'device', 'input'),
+  },
+  {
+    name: 'to',
+    title: 'Publish',
+    Form: PublishForm,
+    create: ({ rule }) => `/${rule.field('name').text || 'output'}${hasDevice(rule) ? '/{device}' : ''}`,
+  },
+  {
+    name: 'http',
+    title: 'Send an HTTP request',
+    Form: HttpForm,
+    create: () => ({ url: '' }),
+    describe: texts('method', 'url'),
+  },
+  { name: 'bridge', title: 'Send to a bridge', Form: QueueForm, create: ({ bridges }) => bridges[0] ?? '' },
+  { name: 'stream', title: 'Append to a stream', Form: QueueForm, create: ({ streams }) => streams[0] ?? '' },
+  {
+    name: 'call',
+    title: 'Call a service',
+    Form: CallForm,
+    create: () => ({ service: '', method: '' }),
+    describe: texts('service', 'method'),
+  },
+  {
+    name: 'set',
+    title: 'Write to a shared map',
+    Form: SetForm,
+    create: ({ rule }) => ({ map: '', key: usualKeyOf(rule.field('from').value) ?? 'topic' }),
+    describe: texts('map', 'key'),
+  },
+];
+
+/** All that a list of steps can hold. */
+export const actionKinds: readonly ActionKind[] = [
+  ...topKinds,
+  { name: 'delay', title: 'Wait', Form: DelayForm, create: () => '5s' },
+  {
+    name: 'where',
+    title: 'Go on only if',
+    Form: FilterForm,
+    create: ({ offers }) => firstCondition(offers.action),
+    describe: (of, { offers }) => conditionToWords(of.text, offers.action),
+  },
+  { name: 'steps', title: 'Group in order', isGroup: true, create: () => [], describe: () => '' },
+  { name: 'parallel', title: 'Group side by side', isGroup: true, create: () => [], describe: () => '' },
+];

@@ -1,0 +1,214 @@
+import type { VNode } from 'preact';
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { address } from '../../data/addresses.js';
+import { messageOf, useApi } from '../../data/api.js';
+import { readYaml } from '../../forms/yaml-edit.js';
+import { Notice } from '../../ui/basics.js';
+import { topKinds } from './action-kinds.js';
+import { type Composing, ComposingContext, type PlacedFault, useComposing } from './composing.js';
+import { OtherFields, RemoveButton, TextField } from './inputs.js';
+import { SourceCard, sourceFields } from './source-card.js';
+import { findOffers } from './sources.js';
+import { type ChangeText, Spot } from './spot.js';
+import { StageItem, stageKinds } from './stage-cards.js';
+import { StepCard } from './step-card.js';
+import type { Tally } from './step-counts.js';
+import { findActionCounts, StepList } from './step-list.js';
+
+interface ComposerProps {
+  readonly text: string;
+  readonly onInput: (text: string) => void;
+  /** The text that runs, and what it does. A new rule has none. */
+  readonly running: { readonly text: string; readonly tally: Tally } | undefined;
+  readonly isNew: boolean;
+  readonly faults: readonly PlacedFault[];
+  readonly session: SessionInfo;
+}
+
+const shownFields = [
+  ...sourceFields,
+  ...stageKinds.flatMap(({ fields }) => fields),
+  ...topKinds.map(({ name }) => name),
+  ...'kind name steps parallel escalate onFailure'.split(' '),
+];
+
+const aboutSecrets =
+  'A step keeps its hidden secret if you change the step or its list, but not both at once. Apply in between, or type the secret again.';
+
+/** A rule as cards. It keeps nothing of the rule itself: each change goes into the text, and the cards follow the text. */
+export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
+  const box = useRef<HTMLDivElement>(null);
+  const [open, setOpen] = useState(isNew ? 'source' : '');
+  const [news, setNews] = useState({ text: '', focus: '' });
+  const { change, error } = useChange(text, onInput);
+  const read = useMemo(() => readYaml(text), [text]);
+  const stored = useMemo(() => readYaml(running?.text ?? ''), [running?.text]);
+  const names = useNames(session);
+  useLayoutEffect(() => box.current?.querySelector<HTMLElement>(`[data-focus="${news.focus}"]`)?.focus(), [news]);
+  const rule = new Spot('value' in read ? read.value : undefined, change);
+  if (!rule.isMap) {
+    const why = 'error' in read ? read.error : 'The text is not a map of fields.';
+    return <Notice tone="warn" text={`The steps show when the text is one rule. ${why}`} />;
+  }
+  const offersOf = (phase: keyof Composing['offers']) => findOffers(rule, names.products, phase);
+  const composing: Composing = {
+    ...names,
+    rule,
+    faults,
+    open,
+    setOpen,
+    running: running && 'value' in stored ? { value: stored.value, tally: running.tally } : undefined,
+    offers: { event: offersOf('event'), window: offersOf('window'), action: offersOf('action') },
+    announce: (words, focus) => setNews({ text: words, focus }),
+  };
+  return (
+    <ComposingContext.Provider value={composing}>
+      <div ref={box} class="composer">
+        <Notice text={error || names.error} />
+        {isNew && <TextField label="Name of the rule" of={rule.field('name')} hint="too-hot" isKept />}
+        <ol aria-label="Stages">
+          <li>
+            <SourceCard />
+          </li>
+          {stageKinds.map((kind) => (
+            <StageItem key={kind.id} kind={kind} />
+          ))}
+        </ol>
+        <Actions />
+        {rule.hasSecret && <p class="muted">{aboutSecrets}</p>}
+        {rule.namesBeside(shownFields).length > 0 && (
+          <div class="step-list" role="group" aria-label="Other fields">
+            <h3>Other fields</h3>
+            <OtherFields of={rule} known={shownFields} />
+          </div>
+        )}
+        <p class="unseen" role="status">
+          {news.text}
+        </p>
+      </div>
+    </ComposingContext.Provider>
+  );
+}
+
+function useChange(text: string, onInput: (text: string) => void): { change: ChangeText; error: string } {
+  const [failure, setFailure] = useState({ text, error: '' });
+  const newest = useRef(text);
+  newest.current = text;
+  const change: ChangeText = (edit) => {
+    try {
+      newest.current = edit(newest.current);
+      onInput(newest.current);
+    } catch (error) {
+      setFailure({ text: newest.current, error: messageOf(error) });
+    }
+  };
+  return { change, error: failure.text === text ? failure.error : '' };
+}
+
+/** The names that forms offer, as far as the session may read them. */
+function useNames({
+  view,
+  modules,
+  tenant,
+}: SessionInfo): Pick<Composing, 'products' | 'streams' | 'bridges'> & { error: string | undefined } {
+  const mayRead = (area: 'devices' | 'streams' | 'bridges'): boolean => view.includes(area) && modules.includes(area);
+  const products = useApi(mayRead('devices') ? address('products') : undefined, 0);
+  const streams = useApi(mayRead('streams') ? address('streams') : undefined, 0);
+  const bridges = useApi(mayRead('bridges') && tenant === undefined ? address('bridges') : undefined, 0);
+  const error = products.error ?? streams.error ?? bridges.error;
+  return {
+    products: products.data ?? [],
+    streams: streams.data?.map(({ name }) => name) ?? [],
+    bridges: bridges.data?.map(({ name }) => name) ?? [],
+    error: error && `Some names cannot be offered. ${error}`,
+  };
+}
+
+function Actions(): VNode {
+  const { rule } = useComposing();
+  const hasActions = ['steps', 'parallel', ...topKinds.map(({ name }) => name)].some(
+    (name) => rule.field(name).isGiven,
+  );
+  const hasAlarm = rule.field('alarm').isGiven;
+  return (
+    <>
+      <TopActions />
+      <StepList
+        id="parallel"
+        of={rule.field('parallel')}
+        label="Actions side by side"
+        add="Add action beside these"
+        isOffered={false}
+      />
+      <StepList id="steps" of={rule.field('steps')} label="Actions in order" add="Add action" />
+      {!hasActions && !hasAlarm && <p class="muted">A rule needs an alarm or an action.</p>}
+      <StepList
+        id="escalate"
+        of={rule.field('escalate')}
+        label="If nobody acknowledges the alarm"
+        add="Add escalation"
+        isOffered={hasAlarm}
+      />
+      <StepList
+        id="onFailure"
+        of={rule.field('onFailure')}
+        label="If an action fails"
+        add="Add action for a failure"
+        isOffered={hasActions}
+      />
+    </>
+  );
+}
+
+/** The actions at the top of a rule have no order, until they become items of `steps`. */
+function TopActions(): VNode | null {
+  const composing = useComposing();
+  const { rule, setOpen, announce } = composing;
+  const given = topKinds.filter(({ name }) => rule.field(name).isGiven);
+  if (given.length === 0) return null;
+  const steps = rule.field('steps');
+  // The cluster finds a hidden secret by its place.
+  const canMove = !given.some(({ name }) => rule.field(name).hasSecret);
+  const putInOrder = (): void => {
+    const added = given.map(({ name }) => ({ [name]: rule.field(name).value }));
+    steps.set([...steps.items.map(({ value }) => value), ...added]);
+    for (const { name } of given) rule.field(name).set(undefined);
+    setOpen('');
+    announce('The actions now run in order.', `steps.${steps.items.length + 1}`);
+  };
+  return (
+    <div class="step-list">
+      <h3>Actions that start at once</h3>
+      <ul aria-label="Actions that start at once" class="beside">
+        {given.map(({ name, title, Form, describe }) => {
+          const of = rule.field(name);
+          const remove = (): void => {
+            of.set(undefined);
+            announce('The action is removed.', 'steps add');
+          };
+          return (
+            <li key={name}>
+              <StepCard
+                id={name}
+                title={title}
+                tone="good"
+                summary={describe?.(of, composing) ?? of.text}
+                fields={[of]}
+                counts={findActionCounts(name, of, composing)}
+                tools={<RemoveButton what={title} run={remove} />}
+              >
+                {Form !== undefined && <Form of={of} />}
+              </StepCard>
+            </li>
+          );
+        })}
+      </ul>
+      {canMove && (
+        <button class="quiet" onClick={putInOrder}>
+          Move into the actions in order
+        </button>
+      )}
+    </div>
+  );
+}

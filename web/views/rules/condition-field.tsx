@@ -1,0 +1,194 @@
+import type { VNode } from 'preact';
+import { useId, useState } from 'preact/hooks';
+import { useComposing } from './composing.js';
+import {
+  type Clause,
+  comparisons,
+  comparisonsOf,
+  type Condition,
+  conditionToText,
+  createClause,
+  findCondition,
+} from './conditions.js';
+import { type Choice, Input, KeptField, LiteralInput, RemoveButton, Select } from './inputs.js';
+import type { Offers, Phase } from './sources.js';
+import type { Spot } from './spot.js';
+
+interface ConditionProps {
+  readonly label: string;
+  readonly of: Spot;
+  readonly phase: Phase;
+  /** Says what holds without a condition. If it is missing, the condition is required. */
+  readonly usual?: string;
+}
+
+/** The comparison that a new condition begins with. */
+export function firstClause({ list, base, hasModel }: Offers): Clause {
+  const [first] = list;
+  const isUseful = first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
+  return isUseful ? createClause(first.expression, first.model) : createClause(base, undefined);
+}
+
+/** The text of a new condition. */
+export function firstCondition(offers: Offers): string {
+  return conditionToText({ join: '&&', clauses: [firstClause(offers)] });
+}
+
+/** A condition as rows of property, comparison and value, or as any expression. */
+export function ConditionField({ label, of, phase, usual }: ConditionProps): VNode {
+  const offers = useComposing().offers[phase];
+  const [wantsExpression, setWish] = useState(false);
+  const simple = findCondition(of.text);
+  const condition = wantsExpression ? undefined : simple;
+  if (!of.isPlain) return <KeptField label={label} of={of} />;
+  const set = (text: string): void => of.set(text === '' && usual !== undefined ? undefined : text);
+  const change = (parts: Partial<Condition>): void =>
+    set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }));
+  const clauses = condition?.clauses ?? [];
+  const type = (text: string): void => {
+    setWish(true);
+    set(text);
+  };
+  return (
+    <fieldset>
+      <legend>{label}</legend>
+      {condition === undefined && <ExpressionArea text={of.text} offers={offers} onInput={type} />}
+      {condition?.clauses.length === 0 && usual !== undefined && <p class="muted">{usual}</p>}
+      {clauses.length > 1 && (
+        <Select
+          label="What must hold"
+          value={condition?.join ?? ''}
+          choices={joins}
+          onInput={(join) => change({ join: join === '||' ? join : '&&' })}
+        />
+      )}
+      {clauses.map((clause, index) => (
+        <div key={index} class="line" role="group" aria-label={`Comparison ${index + 1}`}>
+          <ClauseInputs
+            clause={clause}
+            offers={offers}
+            onInput={(next) => change({ clauses: clauses.with(index, next) })}
+          />
+          {index > 0 && (
+            <button
+              class="icon"
+              aria-label={`Move comparison ${index + 1} up`}
+              title="Move up"
+              onClick={() => change({ clauses: clauses.toSpliced(index, 1).toSpliced(index - 1, 0, clause) })}
+            >
+              ↑
+            </button>
+          )}
+          <RemoveButton what={`comparison ${index + 1}`} run={() => change({ clauses: clauses.toSpliced(index, 1) })} />
+        </div>
+      ))}
+      <div class="row">
+        {condition !== undefined && (
+          <button onClick={() => change({ clauses: [...clauses, firstClause(offers)] })}>Add comparison</button>
+        )}
+        {simple !== undefined && (
+          <button class="quiet" onClick={() => setWish(!wantsExpression)}>
+            {wantsExpression ? 'Use comparisons' : 'Write an expression'}
+          </button>
+        )}
+      </div>
+    </fieldset>
+  );
+}
+
+const joins: readonly Choice[] = [
+  ['&&', 'All of these'],
+  ['||', 'Any of these'],
+];
+
+function ClauseInputs({
+  clause,
+  offers,
+  onInput,
+}: {
+  clause: Clause;
+  offers: Offers;
+  onInput: (clause: Clause) => void;
+}): VNode {
+  const { list, base, hasModel } = offers;
+  const { field, comparison, literal } = clause;
+  const modelOf = (name: string) => list.find(({ expression }) => expression === name)?.model;
+  const model = modelOf(field);
+  // `has` takes only a field after a dot.
+  const fitting = new Set(comparisonsOf(model).filter((one) => one !== 'has' || /\.\w*$/.test(field)));
+  const choose = (name: string): void => {
+    const [old, next] = [model, modelOf(name)].map((one) => JSON.stringify([one?.type, one?.oneOf]));
+    onInput(old === next ? { ...clause, field: name } : createClause(name, modelOf(name)));
+  };
+  const isTyped = !hasModel && field.startsWith(base) && !field.includes('[');
+  const choices = list.map(({ expression, label }): Choice => [expression, label]);
+  return (
+    <>
+      <Select
+        label="Property"
+        value={isTyped ? base : field}
+        choices={hasModel ? choices : [[base, 'By its name'], ...choices]}
+        onInput={choose}
+      />
+      {isTyped && (
+        <Input
+          label="Name of the property"
+          hint="temperature"
+          value={field.slice(base.length)}
+          onInput={(name) => onInput({ ...clause, field: base + name.replaceAll(/[^\w.]/g, '') })}
+        />
+      )}
+      <Select
+        label="Comparison"
+        value={comparison}
+        choices={Object.entries(comparisons).filter(([sign]) => sign === comparison || fitting.has(sign))}
+        onInput={(sign) => onInput({ ...clause, comparison: sign })}
+      />
+      {comparison !== 'has' && (
+        <LiteralInput
+          label="Value"
+          value={literal}
+          model={/^\w/.test(comparison) ? { type: 'text' } : model}
+          onInput={(value) => onInput({ ...clause, literal: value })}
+        />
+      )}
+    </>
+  );
+}
+
+function ExpressionArea({
+  text,
+  offers,
+  onInput,
+}: {
+  text: string;
+  offers: Offers;
+  onInput: (text: string) => void;
+}): VNode {
+  const id = useId();
+  const insert = (expression: string): void => {
+    const area = document.getElementById(id);
+    if (!(area instanceof HTMLTextAreaElement)) return;
+    area.setRangeText(expression, area.selectionStart, area.selectionEnd, 'end');
+    area.focus();
+    onInput(area.value);
+  };
+  return (
+    <div class="field whole">
+      <label for={id}>Expression</label>
+      <textarea
+        id={id}
+        rows={2}
+        spellcheck={false}
+        value={text}
+        onInput={(event) => onInput(event.currentTarget.value)}
+      />
+      <Select
+        label="Insert a field"
+        value=""
+        choices={offers.list.map(({ expression, label }) => [expression, label])}
+        onInput={insert}
+      />
+    </div>
+  );
+}

@@ -1,0 +1,272 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useId, useLayoutEffect, useState } from 'preact/hooks';
+import type { ValueModel } from '../../../src/features/devices/api/product.js';
+import { toVisible } from '../../data/format.js';
+import { Code } from '../../ui/basics.js';
+import { useComposing } from './composing.js';
+import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from './conditions.js';
+import type { Phase } from './sources.js';
+import type { Spot } from './spot.js';
+
+/** A value with the words that stand for it. */
+export type Choice = readonly [value: string, label: string];
+
+interface InputProps {
+  readonly label: string;
+  readonly value: string;
+  readonly onInput: (value: string) => void;
+  readonly onLeave?: () => void;
+  readonly hint?: string | undefined;
+  readonly suggestions?: readonly string[] | undefined;
+  readonly isCode?: boolean | undefined;
+  readonly isWide?: boolean | undefined;
+}
+
+/** One line of text. */
+export function Input({ label, value, onInput, onLeave, hint, suggestions = [], isCode, isWide }: InputProps): VNode {
+  const id = useId();
+  // A refused character changes nothing, so only a new drawing takes it out of the input.
+  const [, redraw] = useState({});
+  const take = (typed: string): void => {
+    onInput(typed);
+    redraw({});
+  };
+  return (
+    <div class={isWide === true ? 'field whole' : 'field'}>
+      <label for={id}>{toVisible(label)}</label>
+      <input
+        id={id}
+        class={isCode === true ? 'code' : undefined}
+        value={value}
+        placeholder={hint}
+        list={suggestions.length > 0 ? `${id}-list` : undefined}
+        autocomplete="off"
+        spellcheck={false}
+        onInput={(event) => take(event.currentTarget.value)}
+        onBlur={onLeave}
+      />
+      {suggestions.length > 0 && (
+        <datalist id={`${id}-list`}>
+          {suggestions.map((one) => (
+            <option key={one} value={one} />
+          ))}
+        </datalist>
+      )}
+    </div>
+  );
+}
+
+/** A list to choose from. A value that is not in it is shown too. */
+export function Select({
+  label,
+  value,
+  choices,
+  onInput,
+}: Pick<InputProps, 'label' | 'value' | 'onInput'> & { choices: readonly Choice[] }): VNode {
+  const id = useId();
+  const all = choices.some(([one]) => one === value) ? choices : [[value, value || 'Choose…'] as const, ...choices];
+  return (
+    <div class="field">
+      <label for={id}>{toVisible(label)}</label>
+      <select id={id} value={value} onChange={(event) => onInput(event.currentTarget.value)}>
+        {all.map(([one, words]) => (
+          <option key={one} value={one}>
+            {toVisible(words)}
+          </option>
+        ))}
+      </select>
+    </div>
+  );
+}
+
+/** Words that stand for themselves. */
+export function toChoices(values: readonly string[]): Choice[] {
+  return values.map((one) => [one, one]);
+}
+
+type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
+  readonly of: Spot;
+  /** It stays in the text while it is empty. */
+  readonly isKept?: boolean | undefined;
+  readonly isNumber?: boolean | undefined;
+};
+
+/** A field of the rule. An empty one is removed only when the focus leaves, so that it keeps its line while somebody retypes it. */
+export function TextField({ of, isKept = false, isNumber = false, ...props }: TextProps): VNode {
+  if (!of.isPlain) return <KeptField label={props.label} of={of} />;
+  return (
+    <Input
+      {...props}
+      value={of.text}
+      {...(of.hasSecret && { value: '', hint: 'Stored and hidden. Type to replace it.' })}
+      onInput={(typed) => of.set(isNumber ? toScalar(typed) : typed)}
+      onLeave={() => !isKept && of.value === '' && of.set(undefined)}
+    />
+  );
+}
+
+/** An expression, with the fields of the model as suggestions. */
+export function ExpressionField({ phase, ...props }: TextProps & { phase: Phase }): VNode {
+  const suggestions = useComposing().offers[phase].list.map(({ expression }) => expression);
+  return <TextField isCode isNumber suggestions={suggestions} {...props} />;
+}
+
+/** A field with a few values. The first choice is the default, and is not written. */
+export function ChoiceField({ label, of, choices }: { label: string; of: Spot; choices: readonly Choice[] }): VNode {
+  const usual = choices[0]?.[0] ?? '';
+  const set = (value: string): void => of.set(value === usual ? undefined : toScalar(value));
+  return <Select label={label} value={of.text || usual} choices={choices} onInput={set} />;
+}
+
+/** A value that has no form. */
+export function KeptField({ label, of }: { label: string; of: Spot }): VNode {
+  return (
+    <p class="kept whole">
+      <b>{toVisible(label)}</b> <Code of={of.text} /> <small>Kept as it is. Change it in the text.</small>
+    </p>
+  );
+}
+
+/** Shows the fields of a map that no form has. */
+export function OtherFields({ of, known }: { of: Spot; known: readonly string[] }): VNode {
+  return (
+    <>
+      {of.namesBeside(known).map((name) => (
+        <KeptField key={name} label={name} of={of.entry(name)} />
+      ))}
+    </>
+  );
+}
+
+/** A constant of the type that a model asks for. It is given and taken as an expression. */
+export function LiteralInput({
+  label,
+  value,
+  model,
+  onInput,
+}: Pick<InputProps, 'label' | 'value' | 'onInput'> & { model: ValueModel | undefined }): VNode {
+  const choices = choicesOf(model)?.map((one): Choice => [one, literalToTyped(one)]);
+  if (choices !== undefined) return <Select label={label} value={value} choices={choices} onInput={onInput} />;
+  const range = model?.min !== undefined && model.max !== undefined ? `${model.min} to ${model.max}` : 'A number';
+  const take = (typed: string): void => {
+    const literal = typedToLiteral(typed, model);
+    if (literal !== undefined) onInput(literal);
+  };
+  return (
+    <Input
+      label={model?.unit === undefined ? label : `${label} (${model.unit})`}
+      value={literalToTyped(value)}
+      hint={isNumeric(model) ? range : undefined}
+      onInput={take}
+    />
+  );
+}
+
+/** A value that an action sends: a constant, or an expression. */
+export function ValueField({ label, of, model }: { label: string; of: Spot; model: ValueModel | undefined }): VNode {
+  const [wantsExpression, setWish] = useState(false);
+  const isExpression = wantsExpression || !of.isPlain || !isLiteral(of.text);
+  const change = (): void => {
+    if (!isLiteral(of.text)) of.set(undefined);
+    setWish(!isExpression);
+  };
+  return (
+    <div class="line" onFocusIn={() => setWish(isExpression)}>
+      {isExpression ? (
+        <ExpressionField label={label} of={of} phase="action" />
+      ) : (
+        <LiteralInput
+          label={label}
+          value={of.text}
+          model={model}
+          onInput={(one) => of.set(one === '' ? undefined : toScalar(one))}
+        />
+      )}
+      <button aria-pressed={isExpression} aria-label={`Expression for ${toVisible(label)}`} onClick={change}>
+        Expression
+      </button>
+    </div>
+  );
+}
+
+interface EntriesProps {
+  readonly label: string;
+  /** What one entry is called. */
+  readonly noun: string;
+  readonly of: Spot;
+  /** The name and the value of a new entry. */
+  readonly added: readonly [string, unknown];
+  readonly children: (entry: Spot) => ComponentChildren;
+}
+
+/** A map whose names the author chooses. */
+export function Entries({ label, noun, of, added: [stem, value], children }: EntriesProps): VNode {
+  const { names } = of;
+  if (of.text !== '' && !of.isMap) return <ExpressionField label={label} of={of} phase="action" isWide />;
+  const free = [stem, ...names.map((_, index) => `${stem}${index + 2}`)].find((one) => !names.includes(one)) ?? stem;
+  return (
+    <fieldset>
+      <legend>{label}</legend>
+      {names.map((name, index) => (
+        <div key={index} class="line" role="group" aria-label={`${noun} ${index + 1}`}>
+          <NameInput name={name} rename={(to) => to !== '' && !names.includes(to) && of.rename(name, to)} />
+          {children(of.entry(name))}
+          <RemoveButton what={`${noun} ${name}`} run={() => (names.length > 1 ? of.entry(name) : of).set(undefined)} />
+        </div>
+      ))}
+      <div class="row">
+        <button onClick={() => (of.isMap ? of.entry(free).set(value) : of.set({ [free]: value }))}>Add {noun}</button>
+      </div>
+    </fieldset>
+  );
+}
+
+/** The text gets the name when it is complete, because a half-typed one may be that of another entry. */
+function NameInput({ name, rename }: { name: string; rename: (to: string) => void }): VNode {
+  const [typed, setTyped] = useState(name);
+  useLayoutEffect(() => setTyped(name), [name]);
+  const leave = (): void => {
+    setTyped(name);
+    rename(typed.trim());
+  };
+  return <Input label="Name" value={typed} onInput={setTyped} onLeave={leave} />;
+}
+
+/** One text, or a list of them. */
+export function TextsField({ label, of, hint }: { label: string; of: Spot; hint: string }): VNode {
+  const items = of.items.length === 0 ? [of] : of.items;
+  return (
+    <>
+      {items.map((item, index) => (
+        <div key={index} class="line">
+          <TextField label={index === 0 ? label : `${label} ${index + 1}`} of={item} hint={hint} isKept isCode />
+          {items.length > 1 && <RemoveButton what={`${label} ${index + 1}`} run={() => of.removeItem(index)} />}
+          {index === items.length - 1 && <button onClick={() => of.append('')}>Add another</button>}
+        </div>
+      ))}
+    </>
+  );
+}
+
+/** Removes its row. The keyboard then stays in the form. */
+export function RemoveButton({ what, run }: { what: string; run: () => void }): VNode {
+  return (
+    <button
+      class="icon"
+      aria-label={`Remove ${toVisible(what)}`}
+      title="Remove"
+      onClick={({ currentTarget }) => {
+        currentTarget.closest<HTMLElement>('.step-form')?.focus({ preventScroll: true });
+        run();
+      }}
+    >
+      ✕
+    </button>
+  );
+}
+
+/** Numbers, true and false are written without quotes, if that shows them as they were typed. */
+function toScalar(typed: string): unknown {
+  if (typed === 'true' || typed === 'false') return typed === 'true';
+  return Number.isFinite(Number(typed)) && String(Number(typed)) === typed ? Number(typed) : typed;
+}

@@ -1,0 +1,51 @@
+import { useEffect, useState } from 'preact/hooks';
+import type { RuleActivity } from '../../../src/features/rules/rule-view.js';
+import { address } from '../../data/addresses.js';
+import { follow, messageOf, useVisible } from '../../data/api.js';
+import { addToTally, type Tally } from './step-counts.js';
+
+/** The counts of a running rule. */
+export interface LiveTally {
+  readonly tally: Tally;
+  /** When the counting began. It is missing until a node answers. */
+  readonly sinceMs?: number;
+  /** Some entries were not counted. */
+  readonly isPartial?: boolean;
+  readonly error?: string;
+}
+
+/** Watches a rule while the tab is visible. The counts begin again with each connection and each `version`. An empty name watches nothing. */
+export function useLiveTally(name: string, version: string): LiveTally {
+  const [live, setLive] = useState<LiveTally>({ tally: new Map() });
+  const [attempt, setAttempt] = useState(0);
+  const isOn = useVisible() && name !== '';
+  useEffect(() => {
+    if (!isOn) return undefined;
+    const abort = new AbortController();
+    const fresh: RuleActivity[] = [];
+    const timer = setInterval(() => {
+      const added = fresh.splice(0);
+      if (added.length === 0) return;
+      const hasGap = added.some(({ kind }) => kind === 'omitted');
+      setLive((old) => ({ ...old, tally: addToTally(old.tally, added), isPartial: old.isPartial === true || hasGap }));
+    }, 250);
+    const again = (error: string, pauseMs: number): void => {
+      if (abort.signal.aborted) return;
+      setLive({ tally: new Map(), error });
+      setTimeout(() => abort.signal.aborted || setAttempt(attempt + 1), pauseMs);
+    };
+    follow(address('rules/live', { name, summary: true }), abort.signal, (event, json) => {
+      if (event === 'open') setLive({ tally: new Map(), sinceMs: Date.now() });
+      if (event === 'activity') fresh.push(JSON.parse(json));
+      if (event === 'left-out') setLive((old) => ({ ...old, isPartial: true }));
+    }).then(
+      () => again('', 1000),
+      (error: unknown) => again(messageOf(error), 5000),
+    );
+    return () => {
+      abort.abort();
+      clearInterval(timer);
+    };
+  }, [name, version, isOn, attempt]);
+  return live;
+}

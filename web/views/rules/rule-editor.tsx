@@ -1,0 +1,134 @@
+import type { VNode } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { RuleCheck, RuleInfo } from '../../../src/features/rules/cluster/rule-answers.js';
+import { messageOf, post } from '../../data/api.js';
+import { timeToText } from '../../data/format.js';
+import { linkTo } from '../../data/place.js';
+import { pathInYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
+import { Card, Code, Notice } from '../../ui/basics.js';
+import { Apply, Editor, useDraft } from '../../ui/editor.js';
+import { Composer } from './composer.js';
+import type { PlacedFault } from './composing.js';
+import { type LiveTally, useLiveTally } from './live-tally.js';
+import { RuleTrial } from './rule-trial.js';
+import { sourceToPattern } from './sources.js';
+import { Spot } from './spot.js';
+
+interface RuleEditorProps {
+  /** Missing for a new rule. */
+  readonly rule?: RuleInfo;
+  /** The product whose reports a new rule begins with. */
+  readonly product?: string;
+  /** Given if the rule comes from a file on a node, and not from a resource. */
+  readonly file?: string | undefined;
+  readonly session: SessionInfo;
+}
+
+/** The steps of a rule beside its text. Both edit the text, which a node checks meanwhile. */
+export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
+  const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
+  const [text, setText] = useDraft(`rules ${name} ${product}`, stored);
+  // Nodes check and try no text of a tenant. It learns its mistakes in the review.
+  const mayTry = session.tenant === undefined;
+  const { faults, placed, error } = useCheck(mayTry && text !== stored ? text : undefined);
+  const live = useLiveTally(name, stored);
+  const from = useMemo(() => findPatterns(text), [text]);
+  const finish = (id?: string): void => {
+    setText(undefined);
+    if (id !== undefined && id !== `rule/${name}`) location.hash = linkTo('rules');
+  };
+  return (
+    <>
+      <div class="rule-editor">
+        <Card title="Steps" note={describeLive(live)}>
+          <Notice tone="warn" text={live.error && `The live counts have stopped. ${live.error}`} />
+          <Composer
+            text={text}
+            onInput={setText}
+            running={live.sinceMs === undefined ? undefined : { text: stored, tally: live.tally }}
+            isNew={rule === undefined}
+            faults={placed}
+            session={session}
+          />
+        </Card>
+        <Card title="Text" note={text === stored ? 'The steps follow as you type.' : 'Changed, and not applied yet.'}>
+          <Editor label="Text of the rule" text={text} onInput={setText} wrongLines={faults.map(({ line }) => line)} />
+          {(error !== '' || faults.length > 0) && (
+            <footer>
+              <Notice text={error || faults.map(faultToLines).join('\n')} />
+            </footer>
+          )}
+          {file === undefined ? (
+            <Apply area="rules" text={text} onDone={finish} />
+          ) : (
+            <footer class="muted">
+              You can try changes here. To keep them, edit <Code of={file} /> on its node.
+            </footer>
+          )}
+        </Card>
+      </div>
+      {mayTry && <RuleTrial text={text} from={from ?? storedFrom} session={session} />}
+    </>
+  );
+}
+
+function createText(product: string): string {
+  const from = sourceToPattern({ kind: 'message/property/report', product, event: '' });
+  return setInYaml('kind: rule\nname: new-rule\n', ['from'], from);
+}
+
+function findPatterns(text: string): string[] | undefined {
+  const read = readYaml(text);
+  if ('error' in read) return undefined;
+  return new Spot(read.value, () => undefined).field('from').items.flatMap((item) => item.text || []);
+}
+
+function describeLive({ sinceMs, isPartial }: LiveTally): string {
+  if (sinceMs === undefined) return 'Choose a step to change it.';
+  const gap = isPartial === true ? ' Some events were not counted.' : '';
+  return `Choose a step to change it. The counts are live, since ${timeToText(sinceMs)}.${gap}`;
+}
+
+function faultToLines({ line, expected, found, example }: RuleCheck['faults'][number]): string {
+  return `Line ${line}: expected ${expected}, found ${found}${example === undefined ? '' : `\nExample: ${example}`}`;
+}
+
+interface Checked {
+  readonly faults: RuleCheck['faults'];
+  readonly placed: readonly PlacedFault[];
+  readonly error: string;
+}
+
+const noFaults: Checked = { faults: [], placed: [], error: '' };
+
+/** Asks a node for the mistakes of a text when the typing pauses. */
+function useCheck(text: string | undefined): Checked {
+  const [checked, setChecked] = useState(noFaults);
+  useEffect(() => {
+    if (text === undefined) return setChecked(noFaults);
+    let isNewest = true;
+    const take = ({ faults }: RuleCheck): Checked => {
+      const placed = ('value' in readYaml(text) ? faults.slice(0, 20) : []).map(
+        ({ line, column, expected, found }) => ({
+          path: pathInYaml(text, line, column),
+          text: `Expected ${expected}, found ${found}.`,
+        }),
+      );
+      return { faults, placed, error: '' };
+    };
+    const check = async (): Promise<void> => {
+      const found = await post('rules/check', { text }).then(take, (cause: unknown) => ({
+        ...noFaults,
+        error: messageOf(cause),
+      }));
+      if (isNewest) setChecked(found);
+    };
+    const timer = setTimeout(() => void check(), 400);
+    return () => {
+      isNewest = false;
+      clearTimeout(timer);
+    };
+  }, [text]);
+  return checked;
+}

@@ -1,0 +1,169 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { RuleRow } from '../../../src/features/rules/cluster/rule-answers.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { numberToText, timeToText } from '../../data/format.js';
+import { linkTo, parameter } from '../../data/place.js';
+import { Badge, Card, Code, Link, Losses, Missing, NextStep, Notice, Show } from '../../ui/basics.js';
+import { Action } from '../../ui/forms.js';
+import { lazy } from '../../ui/lazy.js';
+import { Pages, Table, type Column } from '../../ui/table.js';
+import { Flow } from './flow.js';
+
+const RuleEditor = lazy(async () => (await import('./rule-editor.js')).RuleEditor);
+
+/** The list of rules, one rule, or a new one. */
+export function Rules({ session }: ViewProps): VNode {
+  const name = parameter('name');
+  const mayAdd = session.manage.includes('rules') && session.modules.includes('resources');
+  if (name === '' && (parameter('new') === '' || !mayAdd)) return <List mayAdd={mayAdd} session={session} />;
+  return (
+    <>
+      <a href={linkTo('rules')}>← All rules</a>
+      {name === '' ? (
+        <RuleEditor key={parameter('product')} product={parameter('product')} session={session} />
+      ) : (
+        <Rule key={name} name={name} session={session} />
+      )}
+    </>
+  );
+}
+
+const columns: readonly Column<RuleRow>[] = [
+  ['State', ({ pausedOn }) => <Badge of={pausedOn.length > 0 ? 'paused' : 'running'} />],
+  ['From', ({ from }) => <Code of={from.join(' ')} />, 'wide'],
+  ['Nodes', ({ nodes }) => nodes.join(', ')],
+  ['In', ({ counters }) => counters['in'], 'right'],
+  ['Matched', ({ counters }) => counters['matched'], 'right'],
+  ['Failed', ({ counters }) => <Losses of={counters['failed']} />, 'right'],
+];
+
+function maySeeAlarms({ view, modules }: SessionInfo): boolean {
+  return view.includes('alarms') && modules.includes('alarms');
+}
+
+/** The count is that of all devices, so an account with only some of them gets a plain link. */
+function alarmsColumn(session: SessionInfo): Column<RuleRow> | false {
+  const toLink = ({ name, counters: { alarms = 0 } }: RuleRow): VNode | undefined =>
+    alarms === 0 ? undefined : (
+      <a href={linkTo('alarms', { rule: name })}>{session.hasAllDevices ? `${numberToText(alarms)} active` : 'Show'}</a>
+    );
+  return maySeeAlarms(session) && ['Alarms', toLink, 'right'];
+}
+
+function List({ mayAdd, session }: { mayAdd: boolean; session: SessionInfo }): VNode {
+  const loaded = useApi(address('rules', { after: parameter('after') }), 2000);
+  return (
+    <Card
+      title="Rules"
+      tools={
+        mayAdd && (
+          <a class="button primary" href={linkTo('rules', { new: 1 })}>
+            New rule
+          </a>
+        )
+      }
+    >
+      <Show of={loaded}>
+        {({ rules, next, missing }) => (
+          <>
+            <Missing nodes={missing} />
+            {rules.length === 0 && missing.length === 0 && parameter('after') === '' ? (
+              <NextStep
+                text="There is no rule yet. A rule watches what devices report, and raises an alarm or acts."
+                action={mayAdd ? { label: 'Compose a rule', href: linkTo('rules', { new: 1 }) } : undefined}
+              />
+            ) : (
+              <Table
+                name="Rules"
+                rows={rules}
+                keyOf={({ name }) => name}
+                columns={[
+                  ['Rule', ({ name }) => <Link of={name} href={linkTo('rules', { name })} />],
+                  ...columns,
+                  alarmsColumn(session),
+                ]}
+              />
+            )}
+            <Pages next={next} />
+          </>
+        )}
+      </Show>
+    </Card>
+  );
+}
+
+function Rule({ name, session }: { name: string; session: SessionInfo }): VNode {
+  const loaded = useApi(address('rules/info', { name }), 2000);
+  const mayChange = session.manage.includes('rules');
+  return (
+    <Show of={loaded}>
+      {(rule) => {
+        const { lastError: last } = rule;
+        const isPaused = rule.pausedOn.length > 0;
+        const pause = (
+          <Action
+            label={isPaused ? 'Resume' : 'Pause'}
+            question={`${name} ${isPaused ? 'handles events again' : 'stops handling events'} on all nodes.`}
+            run={() => post('rules/pause', { name, paused: !isPaused })}
+          />
+        );
+        const tools = (
+          <>
+            {maySeeAlarms(session) && rule.flow.stages.some(({ kind }) => kind === 'alarm') && (
+              <a class="button" href={linkTo('alarms', { rule: name })}>
+                Alarms of this rule
+              </a>
+            )}
+            {mayChange && pause}
+            {session.manage.includes('resources') && isResource(rule) && <DeleteRule name={name} />}
+          </>
+        );
+        return (
+          <>
+            <Card title={name} tools={tools}>
+              <Missing nodes={rule.missing} />
+              <Notice tone="info" text={rule.hint} />
+              <Notice
+                tone="warn"
+                text={
+                  last &&
+                  `Last error, at ${timeToText(last.timeMs)} on ${last.node}: ${last.message}\n${last.event ?? ''}`
+                }
+              />
+              <Table name="Counters" rows={[rule]} columns={[...columns, alarmsColumn(session)]} />
+            </Card>
+            {mayChange ? (
+              <RuleEditor rule={rule} file={isResource(rule) ? undefined : rule.file} session={session} />
+            ) : (
+              <Card title="Flow">
+                <Flow flow={rule.flow} />
+              </Card>
+            )}
+          </>
+        );
+      }}
+    </Show>
+  );
+}
+
+function isResource({ file, name }: RuleRow): boolean {
+  return file === `rule/${name}`;
+}
+
+function DeleteRule({ name }: { name: string }): VNode {
+  const run = async (): Promise<void> => {
+    await post('resources/delete', { ids: [`rule/${name}`] });
+    location.hash = linkTo('rules');
+  };
+  return (
+    <Action
+      label="Delete"
+      isDangerous
+      question={`All nodes stop ${name}. Its alarms end, and its state is deleted.`}
+      run={run}
+    />
+  );
+}

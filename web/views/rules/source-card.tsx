@@ -1,0 +1,138 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { useComposing } from './composing.js';
+import { type Choice, ExpressionField, Input, Select, TextField, TextsField } from './inputs.js';
+import { type DeviceSource, deviceSources, findDeviceSource, sourceToPattern, usualKeyOf } from './sources.js';
+import { StepCard } from './step-card.js';
+import { countStage } from './step-counts.js';
+
+/** The fields of a rule that its source shows. */
+export const sourceFields = ['from', 'at', 'timeZone', 'each', 'time', 'late'];
+
+const kinds: readonly Choice[] = [...Object.entries(deviceSources), ['topic', 'Any topic'], ['at', 'A schedule']];
+
+/** Where the events of a rule come from. */
+export function SourceCard(): VNode {
+  const { rule, running } = useComposing();
+  const [from, at] = [rule.field('from'), rule.field('at')];
+  const source = findDeviceSource(from.value);
+  const words = kinds.find(([kind]) => kind === source?.kind)?.[1];
+  const ofDevices = source && [words, source.product || 'all products', source.event].filter(Boolean).join(' · ');
+  return (
+    <StepCard
+      id="source"
+      title="Source"
+      tone="info"
+      summary={at.isGiven ? `At ${at.text} ${rule.field('timeZone').text}` : (ofDevices ?? from.text)}
+      fields={sourceFields.map((name) => rule.field(name))}
+      counts={running && countStage(running.tally, at.isGiven ? 'at' : 'from')}
+    >
+      <SourceForm />
+    </StepCard>
+  );
+}
+
+function SourceForm(): VNode {
+  const { rule } = useComposing();
+  const [from, at, each] = [rule.field('from'), rule.field('at'), rule.field('each')];
+  const found = findDeviceSource(from.value);
+  const [wantsTopic, setWish] = useState(found === undefined);
+  const source = wantsTopic ? undefined : found;
+  const setSource = (parts: Partial<DeviceSource>): void => {
+    const pattern = sourceToPattern({ kind: 'message/property/report', product: '', event: '', ...found, ...parts });
+    from.set(pattern);
+    if (each.isGiven && each.value === usualKeyOf(from.value)) each.set(usualKeyOf(pattern));
+  };
+  const choose = (kind: string): void => {
+    setWish(kind === 'topic');
+    at.set(kind === 'at' ? '0 7 * * *' : undefined);
+    if (kind === 'at') for (const name of ['from', 'each', 'time', 'late']) rule.field(name).set(undefined);
+    else if (kind === 'topic') from.set(from.value ?? '');
+    else setSource({ kind });
+    if (at.isGiven && !rule.field('window').isGiven) rule.field('timeZone').set(undefined);
+  };
+  return (
+    <>
+      <Select
+        label="Starts with"
+        value={at.isGiven ? 'at' : (source?.kind ?? 'topic')}
+        choices={kinds}
+        onInput={choose}
+      />
+      {at.isGiven && <TextField label="Times (cron)" of={at} suggestions={schedules} isKept isCode />}
+      {(at.isGiven || rule.field('timeZone').isGiven) && (
+        <TextField
+          label="Time zone"
+          of={rule.field('timeZone')}
+          hint="UTC"
+          suggestions={Intl.supportedValuesOf('timeZone')}
+        />
+      )}
+      {!at.isGiven && (
+        <>
+          {source === undefined ? (
+            <TextsField label="Topic pattern" of={from} hint="/orders/{order}/paid" />
+          ) : (
+            <DeviceInputs source={source} onInput={setSource} />
+          )}
+          <details class="whole">
+            <summary>Key and time</summary>
+            <div class="step-fields">
+              <ExpressionField label="One alarm or window for each" of={each} phase="event" hint="One for all events" />
+              <TextField
+                label="Time of an event"
+                of={rule.field('time')}
+                hint="Its arrival"
+                suggestions={['value.timeMs']}
+                isCode
+              />
+              <TextField label="Wait for late events" of={rule.field('late')} hint="5s" />
+            </div>
+          </details>
+        </>
+      )}
+    </>
+  );
+}
+
+const schedules = ['*/5 * * * *', '0 * * * *', '0 7 * * *', '0 7 * * 1-5', '0 0 1 * *'];
+
+function DeviceInputs({
+  source,
+  onInput,
+}: {
+  source: DeviceSource;
+  onInput: (parts: Partial<DeviceSource>) => void;
+}): VNode {
+  const { products } = useComposing();
+  const events = Object.entries(products.find(({ name }) => name === source.product)?.events ?? {});
+  return (
+    <>
+      <NameChoice
+        label="Product"
+        all="All products"
+        value={source.product}
+        choices={products.map(({ name, title }) => [name, title ?? name])}
+        onInput={(product) => onInput({ product, event: '' })}
+      />
+      {source.kind === 'message/event' && (
+        <NameChoice
+          label="Event"
+          all="All events"
+          value={source.event}
+          choices={events.map(([name, { title }]) => [name, title ?? name])}
+          onInput={(event) => onInput({ event })}
+        />
+      )}
+    </>
+  );
+}
+
+/** A name is typed if no model offers one. */
+function NameChoice({ all, choices, ...props }: Parameters<typeof Select>[0] & { all: string }): VNode {
+  return choices.length === 0 ? (
+    <Input {...props} hint={all} />
+  ) : (
+    <Select {...props} choices={[['', all], ...choices]} />
+  );
+}

@@ -1,0 +1,155 @@
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { comparisons, findCondition, literalToTyped } from './conditions.js';
+import type { Spot } from './spot.js';
+
+/** What devices send, by the end of its topic. */
+export const deviceSources = {
+  'message/property/report': 'Reports of devices',
+  'message/event': 'Events of devices',
+  'message/**': 'All messages of devices',
+  online: 'Devices that come online',
+  offline: 'Devices that go offline',
+} as const;
+
+/** A pattern for the devices of a product. An empty product or event stands for all. */
+export interface DeviceSource {
+  readonly kind: string;
+  readonly product: string;
+  readonly event: string;
+}
+
+/** The parts of a pattern; `undefined` if the form for devices would not write it. */
+export function findDeviceSource(from: unknown): DeviceSource | undefined {
+  const form =
+    /^\/device\/(?:\{product\}|([^/*{,+#]+))\/\{device\}\/(?:(message\/event)\/(?:\{event\}|([^/*{,+#]+))|(.+))$/;
+  const [, product = '', ofEvent, event = '', other] = (typeof from === 'string' && form.exec(from)) || [];
+  const kind = ofEvent ?? other ?? '';
+  if (!Object.hasOwn(deviceSources, kind) || other === 'message/event') return undefined;
+  return { kind, product: segmentToName(product), event: segmentToName(event) };
+}
+
+/** The pattern of a source. */
+export function sourceToPattern({ kind, product, event }: DeviceSource): string {
+  const end = kind === 'message/event' ? `${kind}/${nameToSegment(event) || '{event}'}` : kind;
+  return `/device/${nameToSegment(product) || '{product}'}/{device}/${end}`;
+}
+
+function nameToSegment(name: string): string {
+  return name.replaceAll(/[/*{},+#%]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`);
+}
+
+function segmentToName(segment: string): string {
+  return segment.replaceAll(/%([\dA-F]{2})/g, (_, code: string) => String.fromCodePoint(Number.parseInt(code, 16)));
+}
+
+/** The names in braces that all patterns have. */
+export function capturesOf(from: unknown): string[] {
+  const lists = [from].flat().map((one) => (typeof one === 'string' && one.match(/(?<=\{)\w+(?=\})/g)) || []);
+  return (lists[0] ?? []).filter((name) => lists.every((list) => list.some((one) => one === name)));
+}
+
+/** The key that gives each device its own alarm or window. An id is unique only within its product. */
+export function usualKeyOf(from: unknown): string | undefined {
+  const names = capturesOf(from).filter((name) => name !== 'event');
+  return names.length === 0 ? undefined : names.join(' + "/" + ');
+}
+
+/** A value that an expression can read. */
+export interface Offer {
+  readonly expression: string;
+  readonly label: string;
+  readonly model: ValueModel | undefined;
+}
+
+/** What the expressions of a step know. */
+export interface Offers {
+  readonly list: readonly Offer[];
+  /** What stands before the name of a field that a person types. */
+  readonly base: string;
+  /** False if the event may have other fields than those of the list. */
+  readonly hasModel: boolean;
+}
+
+/** Each phase knows more than the one before. */
+export type Phase = 'event' | 'window' | 'action';
+
+const offersMax = 500;
+const text = { type: 'text' } as const;
+
+/** The values that a rule has in a phase, the most useful first. */
+export function findOffers(rule: Spot, products: readonly ProductModel[], phase: Phase): Offers {
+  const from = rule.field('from');
+  const { base, own } = findEventFields(from, products);
+  const captures = capturesOf(from.value).map((name) => toOffer(name, name === 'device' ? 'Device id' : name, text));
+  const list = [
+    ...(phase === 'event' ? [] : aggregatesOf(rule)),
+    ...own.slice(0, offersMax),
+    ...(phase === 'action' && rule.field('alarm').isGiven ? alarmOffers : []),
+    ...captures,
+  ];
+  return { list, base: `${base}.`, hasModel: own.length > 0 };
+}
+
+function findEventFields(from: Spot, products: readonly ProductModel[]): { base: string; own: Offer[] } {
+  const [first = '', ...others] = from.items.map((item) => item.text);
+  const [, product = '', end = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];
+  if (end === '') return { base: 'value', own: [] };
+  const model = others.length === 0 ? products.find(({ name }) => name === segmentToName(product)) : undefined;
+  if (!end.startsWith('event/'))
+    return { base: 'value.properties', own: fieldsToOffers('value.properties', '', model?.properties) };
+  const data = model?.events?.[segmentToName(end.slice('event/'.length))]?.data;
+  return { base: 'value.data', own: data === undefined ? [] : modelToOffers('value.data', '', data) };
+}
+
+/** The severities of alarms, the highest first. */
+export const severities = ['critical', 'major', 'minor', 'warning', 'info'] as const;
+
+const alarmOffers = [
+  toOffer('alarm.change', 'Change of the alarm', {
+    type: 'text',
+    oneOf: ['raised', 'cleared', 'repeated', 'escalated', 'severity', 'seen'],
+  }),
+  toOffer('alarm.active', 'Alarm active', { type: 'boolean' }),
+  toOffer('alarm.severity', 'Severity of the alarm', { type: 'text', oneOf: severities }),
+];
+
+function aggregatesOf(rule: Spot): Offer[] {
+  if (!rule.field('window').isGiven) return [];
+  const aggregate = rule.field('aggregate');
+  return (aggregate.isGiven ? aggregate.names : ['count']).map((name) => {
+    const isNumber = !/^(?:first|last|distinct|collect)$/.test(aggregate.entry(name).names[0] ?? '');
+    return toOffer(name, `${name} (window)`, isNumber ? { type: 'number' } : undefined);
+  });
+}
+
+function fieldsToOffers(base: string, lead: string, fields: ValueModel['fields'] = {}): Offer[] {
+  return Object.entries(fields).flatMap(([name, model]) => {
+    const isWord = /^[A-Za-z_]\w*$/.test(name) && !/^(?:in|true|false|null)$/.test(name);
+    return modelToOffers(
+      isWord ? `${base}.${name}` : `${base}[${JSON.stringify(name)}]`,
+      lead + (model.title ?? name),
+      model,
+    );
+  });
+}
+
+function modelToOffers(expression: string, label: string, model: ValueModel): Offer[] {
+  if (model.fields !== undefined) return fieldsToOffers(expression, label && `${label} › `, model.fields);
+  return [toOffer(expression, label || 'Data of the event', model)];
+}
+
+function toOffer(expression: string, label: string, model: ValueModel | undefined): Offer {
+  return { expression, label, model };
+}
+
+/** A condition in words if it is simple, and otherwise as it is written. */
+export function conditionToWords(expression: string, { list, base }: Offers): string {
+  const condition = findCondition(expression);
+  const words = condition?.clauses.map(({ field, comparison, literal }) => {
+    const offer = list.find((one) => one.expression === field);
+    const verb = Object.entries(comparisons).find(([sign]) => sign === comparison)?.[1];
+    const value = comparison === 'has' ? [] : [literalToTyped(literal) || '…', offer?.model?.unit ?? []].flat();
+    return [offer?.label ?? field.replace(base, ''), verb, ...value].join(' ');
+  });
+  return words?.join(condition?.join === '||' ? ' or ' : ' and ') ?? expression;
+}

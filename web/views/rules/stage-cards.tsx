@@ -1,0 +1,163 @@
+import type { VNode } from 'preact';
+import { valueAt } from '../../forms/yaml-edit.js';
+import { type Composing, useComposing } from './composing.js';
+import { ConditionField, firstCondition } from './condition-field.js';
+import { RemoveButton } from './inputs.js';
+import { conditionToWords, usualKeyOf } from './sources.js';
+import { Spot, valueToLine } from './spot.js';
+import { AlarmForm, firstAggregate, OutputForm, WindowForm } from './stage-forms.js';
+import { StepCard } from './step-card.js';
+import { countAction, countStage, type Sample, type StepCounts } from './step-counts.js';
+
+interface StageKind {
+  readonly id: 'where' | 'window' | 'alarm' | 'output';
+  readonly title: string;
+  readonly tone: 'warn' | 'bad' | 'info';
+  readonly fields: readonly string[];
+  /** It remembers something for each key. */
+  readonly hasState?: true;
+  readonly Form: () => VNode;
+  /** The fields that a new one has. */
+  readonly create: (composing: Composing) => Readonly<Record<string, unknown>>;
+  readonly describe: (composing: Composing) => string;
+}
+
+/** The stages between the source and the actions, in the order in which a node runs them. */
+export const stageKinds: readonly StageKind[] = [
+  {
+    id: 'where',
+    title: 'Condition',
+    tone: 'warn',
+    fields: ['where'],
+    Form: WhereForm,
+    create: ({ offers }) => ({ where: firstCondition(offers.event) }),
+    describe: ({ rule, offers }) => conditionToWords(rule.field('where').text, offers.event),
+  },
+  {
+    id: 'window',
+    title: 'Window',
+    tone: 'warn',
+    fields: ['window', 'aggregate', 'having'],
+    hasState: true,
+    Form: WindowForm,
+    create: ({ offers }) => ({ window: '5m', aggregate: Object.fromEntries([firstAggregate(offers.event)]) }),
+    describe: ({ rule, offers }) =>
+      joinWords([
+        describeWindow(rule.field('window')),
+        rule.field('aggregate').names.join(', '),
+        conditionToWords(rule.field('having').text, offers.window),
+      ]),
+  },
+  {
+    id: 'alarm',
+    title: 'Alarm',
+    tone: 'bad',
+    fields: ['alarm'],
+    hasState: true,
+    Form: AlarmForm,
+    create: ({ offers }) => ({ alarm: { raise: firstCondition(offers.window) } }),
+    describe: describeAlarm,
+  },
+  {
+    id: 'output',
+    title: 'Output',
+    tone: 'info',
+    fields: ['select', 'every'],
+    Form: OutputForm,
+    create: ({ offers: { action } }) => {
+      const expression = action.list[0]?.expression ?? 'value';
+      return { select: { [/\w+$/.exec(expression)?.[0] ?? 'field']: expression } };
+    },
+    describe: ({ rule }) => {
+      const [select, every] = [rule.field('select'), rule.field('every').text];
+      return joinWords([select.names.join(', ') || select.text, every && `at most once in ${every}`]);
+    },
+  },
+];
+
+function WhereForm(): VNode {
+  return <ConditionField label="Go on only if" of={useComposing().rule.field('where')} phase="event" />;
+}
+
+function describeWindow(window: Spot): string {
+  const text = (name: string): string => window.field(name).text;
+  return joinWords([
+    window.isMap ? text('size') : window.text,
+    text('every') && `every ${text('every')}`,
+    text('count') && `${text('count')} events`,
+    text('idle') && `until a pause of ${text('idle')}`,
+    text('max') && `at most ${text('max')}`,
+  ]);
+}
+
+function describeAlarm({ rule, offers }: Composing): string {
+  const alarm = rule.field('alarm');
+  const text = (name: string): string => alarm.field(name).text;
+  return joinWords([
+    text('silent') ? `No event for ${text('silent')}` : conditionToWords(text('raise'), offers.window),
+    text('for') && `for ${text('for')}`,
+    text('times') && `${text('times')} times in ${text('within')}`,
+    alarm.field('severity').names.join(', ') || text('severity') || 'warning',
+  ]);
+}
+
+function joinWords(parts: readonly string[]): string {
+  return parts.filter(Boolean).join(' · ');
+}
+
+/** The card of a stage, or the button that adds it. */
+export function StageItem({ kind }: { kind: StageKind }): VNode | null {
+  const composing = useComposing();
+  const { rule, open, setOpen, announce } = composing;
+  const { id, title, tone, Form } = kind;
+  const fields = kind.fields.map((name) => rule.field(name));
+  const noun = title.toLowerCase();
+  const add = (): void => {
+    if (kind.hasState && !rule.field('each').isGiven) rule.field('each').set(usualKeyOf(rule.field('from').value));
+    for (const [name, value] of Object.entries(kind.create(composing))) rule.field(name).set(value);
+    setOpen(id);
+    announce(`The ${noun} is added.`, id);
+  };
+  const remove = (): void => {
+    for (const field of fields) field.set(undefined);
+    setOpen('');
+    announce(`The ${noun} is removed.`, id);
+  };
+  if (open !== id && !fields.some(({ isGiven }) => isGiven)) {
+    return kind.hasState && rule.field('at').isGiven ? null : (
+      <li class="missing">
+        <button class="add" data-focus={id} onClick={add}>
+          Add {noun}
+        </button>
+      </li>
+    );
+  }
+  return (
+    <li>
+      <StepCard
+        {...{ id, title, tone, fields }}
+        summary={kind.describe(composing)}
+        counts={findCounts(kind, composing)}
+        tools={<RemoveButton what={noun} run={remove} />}
+      >
+        <Form />
+      </StepCard>
+    </li>
+  );
+}
+
+function toChange(sample: Sample): Sample {
+  return { ...sample, outcome: valueToLine(valueAt(sample.value, ['change'])) || sample.outcome };
+}
+
+/** Only a stage that the running version has too has counts. */
+function findCounts({ id, fields }: StageKind, { running }: Composing): StepCounts | undefined {
+  if (running === undefined) return undefined;
+  const { value, tally } = running;
+  const rule = new Spot(value, () => undefined);
+  if (!fields.some((name) => rule.field(name).isGiven)) return undefined;
+  const counts = countStage(tally, id === 'window' && rule.field('alarm').isGiven ? 'windowOfAlarm' : id);
+  // The step `to` publishes each change of an alarm, also if the text does not name it.
+  const isAlarm = id === 'alarm' && valueAt(value, ['to']) === undefined;
+  return isAlarm ? { ...counts, samples: countAction(tally, 'to').samples.map(toChange) } : counts;
+}

@@ -1,0 +1,212 @@
+import type { VNode } from 'preact';
+import { useComposing } from './composing.js';
+import { ConditionField, firstCondition } from './condition-field.js';
+import { isNumeric } from './conditions.js';
+import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
+import { type Offers, severities } from './sources.js';
+import type { Spot } from './spot.js';
+
+const times = ['30s', '1m', '5m', '15m', '1h', '1d'];
+
+const windowKinds: readonly Choice[] = [
+  ['size', 'At round times'],
+  ['count', 'After a number of events'],
+  ['idle', 'After a pause'],
+];
+const firstWindows: Readonly<Record<string, unknown>> = { size: '5m', count: { count: 20 }, idle: { idle: '30s' } };
+
+/** What a new window computes. */
+export function firstAggregate({ list }: Offers): readonly [string, unknown] {
+  const number = list.find(({ model }) => isNumeric(model));
+  return number === undefined ? ['count', 'count'] : ['average', { avg: number.expression }];
+}
+
+/** When a window ends, and what it computes. */
+export function WindowForm(): VNode {
+  const { rule, offers } = useComposing();
+  const window = rule.field('window');
+  const kind = window.isMap ? (['size', 'count'].find((name) => window.field(name).isGiven) ?? 'idle') : 'size';
+  /** A time alone is the size, and becomes a map when it gets a second field. */
+  const besideSize = (label: string, name: string, hint: string): VNode => (
+    <Input
+      label={label}
+      hint={hint}
+      value={window.field(name).text}
+      onInput={(typed) =>
+        window.isMap ? window.field(name).set(typed || undefined) : window.set({ size: window.value, [name]: typed })
+      }
+    />
+  );
+  return (
+    <>
+      <Select
+        label="The window ends"
+        value={kind}
+        choices={windowKinds}
+        onInput={(one) => window.set(firstWindows[one])}
+      />
+      {kind === 'size' ? (
+        <>
+          <TextField label="Length" of={window.isMap ? window.field('size') : window} suggestions={times} isKept />
+          {besideSize('A result every', 'every', 'Its length')}
+          {besideSize('Time zone', 'timeZone', rule.field('timeZone').text || 'UTC')}
+        </>
+      ) : (
+        <>
+          {kind === 'count' && <TextField label="Events" of={window.field('count')} isNumber isKept />}
+          <TextField label="Pause" of={window.field('idle')} suggestions={times} hint="1h" />
+          <TextField label="At the latest after" of={window.field('max')} suggestions={times} />
+        </>
+      )}
+      <OtherFields of={window} known={kind === 'size' ? ['size', 'every', 'timeZone'] : ['count', 'idle', 'max']} />
+      <Entries label="It computes" noun="result" of={rule.field('aggregate')} added={firstAggregate(offers.event)}>
+        {(entry) => <AggregateInputs of={entry} />}
+      </Entries>
+      <ConditionField label="Go on only if" of={rule.field('having')} phase="window" usual="Every window goes on." />
+    </>
+  );
+}
+
+const functions: readonly Choice[] = Object.entries({
+  events: 'Number of events',
+  avg: 'Average',
+  min: 'Minimum',
+  max: 'Maximum',
+  sum: 'Sum',
+  delta: 'Increase of a meter',
+  first: 'First value',
+  last: 'Last value',
+  distinct: 'Different values',
+  collect: 'All values',
+  count: 'How often it is true',
+});
+
+function AggregateInputs({ of }: { of: Spot }): VNode {
+  const { list, hasModel } = useComposing().offers.event;
+  const kind = of.names[0] ?? 'events';
+  const input = of.entry(kind);
+  const choose = (one: string): void =>
+    of.set(one === 'events' ? 'count' : { [one]: input.value ?? (hasModel ? list[0]?.expression : '') });
+  return (
+    <>
+      <Select label="Function" value={kind} choices={functions} onInput={choose} />
+      {kind !== 'events' &&
+        (hasModel && list.some(({ expression }) => expression === input.value) ? (
+          <Select
+            label="Of"
+            value={input.text}
+            choices={[...list.map(({ expression, label }): Choice => [expression, label]), ['', 'An expression…']]}
+            onInput={(expression) => input.set(expression)}
+          />
+        ) : (
+          <ExpressionField label="Of" of={input} phase="event" hint="value.properties.power" isKept />
+        ))}
+    </>
+  );
+}
+
+const alarmKinds: readonly Choice[] = [
+  ['raise', 'A condition holds'],
+  ['times', 'A condition holds several times'],
+  ['silent', 'No event comes'],
+];
+
+/** What raises and clears an alarm. */
+export function AlarmForm(): VNode {
+  const { rule, offers } = useComposing();
+  const alarm = rule.field('alarm');
+  const kind = ['silent', 'times'].find((name) => alarm.field(name).isGiven) ?? 'raise';
+  const choose = (one: string): void => {
+    const fields = {
+      raise: one === 'silent' ? undefined : (alarm.field('raise').value ?? firstCondition(offers.window)),
+      silent: one === 'silent' ? '10m' : undefined,
+      times: one === 'times' ? 3 : undefined,
+      within: one === 'times' ? '10m' : undefined,
+      for: undefined,
+    };
+    for (const [name, value] of Object.entries(fields)) alarm.field(name).set(value);
+  };
+  const time = (label: string, name: string, hint?: string): VNode => (
+    <TextField
+      key={name}
+      label={label}
+      of={alarm.field(name)}
+      hint={hint}
+      suggestions={times}
+      isKept={hint === undefined}
+    />
+  );
+  return (
+    <>
+      <Select label="Raised if" value={kind} choices={alarmKinds} onInput={choose} />
+      <SeverityInputs of={alarm.field('severity')} />
+      {kind !== 'silent' && <ConditionField label="Raise when" of={alarm.field('raise')} phase="window" />}
+      {kind === 'raise' && time('It must hold for', 'for', 'No time')}
+      {kind === 'silent' && time('Time without an event', 'silent')}
+      {kind === 'times' && <TextField label="How often" of={alarm.field('times')} isNumber isKept />}
+      {kind === 'times' && time('Within', 'within')}
+      {time('Remind every', 'repeat', 'Never')}
+      <ConditionField
+        label="Clear when"
+        of={alarm.field('clear')}
+        phase="window"
+        usual="It clears when its cause has ended."
+      />
+      {kind === 'raise' && rule.field('where').isGiven && !rule.field('window').isGiven && (
+        <p class="muted whole">
+          An event that the condition above stops cannot clear the alarm. Let normal values pass it.
+        </p>
+      )}
+      <OtherFields of={alarm} known={['raise', 'clear', 'for', 'times', 'within', 'silent', 'repeat', 'severity']} />
+    </>
+  );
+}
+
+function SeverityInputs({ of }: { of: Spot }): VNode {
+  const { offers } = useComposing();
+  return (
+    <>
+      <Select
+        label="Severity"
+        value={of.isMap ? 'depends' : of.text || 'warning'}
+        choices={[...toChoices(severities), ['depends', 'By conditions']]}
+        onInput={(one) => of.set(one === 'depends' ? { critical: firstCondition(offers.window) } : one)}
+      />
+      {of.isMap &&
+        severities.map((name) => (
+          <ConditionField
+            key={name}
+            label={`Severity ${name} when`}
+            of={of.field(name)}
+            phase="window"
+            usual="Not used."
+          />
+        ))}
+    </>
+  );
+}
+
+/** A map of expressions that an action sends. */
+export function ValuesField({ label, of }: { label: string; of: Spot }): VNode {
+  const [first] = useComposing().offers.action.list;
+  const name = /\w+$/.exec(first?.expression ?? '')?.[0] ?? 'field';
+  return (
+    <Entries label={label} noun="field" of={of} added={[name, first?.expression ?? 'value']}>
+      {(entry) => <ExpressionField label="Expression" of={entry} phase="action" isKept />}
+    </Entries>
+  );
+}
+
+/** What the actions get, and how often. */
+export function OutputForm(): VNode {
+  const { rule } = useComposing();
+  const every = rule.field('every');
+  return (
+    <>
+      <ValuesField label="The value that actions send" of={rule.field('select')} />
+      {(every.isGiven || !rule.field('alarm').isGiven) && (
+        <TextField label="At most once in" of={every} suggestions={times} hint="No limit" />
+      )}
+    </>
+  );
+}

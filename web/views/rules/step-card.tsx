@@ -1,0 +1,114 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { numberToText, timeToText } from '../../data/format.js';
+import { Badge, Code, Text, Value } from '../../ui/basics.js';
+import { useComposing } from './composing.js';
+import type { Spot } from './spot.js';
+import type { Sample, StepCounts } from './step-counts.js';
+
+interface StepCardProps {
+  readonly id: string;
+  readonly title: string;
+  readonly tone: 'info' | 'warn' | 'bad' | 'good';
+  readonly summary: string;
+  /** The fields whose mistakes it shows. */
+  readonly fields: readonly Spot[];
+  readonly counts?: StepCounts | undefined;
+  readonly tools?: ComponentChildren;
+  /** Makes its head a handle. */
+  readonly onDragStart?: ((event: DragEvent) => void) | undefined;
+  /** What it shows also while its form is closed. */
+  readonly below?: ComponentChildren;
+  readonly children: ComponentChildren;
+}
+
+/** The fields of a step that hold other steps, which have their own cards. */
+const listField = /^(?:steps|parallel|else|on[_-]?failure)$/i;
+
+/** One step: what it does in a line, its counts, its mistakes, and its form while it is open. */
+export function StepCard({
+  id,
+  title,
+  tone,
+  summary,
+  fields,
+  counts,
+  tools,
+  onDragStart,
+  below,
+  children,
+}: StepCardProps): VNode {
+  const { open, setOpen, faults } = useComposing();
+  const isOpen = open === id;
+  const own = faults.filter(({ path }) =>
+    fields.some(
+      (field) =>
+        field.path.every((name, index) => path[index] === name) &&
+        !(listField.test(String(path[field.path.length])) && path.length > field.path.length + 1),
+    ),
+  );
+  return (
+    <div class={`step ${tone}`} role="group" aria-label={title}>
+      <div class="step-head" draggable={onDragStart !== undefined} onDragStart={onDragStart}>
+        <button class="step-title" data-focus={id} aria-expanded={isOpen} onClick={() => setOpen(isOpen ? '' : id)}>
+          <b>
+            <Text of={title} />
+          </b>
+          <Text of={summary} />
+        </button>
+        {tools}
+      </div>
+      {isOpen && (
+        <div class="step-form" tabIndex={-1}>
+          {children}
+        </div>
+      )}
+      {own.slice(0, 3).map(({ text }) => (
+        <p key={text} class="step-fault">
+          <Text of={text} max={400} />
+        </p>
+      ))}
+      {counts !== undefined && <Counts {...counts} />}
+      {below}
+    </div>
+  );
+}
+
+function Counts({ figures, samples }: StepCounts): VNode {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details class="step-counts" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        {figures.map(([word, count]) => (
+          <span key={word} class={word === 'failed' ? 'losses' : undefined}>
+            <b>{numberToText(count)}</b> {word}
+          </span>
+        ))}
+        <span class="step-samples">Samples</span>
+      </summary>
+      {isOpen && <Samples samples={samples} />}
+    </details>
+  );
+}
+
+/** The samples stand still under the pointer and the focus, so that a person can read them. */
+function Samples({ samples }: { samples: readonly Sample[] }): VNode {
+  const [held, hold] = useState<readonly Sample[]>();
+  if (samples.length === 0) return <p class="muted">Nothing has come here yet.</p>;
+  const [stop, go] = [() => hold(held ?? samples), () => hold(undefined)];
+  return (
+    <ul aria-label="Samples" onPointerEnter={stop} onPointerLeave={go} onFocusIn={stop} onFocusOut={go}>
+      {(held ?? samples).map(({ atMs, outcome, topic, value, why }, index) => (
+        <li key={index}>
+          <div class="row">
+            <span class="muted">{timeToText(atMs)}</span>
+            <Badge of={outcome} />
+            {topic !== undefined && <Code of={topic} />}
+          </div>
+          {(value ?? null) !== null && <Value of={value} />}
+          {why !== undefined && <Text of={why} max={400} />}
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,243 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { valueAt } from '../../forms/yaml-edit.js';
+import { type ActionKind, actionKinds } from './action-kinds.js';
+import { type Composing, useComposing } from './composing.js';
+import { ConditionField } from './condition-field.js';
+import { ChoiceField, ExpressionField, OtherFields, RemoveButton, TextField } from './inputs.js';
+import { conditionToWords } from './sources.js';
+import type { Spot } from './spot.js';
+import { ValuesField } from './stage-forms.js';
+import { StepCard } from './step-card.js';
+import { countAction, type StepCounts } from './step-counts.js';
+
+interface StepListProps {
+  /** As a node names it, such as `steps.2.else`. */
+  readonly id: string;
+  readonly of: Spot;
+  readonly label: string;
+  /** The words of the button that adds a step. */
+  readonly add: string;
+  /** Its title and its button show only while it has steps, or if this is true. */
+  readonly isOffered?: boolean;
+}
+
+/** Steps that can be added, removed and moved, by buttons or by dragging. */
+export function StepList({ id, of, label, add, isOffered = true }: StepListProps): VNode | null {
+  const composing = useComposing();
+  const { open, setOpen, announce } = composing;
+  const dragged = useRef<number | undefined>(undefined);
+  const { items } = of;
+  if (items.length === 0 && !isOffered) return null;
+  const idOf = (index: number): string => `${id}.${index + 1}`;
+  const move = (from: number, to: number, button: string): void => {
+    if (to < 0 || to >= items.length || to === from) return;
+    of.move(from, to);
+    // The times of an escalation must rise, so they keep their places.
+    for (const [index, item] of id === 'escalate' ? items.entries() : []) {
+      of.entry(index).field('after').set(item.field('after').value);
+    }
+    if (open.startsWith(`${id}.`)) setOpen(open === idOf(from) ? idOf(to) : '');
+    announce(`The step is now number ${to + 1} of ${items.length}.`, `${idOf(to)}${button}`);
+  };
+  const remove = (index: number): void => {
+    of.removeItem(index);
+    if (open.startsWith(`${id}.`)) setOpen('');
+    announce('The step is removed.', `${id} add`);
+  };
+  const append = ({ name, title, create }: ActionKind): void => {
+    of.append({ ...(id === 'escalate' && { after: `${15 * (items.length + 1)}m` }), [name]: create(composing) });
+    setOpen(idOf(items.length));
+    announce(`${title} is added.`, idOf(items.length));
+  };
+  return (
+    <div class="step-list">
+      {items.length > 0 && <h3>{label}</h3>}
+      {items.length > 0 && (
+        <ol aria-label={label} class={id.endsWith('parallel') ? 'beside' : undefined}>
+          {items.map((item, index) => (
+            <li
+              key={index}
+              onDragOver={(event) => dragged.current !== undefined && event.preventDefault()}
+              onDrop={() => dragged.current !== undefined && move(dragged.current, index, '')}
+              onDragEnd={() => (dragged.current = undefined)}
+            >
+              <ListedStep id={idOf(index)} of={item} number={index + 1} onDragStart={() => (dragged.current = index)}>
+                {items.length > 1 && <MoveButtons id={idOf(index)} index={index} count={items.length} move={move} />}
+                <RemoveButton what={`step ${index + 1}`} run={() => remove(index)} />
+              </ListedStep>
+            </li>
+          ))}
+        </ol>
+      )}
+      <Palette id={id} label={add} onChoose={append} />
+    </div>
+  );
+}
+
+interface MoveProps {
+  readonly id: string;
+  readonly index: number;
+  readonly count: number;
+  readonly move: (from: number, to: number, button: string) => void;
+}
+
+function MoveButtons({ id, index, count, move }: MoveProps): VNode {
+  const button = (word: string, sign: string, to: number): VNode => (
+    <button
+      class="icon"
+      data-focus={`${id} ${word}`}
+      aria-label={`Move step ${index + 1} ${word}`}
+      title={`Move ${word}`}
+      aria-disabled={to < 0 || to >= count}
+      onClick={() => move(index, to, ` ${word}`)}
+    >
+      {sign}
+    </button>
+  );
+  return (
+    <>
+      {button('up', '↑', index - 1)}
+      {button('down', '↓', index + 1)}
+    </>
+  );
+}
+
+function Palette({ id, label, onChoose }: { id: string; label: string; onChoose: (kind: ActionKind) => void }): VNode {
+  const [isOpen, setOpen] = useState(false);
+  const choose = (kind: ActionKind): void => {
+    setOpen(false);
+    onChoose(kind);
+  };
+  return (
+    <div class="palette">
+      <button class="add" data-focus={`${id} add`} aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        {label}
+      </button>
+      {isOpen && (
+        <div role="group" aria-label="Kinds of actions">
+          {actionKinds.map((kind) => (
+            <button key={kind.name} onClick={() => choose(kind)}>
+              {kind.title}
+            </button>
+          ))}
+        </div>
+      )}
+    </div>
+  );
+}
+
+const stepFields = ['name', 'if', 'else', 'forEach', 'select', 'retry', 'onFailure', 'optional', 'after'];
+
+interface ListedProps {
+  readonly id: string;
+  readonly of: Spot;
+  readonly number: number;
+  readonly onDragStart: () => void;
+  /** Its buttons. */
+  readonly children: ComponentChildren;
+}
+
+function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNode {
+  const composing = useComposing();
+  const kind = actionKinds.find(({ name }) => of.field(name).isGiven) ?? toOwnKind(of);
+  const { name, title, Form, isGroup = false } = kind;
+  const action = of.field(name);
+  const isOpen = composing.open === id;
+  const lists = (
+    <>
+      {isGroup && (
+        <StepList
+          id={`${id}.${name}`}
+          of={action}
+          label={name === 'steps' ? 'In order' : 'Side by side'}
+          add="Add to the group"
+        />
+      )}
+      <StepList
+        id={`${id}.else`}
+        of={of.field('else')}
+        label="Otherwise"
+        add="Add action for otherwise"
+        isOffered={isOpen && of.field('if').isGiven}
+      />
+      <StepList
+        id={`${id}.onFailure`}
+        of={of.field('onFailure')}
+        label="If this step fails"
+        add="Add action if this step fails"
+        isOffered={isOpen}
+      />
+    </>
+  );
+  return (
+    <StepCard
+      id={id}
+      onDragStart={onDragStart}
+      title={`${number}. ${title}`}
+      tone={name === 'where' || name === 'delay' ? 'warn' : 'good'}
+      summary={describeStep(of, kind, composing)}
+      fields={[of]}
+      counts={isGroup ? undefined : findActionCounts(id, of, composing)}
+      tools={children}
+      below={lists}
+    >
+      {/^escalate\.\d+$/.test(id) && <TextField label="Time since the raise" of={of.field('after')} isKept />}
+      {Form !== undefined && <Form of={action} />}
+      <OtherFields of={of} known={actionKinds.includes(kind) ? [...stepFields, name] : stepFields} />
+      <StepOptions of={of} />
+    </StepCard>
+  );
+}
+
+/** A step of the program, or one with only `name` and `select`. */
+function toOwnKind(step: Spot): ActionKind {
+  const [name] = step.namesBeside(stepFields);
+  return { name: name ?? 'select', title: name ?? 'Compute a value', create: () => undefined };
+}
+
+function describeStep(step: Spot, { name, describe }: ActionKind, composing: Composing): string {
+  const [condition, after, items] = [step.field('if').text, step.field('after').text, step.field('forEach').text];
+  const parts = [
+    after && `After ${after}`,
+    items && `For each of ${items}`,
+    condition && `If ${conditionToWords(condition, composing.offers.action)}`,
+    describe?.(step.field(name), composing) ?? step.field(name).text,
+  ];
+  return parts.filter(Boolean).join(' · ');
+}
+
+function StepOptions({ of }: { of: Spot }): VNode {
+  const [isUsed] = useState(['name', 'forEach', 'select', 'retry', 'optional'].some((name) => of.field(name).isGiven));
+  const retry = of.field('retry');
+  return (
+    <>
+      <ConditionField label="Run this step only if" of={of.field('if')} phase="action" usual="It always runs." />
+      <details class="whole" open={isUsed}>
+        <summary>Retries, result and value</summary>
+        <div class="step-fields">
+          {retry.isMap ? (
+            retry.names.map((name) => <TextField key={name} label={`Retry: ${name}`} of={retry.entry(name)} isNumber />)
+          ) : (
+            <TextField label="Retries" of={retry} hint="0" isNumber />
+          )}
+          <ChoiceField
+            label="After a failure"
+            of={of.field('optional')}
+            choices={Object.entries({ false: 'End the list', true: 'Go on' })}
+          />
+          <TextField label="Name of its result" of={of.field('name')} isCode />
+          <ExpressionField label="For each item of" of={of.field('forEach')} phase="action" />
+          <ValuesField label="Its own value to send" of={of.field('select')} />
+        </div>
+      </details>
+    </>
+  );
+}
+
+/** A step that was changed or moved has no counts, because those of its place belong to another step. */
+export function findActionCounts(id: string, of: Spot, { running }: Composing): StepCounts | undefined {
+  const isRunning =
+    running !== undefined && JSON.stringify(valueAt(running.value, of.path)) === JSON.stringify(of.value);
+  return isRunning ? countAction(running.tally, id) : undefined;
+}
