@@ -95,8 +95,9 @@ function findEventFields(from: Spot, products: readonly ProductModel[]): { base:
   const [, product = '', end = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];
   if (end === '') return { base: 'value', own: [] };
   const model = others.length === 0 ? products.find(({ name }) => name === segmentToName(product)) : undefined;
-  if (!end.startsWith('event/'))
+  if (!end.startsWith('event/')) {
     return { base: 'value.properties', own: fieldsToOffers('value.properties', '', model?.properties) };
+  }
   const data = model?.events?.[segmentToName(end.slice('event/'.length))]?.data;
   return { base: 'value.data', own: data === undefined ? [] : modelToOffers('value.data', '', data) };
 }
