@@ -1,4 +1,4 @@
-import { mergeKeys } from '../../../core/collections/sorted-pages.js';
+import { mergePages, type SortedPage } from '../../../core/collections/sorted-pages.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
@@ -9,11 +9,18 @@ import { refToName } from './device-name.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { Pacer } from './pacer.js';
+import { RecordSieve } from './record-sieve.js';
+import { findPlaceAfter } from './sorted-names.js';
 
 /** Names that cost as much as the work on two devices. */
 const namesPerStep = 64;
 /** Names that one answer about all slots looks at, so that it comes within its deadline. */
 const visitedMax = 100_000;
+/** Names that a list looks at in one slot, and those that it takes from there, before it joins the slots. */
+const [siftedMax, passedMax] = [128, 8];
+
+/** `visited` counts the names up to `next`, also those that have not passed. */
+type NameWindow = SortedPage<string> & { readonly visited: number };
 
 /** Answers questions about all devices of one slot that this node owns, or of all these slots. */
 export class SlotQueries {
@@ -64,23 +71,26 @@ export class SlotQueries {
   }
 
   async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
-    const { names } = this.#records;
     if (this.#wanted.isBehind) await this.#awaitWishes(query);
     const slots = await this.#sortSlots();
+    if (query.wanted !== undefined && this.#records.reviewer === undefined) return { slots, items: [] };
     const prefix = query.product === undefined ? '' : refToName({ product: query.product, id: '' });
+    const sieve = new RecordSieve(query, (name) => this.#records.role.read(name));
     const items: DeviceInfo[] = [];
     let visited = 0;
-    for (const [name] of mergeKeys(slots, after > prefix ? after : prefix, (...wish) => names.after(...wish))) {
-      if (!name.startsWith(prefix)) break;
-      visited += 1;
-      if (visited % 16 === 0) await this.#pacer.take(1);
-      const isNamed = matchesName(query, name);
-      const weight = isNamed ? this.#records.weigh(name) : 0;
-      if (weight > 0) await this.#pacer.take(weight);
-      const info = isNamed ? this.#findInfo(query, name) : undefined;
-      if (info !== undefined) items.push(info);
-      if (this.#records.reviewer !== undefined && isNamed) await this.#pacer.take(0.5);
-      if (items.length === limit || visited === visitedMax) return { slots, items, next: name };
+    // With many slots, three names of each fill a usual page.
+    let most = 8 * limit <= slots.length ? 3 : passedMax;
+    for (let start: string | undefined = after > prefix ? after : prefix; start !== undefined;) {
+      if (visited >= visitedMax) return { slots, items, next: start };
+      const window: NameWindow = await this.#sift(slots, sieve, { after: start, prefix, most });
+      for (const name of window.items) {
+        await this.#pacer.take(this.#records.weigh(name) + (this.#records.reviewer === undefined ? 1 / 16 : 0.5));
+        const info = this.#findInfo(query, name);
+        if (info !== undefined && items.push(info) === limit) return { slots, items, next: name };
+      }
+      visited += window.visited;
+      start = window.next;
+      most = passedMax;
     }
     return { slots, items };
   }
@@ -111,6 +121,36 @@ export class SlotQueries {
     const states: StateEvent[] = [];
     await this.#select(slot, filter, after, (state) => states.push(state) < statesPerPage);
     return { digest, states };
+  }
+
+  /** The next names that pass the sieve, in order. Each slot gives a few, so the result is short however many match. */
+  async #sift(
+    slots: readonly number[],
+    sieve: RecordSieve,
+    { after, prefix, most }: { readonly after: string; readonly prefix: string; readonly most: number },
+  ): Promise<NameWindow> {
+    const pages: SortedPage<string>[] = [];
+    const seen: (readonly string[])[] = [];
+    for (const slot of slots) {
+      const names = this.#records.names.after(slot, after, siftedMax);
+      const items: string[] = [];
+      let next = names[siftedMax - 1];
+      for (const name of names) {
+        if (!name.startsWith(prefix)) {
+          next = undefined;
+          break;
+        }
+        if (sieve.passes(name) && items.push(name) === most) {
+          next = name;
+          break;
+        }
+        if (sieve.isTired) await this.#pacer.take(sieve.takeWork());
+      }
+      pages.push({ items, next });
+      seen.push(names);
+    }
+    const { items, next } = mergePages(pages, (name) => name);
+    return { items, next, visited: seen.reduce((sum, names) => sum + findPlaceAfter(names, next ?? ''), 0) };
   }
 
   #findInfo(query: ScopedQuery, name: string): DeviceInfo | undefined {

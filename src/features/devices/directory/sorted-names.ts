@@ -39,7 +39,8 @@ export class SortedNames {
   }
 }
 
-function findPlaceAfter(names: readonly string[], name: string): number {
+/** How many of the sorted names are not after this one. */
+export function findPlaceAfter(names: readonly string[], name: string): number {
   let low = 0;
   let high = names.length;
   while (low < high) {

@@ -5,7 +5,8 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.js';
 import { textToBytes } from '../../../../src/core/text.js';
 import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
-import type { ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
+import { eachPage } from '../../../../src/host/operations/paging.js';
+import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
 import { collect, startFleet } from './fleet-fixture.js';
 
 describe('the list of devices', () => {
@@ -80,5 +81,36 @@ describe('the list of devices', () => {
     older.listOwned = older.countOwned = (): Promise<never> => Promise.reject(new Error('unknown method'));
     assert.deepEqual(await listAll({ limit: 100 }), names);
     assert.equal((await site.cluster.settle(site.devices.count())).unknown, names.length);
+  });
+});
+
+describe('the list of many devices in few slots', () => {
+  const texts = ['north', 'nord-öst', '北', 'a long name of a place, which ends in north'];
+  const entries = Array.from({ length: 1500 }, (_, id) => ({
+    device: `${id % 3 === 0 ? 'pump' : 'Valve'}/${id}`,
+    labels: id % 97 < texts.length ? { site: must(texts[id % 97], 'a text') } : { note: 'north' },
+  })).toSorted((one, other) => (one.device < other.device ? -1 : 1));
+
+  it('gives exactly the devices that match, however rare they are', async () => {
+    const { cluster, devices } = await startFleet({ slots: 4 });
+    await cluster.settle(Promise.all(entries.map(({ device, labels }) => devices.put(device, { labels }))));
+    const cases: ScopedQuery[] = [
+      { search: '1499' },
+      { search: 'VALVE/7', product: 'Valve' },
+      { search: 'nothing' },
+      { product: 'pump', state: 'unknown' },
+      { state: 'online' },
+      ...texts.map((site) => ({ labels: { site } })),
+      { scope: ['site=北', 'pump/999'] },
+      { scope: ['pump/*'], labels: { site: 'north' } },
+    ];
+    for (const query of cases) {
+      const listed: string[] = [];
+      for await (const page of eachPage((after) => cluster.settle(devices.list({ ...query, after, limit: 13 })))) {
+        listed.push(...page.devices.map(({ device }) => device));
+      }
+      const wanted = entries.filter((one) => matches(query, { ...one, state: 'unknown' })).map(({ device }) => device);
+      assert.deepEqual(listed, wanted, JSON.stringify(query));
+    }
   });
 });

@@ -13,10 +13,11 @@ interface FleetSetup {
   readonly policy?: ProductPolicy;
   readonly options?: NodeOptions;
   readonly protocol?: DeviceProtocol;
+  readonly slots?: number;
 }
 
 /** Three simulated nodes with gateways: n1, n2 and n3. `devices` and `node` belong to n1. */
-export async function startFleet({ policy, options, protocol }: FleetSetup = {}): Promise<{
+export async function startFleet({ policy, options, protocol, slots }: FleetSetup = {}): Promise<{
   fleet: SimFleet;
   cluster: SimCluster;
   node: ClusterNode;
@@ -24,6 +25,7 @@ export async function startFleet({ policy, options, protocol }: FleetSetup = {})
 }> {
   const names = ['n1', 'n2', 'n3'];
   const cluster = new SimCluster(5, names);
+  if (slots !== undefined) cluster.deviceSlots = slots;
   const fleet = new SimFleet(cluster, protocol);
   await cluster.settle(Promise.all(names.map((name) => fleet.start(name, options))));
   await cluster.pass(7000);
