@@ -26,6 +26,20 @@ describe('a file of devices', () => {
     assert.deepEqual(notes.slice(1), [`${path}:3: BOILER is another product than boiler: case matters`]);
   });
 
+  it('keeps rows and line numbers where quotes go over the end of a chunk, and names a quote that stays open', async () => {
+    const note = 'a\n'.repeat(40).trim();
+    const good = Array.from({ length: 600 }, (_, id) => `p,${id},"${note}"\n`);
+    const rows = await read(`product,id,note\n${good.join('')}p,open,"x\n${'p,lost,y\n'.repeat(4000)}`);
+    assert.deepEqual(rows, [
+      ...good.map((_text, id) => ({
+        line: 2 + 40 * id,
+        device: `p/${id}`,
+        entry: { labels: { note }, settings: {}, secrets: {} },
+      })),
+      { line: 24_002, fault: 'a quote is not closed, so the rest of the file was not read' },
+    ]);
+  });
+
   it('gives the access token of ThingsBoard to the logins by token and by password', async () => {
     const secrets = { password: 'T1', accessToken: 'T1' };
     assert.deepEqual(await read('Type,Name,Access Token\nboiler,b1,T1\n'), [

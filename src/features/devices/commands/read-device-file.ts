@@ -1,10 +1,7 @@
-import { finished } from 'node:stream/promises';
-import { Parser } from 'csv-parse';
-import { parse } from 'csv-parse/sync';
+import { CsvError, parse } from 'csv-parse/sync';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { describeGiven, withoutUndefined } from '../../../core/option-checks.js';
-import { textToBytes } from '../../../core/text.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';
@@ -43,7 +40,7 @@ interface Header {
 
 /** Lines that may stand above the header, such as a title. */
 const titleLinesMax = 20;
-const chunkBytes = 16_384;
+const chunkLength = 16_384;
 const hashRange = 2 ** 28;
 /** An empty line or a comment among JSON lines. */
 const noJsonRow = /^\s*(?:$|#|\/\/)/;
@@ -65,7 +62,7 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   if (isJson) return { columns: [], rows: readJsonLines(text, given) };
   const header = checkHeader(findHeader(lines, given));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
-  return { columns: header.columns, rows: readRows(textToBytes(text.slice(start)), header, given.product) };
+  return { columns: header.columns, rows: readRows(text.slice(start), header, given.product) };
 }
 
 async function* readJsonLines(
@@ -93,41 +90,58 @@ async function* readJsonLines(
 }
 
 async function* readRows(
-  body: Uint8Array,
+  body: string,
   { index, delimiter, columns }: Header,
   product: string | undefined,
 ): AsyncGenerator<DeviceRow> {
-  const rows: DeviceRow[] = [];
   const seen = new Map<string, number>();
-  let line = index + 2;
-  const onRecord = (record: readonly string[]): undefined => {
+  const findRow = (record: readonly string[], line: number): DeviceRow | undefined => {
     // Spreadsheets write ="007" to keep the zeros.
     const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
     const isSkipped =
       cells.every((cell) => cell === '') ||
       cells[0]?.startsWith('# ') === true ||
       columns.every(({ title }, at) => title === (cells[at] ?? ''));
+    if (isSkipped) return undefined;
     try {
-      if (isSkipped) return;
       const { device, entry } = readRow(columns, cells, product);
-      if (isFirst(seen, device, entry, line)) rows.push({ line, device, entry });
+      return isFirst(seen, device, entry, line) ? { line, device, entry } : undefined;
     } catch (error) {
-      rows.push({ line, fault: withoutCode(errorText(error)) });
-    } finally {
-      line += record.join('').split('\n').length;
+      return { line, fault: withoutCode(errorText(error)) };
     }
   };
-  const parser = new Parser({ ...leniently, delimiter, ltrim: delimiter.trim() !== '', on_record: onRecord });
-  const ending = Promise.allSettled([finished(parser.resume())]);
-  for (let at = 0; at < body.length && parser.writable; at += chunkBytes) {
-    await new Promise((resolve) => void parser.write(body.subarray(at, at + chunkBytes), resolve));
-    yield* rows.splice(0);
+  let line = index + 2;
+  for (let start = 0; start < body.length;) {
+    const { records, end, isOpen } = readChunk(body, start, delimiter);
+    for (const record of records) {
+      const row = findRow(record, line);
+      if (row !== undefined) yield row;
+      line += record.join('').split('\n').length;
+    }
+    // The parser's message may quote a secret.
+    if (isOpen) yield { line, fault: 'a quote is not closed, so the rest of the file was not read' };
+    start = end;
   }
-  parser.end();
-  const [{ status }] = await ending;
-  yield* rows;
-  // The parser's message may quote a secret.
-  if (status === 'rejected') yield { line, fault: 'a quote is not closed, so the rest of the file was not read' };
+}
+
+/** The records of some lines. A chunk that ends within quotes grows, up to the end of the file. It uses no stream, because the console runs it in a browser. */
+function readChunk(
+  body: string,
+  start: number,
+  delimiter: string,
+): { readonly records: readonly string[][]; readonly end: number; readonly isOpen: boolean } {
+  for (let length = chunkLength; ; length *= 2) {
+    const end = body.indexOf('\n', start + length) + 1 || body.length;
+    const records: string[][] = [];
+    const keep = (record: string[]): undefined => void records.push(record);
+    try {
+      parse(body.slice(start, end), { ...leniently, delimiter, ltrim: delimiter.trim() !== '', on_record: keep });
+      return { records, end, isOpen: false };
+    } catch (error) {
+      if (!(error instanceof CsvError)) throw error;
+      if (end === body.length) return { records, end, isOpen: true };
+    }
+  }
 }
 
 /** Throws if an earlier row has other values for the device. One number holds its line and a hash, so that millions fit. */
