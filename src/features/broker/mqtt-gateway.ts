@@ -8,6 +8,8 @@ import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
 import { mqttGatewayFields, type mqttGatewayLimits, type MqttGatewayOptions } from './options.js';
 import { guessesOf } from '../../host/node-guesses.js';
+import { showDeviceListener } from '../devices/api/device-listeners.js';
+import { toListenerLogin } from './devices/shown-listeners.js';
 import { limitGuesses } from '../devices/api/limit-guesses.js';
 import { openDeviceLogin } from '../devices/api/provisioning.js';
 import { findRemoteIp, isInRange } from '../../core/ip-range.js';
@@ -36,7 +38,10 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
       { ...rest, ...limited, listen },
     );
   };
-  return new GatewayOnNode(node, { ...rest, component }, listen);
+  const login = rest.authenticate === undefined ? 'none' : toListenerLogin(node, rest.authenticate);
+  return new GatewayOnNode(node, { ...rest, component }, listen, ({ host, port }) =>
+    showDeviceListener(node, { scheme: 'mqtt', host, port, logins: [login], needsCertificate: false }, rest.protocol),
+  );
 }
 
 async function behindProxies(

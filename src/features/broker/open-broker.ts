@@ -7,6 +7,7 @@ import type { BrokerCounters } from './broker-counters.js';
 import { otherNodesOf } from './cluster/other-nodes.js';
 import { createBrokerDevices } from './devices/broker-devices.js';
 import type { BrokerDevices } from './devices/device-view.js';
+import { showBrokerListener } from './devices/shown-listeners.js';
 import type { NetworkComponent } from '../devices/api/device.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
@@ -98,7 +99,9 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   await broker.whenReady();
   for (const [index, listener] of settings.listeners.entries()) {
     const owner = broker.behind(must(gates[index], 'a gate for each listener'), listener.mountPoint);
-    listeners.push(await openListener(listener, { parts, settings, files, owner, packetBytesMax }));
+    const open = await openListener(listener, { parts, settings, files, owner, packetBytesMax });
+    listeners.push(open);
+    onStop(showBrokerListener(plan, listener, open.address));
   }
   const urls = listeners.flatMap(({ scheme, advertised }) =>
     advertised === undefined ? [] : [`${scheme}://${advertised}`],

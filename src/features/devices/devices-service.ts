@@ -10,6 +10,7 @@ import { commandedBy, type SignedOptions } from './directory/cluster-commands.js
 import { matches } from './directory/device-info.js';
 import { checkFilter } from './directory/device-lists.js';
 import type { NodeDevices } from './directory/node-devices.js';
+import type { NodeListeners } from './fleet-operations.js';
 import type { AboutDevice, devicesContract } from './operations.js';
 
 /** Serves `node.devices`. A call with a scope reaches only the devices in it. */
@@ -17,6 +18,7 @@ export function devicesHandlers(
   devices: NodeDevices,
   products: Products,
   remove: Devices['remove'],
+  listeners: () => NodeListeners,
 ): ServiceHandlers<typeof devicesContract.methods> {
   const allowed = async ({ device, scope }: AboutDevice): Promise<string> => {
     checkFilter({ scope });
@@ -57,6 +59,7 @@ export function devicesHandlers(
     tryPut: async (input) => devices.tryPut(await allowed(input), input.entry),
     remove: async (input) => remove(await allowed(input), { history: input.history ?? false }),
     kick: async (input) => devices.kick(await allowed(input)),
+    listeners,
     products: () =>
       products
         .all()

@@ -34,6 +34,7 @@ import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { createTransferOperations } from './commands/transfer-operations.js';
 import { askForCommand, callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
+import { createFleetOperations } from './fleet-operations.js';
 import { secretOperations } from './provisioning/secret-operations.js';
 import { commandFields, count, filter, findForFilter, labels, product, service, wanted } from './operation-inputs.js';
 import { wantedOperations } from './wanted/wanted-operations.js';
@@ -343,6 +344,7 @@ export const operations = [
     differs: 'one device in each request',
   }),
   ...createTransferOperations(service, { get, list, put }),
+  ...createFleetOperations({ list, read }),
   defineOperation({
     ...changeOne,
     summary: 'disconnect a device',

@@ -26,12 +26,16 @@ import { productsOf } from './api/node-products.js';
 import { serveSecrets } from './provisioning/serve-secrets.js';
 import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.js';
 import type { Unlisten } from '../../core/listeners.js';
+import { findAddress } from '../../core/address.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { deviceListenersOf } from './api/device-listeners.js';
+import type { NodeListeners } from './fleet-operations.js';
 import { wantedTag } from './operation-inputs.js';
 import { wishRole } from './wanted/wanted-gate.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
-  const { parts, bus, rpc } = node;
+  const { parts, bus } = node;
   const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
   const placement = await placementOf(node);
   const [ofBridge] = await node.loadExtensions(bridgeHistory);
@@ -84,8 +88,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const ended = followEndedLogins(node, devices);
   const unwatch = watchWanted(node, devices);
   serveHolder(node, devices, ended);
-  const handlers = devicesHandlers(devices, productsOf(node), (device, options) => removeDevice(node, device, options));
-  rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '', [wantedTag]: '' } });
+  serveDevices(node, devices);
   const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
   const metrics = showDevices(node, devices, events);
   const stop = async (): Promise<void> => {
@@ -98,6 +101,18 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     metrics.stop();
   };
   return { directory: devices, stop };
+}
+
+function serveDevices(node: FeatureHost, devices: NodeDevices): void {
+  const listeners = (): NodeListeners =>
+    withoutUndefined({ nodeHost: findAddress(node.address)?.host, listeners: [...deviceListenersOf(node)] });
+  const handlers = devicesHandlers(
+    devices,
+    productsOf(node),
+    (device, options) => removeDevice(node, device, options),
+    listeners,
+  );
+  node.rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '', [wantedTag]: '' } });
 }
 
 function historySourcesOf(node: FeatureHost, ofBridge: HistorySources['ofBridge']): HistorySources {

@@ -76,8 +76,12 @@ export class GatewayOnNode implements NodeGateway {
   #stopping: Promise<void> | undefined;
   /** Removes the gateway from those that the node stops. */
   #forget: Unlisten | undefined;
+  readonly #show: ((local: Address) => Unlisten) | undefined;
+  #hide: Unlisten | undefined;
 
-  constructor(node: HostNode, options: NodeGatewayOptions, listen?: Address) {
+  /** `show` tells operators the address while the gateway listens. */
+  constructor(node: HostNode, options: NodeGatewayOptions, listen?: Address, show?: (local: Address) => Unlisten) {
+    this.#show = show;
     this.#node = node;
     this.#options = options;
     this.#listen = typeof options.component === 'function' ? listen : options.component.local;
@@ -115,7 +119,9 @@ export class GatewayOnNode implements NodeGateway {
         this.#forget = this.#node.parts.onStop('gateway', () => this.stop());
       }
       // It may have been stopped while it was loading.
-      if (this.#stopping === undefined) await this.#open.start();
+      if (this.#stopping !== undefined) return;
+      await this.#open.start();
+      this.#hide = this.#show?.(this.#open.component.local);
     } catch (error) {
       this.#forget();
       throw error;
@@ -126,6 +132,7 @@ export class GatewayOnNode implements NodeGateway {
     // If the start failed, its caller has got the error.
     await Promise.allSettled([this.#starting]);
     this.#forget?.();
+    this.#hide?.();
     await this.#open?.stop();
   }
 }

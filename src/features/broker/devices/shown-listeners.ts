@@ -1,0 +1,36 @@
+import { type Address, findAddress } from '../../../core/address.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { clientCertificates } from '../../../io/tls/tls-options.js';
+import { type ListenerLogin, showDeviceListener } from '../../devices/api/device-listeners.js';
+import type { Authenticate } from '../../devices/api/device.js';
+import { isHook } from '../../devices/api/directory.js';
+import type { BrokerListener, BrokerSettings } from '../broker-settings.js';
+import type { ResolvedLogin } from '../logins/login-options.js';
+
+/** What a device must give to pass a login. */
+export function toListenerLogin(node: HostNode, login: ResolvedLogin | Authenticate): ListenerLogin {
+  if (typeof login === 'function') return isHook(node, login) ? 'other' : 'device';
+  if (login.kind === 'anonymous') return 'none';
+  return login.kind === 'devices' ? 'device' : 'other';
+}
+
+/** Shows a listener of a broker to operators, if a plain MQTT client can be a device there. */
+export function showBrokerListener(
+  { node, settings }: { readonly node: HostNode; readonly settings: BrokerSettings },
+  { scheme, advertise, mountPoint, access, tls }: BrokerListener,
+  local: Address,
+): Unlisten {
+  const { devices = false } = settings.options;
+  if (devices === false || mountPoint !== undefined || (scheme !== 'mqtt' && scheme !== 'mqtts')) {
+    return () => undefined;
+  }
+  const { host, port } = findAddress(advertise ?? '') ?? local;
+  const logins = new Set(access.logins.map((login) => toListenerLogin(node, login)));
+  const needsCertificate = clientCertificates(tls) === 'required';
+  return showDeviceListener(
+    node,
+    { scheme, host, port, logins: logins.size === 0 ? ['none'] : [...logins], needsCertificate },
+    devices === true ? undefined : devices.protocol,
+  );
+}

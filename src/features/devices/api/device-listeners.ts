@@ -1,0 +1,36 @@
+import type { Unlisten } from '../../../core/listeners.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+
+/** `none`: without a user name. `device`: with its name and its secret `password`. `other`: with an account, a token or a certificate. */
+export type ListenerLogin = 'none' | 'device' | 'other';
+
+/** An address at which a node accepts MQTT devices. */
+export interface MqttDeviceListener {
+  readonly scheme: 'mqtt' | 'mqtts';
+  /** `0.0.0.0` or `::` if it listens on every address of its machine. */
+  readonly host: string;
+  readonly port: number;
+  /** The names of its protocols, such as `json`. */
+  readonly protocols: readonly string[];
+  readonly logins: readonly ListenerLogin[];
+  /** A client must show a certificate. */
+  readonly needsCertificate: boolean;
+}
+
+/** The open listeners of a node. */
+export function deviceListenersOf(node: HostNode): Set<MqttDeviceListener> {
+  return hostOf(node).keep('listeners of devices', () => new Set<MqttDeviceListener>());
+}
+
+/** Shows a listener to operators, until the result is called. */
+export function showDeviceListener(
+  node: HostNode,
+  listener: Omit<MqttDeviceListener, 'protocols'>,
+  { name }: { readonly name: string } = { name: 'json' },
+): Unlisten {
+  const listeners = deviceListenersOf(node);
+  const shown = { ...listener, protocols: name.split('+') };
+  listeners.add(shown);
+  return () => void listeners.delete(shown);
+}

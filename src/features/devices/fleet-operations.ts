@@ -1,0 +1,131 @@
+import { call, type MethodDefinition } from '../../cluster/rpc/contract.js';
+import { fields } from '../../config/kinds.js';
+import { errorText, withoutCode } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { toJson } from '../../core/plain-json.js';
+import { toClusterName } from '../../core/tenant-names.js';
+import { nextTurn } from '../../core/time/waiting.js';
+import { askEach, nodesOf } from '../../host/operations/ask-nodes.js';
+import { anyText, names, optional, unchecked, whole } from '../../host/operations/inputs.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { page } from '../../host/operations/paging.js';
+import { unchanged } from '../../host/operations/tenant-call.js';
+import { defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
+import type { DeviceInfo, DevicePage, DeviceQuery, DeviceState, DeviceValues } from './api.js';
+import type { MqttDeviceListener } from './api/device-listeners.js';
+import { inScope, type Scoped, toFilter } from './caller-scope.js';
+import { filter, service } from './operation-inputs.js';
+
+type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
+
+/** The methods of the directory that a table uses. */
+export interface TableWires {
+  readonly list: Call<Scoped<DeviceQuery> | undefined, DevicePage>;
+  readonly read: Call<Scoped<{ readonly device: string }>, DeviceValues>;
+}
+
+/** A device with some of its latest values. */
+export interface DeviceTableRow extends Omit<DeviceInfo, 'settings'> {
+  /** The text `…` stands for a long value. */
+  readonly values: Readonly<Record<string, unknown>>;
+  /** The time of its newest value. */
+  readonly reportedMs?: number;
+  /** Why its values could not be read. */
+  readonly fault?: string;
+}
+
+/** A page of devices with their values. The last one has no `next`. */
+export interface DeviceTablePage {
+  readonly devices: readonly DeviceTableRow[];
+  readonly next?: string;
+  /** The devices to which the caller is limited, as in the right `devices`. */
+  readonly scope?: readonly string[];
+}
+
+/** The listeners of one node. */
+export interface NodeListeners {
+  /** The host by which other nodes reach it. A tenant does not get it. */
+  readonly nodeHost?: string;
+  readonly listeners: readonly MqttDeviceListener[];
+}
+
+/** Where MQTT devices can connect. */
+export interface FleetListeners {
+  readonly listeners: readonly (MqttDeviceListener & { readonly node: string; readonly nodeHost?: string })[];
+  /** Nodes that have not answered, or are of an earlier release. */
+  readonly missing: readonly string[];
+  /** Stands before `product/id` in the user name of a device. */
+  readonly userPrefix: string;
+}
+
+const [usualRows, rowsMax] = [50, 100];
+const readsPerTurn = 10;
+const valuesMax = 16;
+const valueLengthMax = 200;
+/** A node that has failed must not hold up the values of the devices of other nodes for long. */
+const readMs = 3000;
+
+const listeners = defineWire(service, 'listeners', call<void, NodeListeners>(idempotent));
+
+/** What the pages of devices need beside the plain methods of the directory. */
+// oxlint-disable-next-line typescript/explicit-module-boundary-types -- the contract follows from these types
+export function createFleetOperations({ list, read }: TableWires) {
+  return [
+    defineOperation({
+      right: ['view', 'devices'],
+      summary: 'list devices with their states and latest values',
+      input: fields({
+        ...filter,
+        state: optional('online, offline, silent or unknown', unchecked<DeviceState>(anyText)),
+        search: optional('a part of the name'),
+        property: optional(`properties that come first among the ${valuesMax} values of a device`, names),
+        after: page.after,
+        limit: optional(`most rows, up to ${rowsMax}; ${usualRows} unless given`, whole),
+      }),
+      tenants: 'by-view',
+      http: 'GET /api/devices/table',
+      hasStrictQuery: true,
+      answer: async ({ property, limit = usualRows, ...query }, { ask, caller, clock }): Promise<DeviceTablePage> => {
+        const { devices, next } = await ask(list, toFilter({ ...query, limit: Math.min(limit, rowsMax) }, caller));
+        const rows: Promise<DeviceTableRow>[] = [];
+        for (const { settings: _settings, ...info } of devices) {
+          const row = ask(read, inScope({ device: info.device }, caller), { timeoutMs: readMs }).then(
+            (values): DeviceTableRow => ({ ...info, ...pickValues(values, property) }),
+            (error: unknown): DeviceTableRow => ({ ...info, values: {}, fault: withoutCode(errorText(error)) }),
+          );
+          if (rows.push(row) % readsPerTurn === 0) await nextTurn(clock);
+        }
+        return withoutUndefined({ devices: await Promise.all(rows), next, scope: caller.deviceScope });
+      },
+    }),
+    defineOperation({
+      right: ['view', 'devices'],
+      summary: 'list the addresses at which nodes accept MQTT devices',
+      wire: listeners,
+      tenants: { input: unchanged, output: (own) => ({ listeners: own.listeners }) },
+      http: 'GET /api/devices/listeners',
+      answer: async (_input, { node: { rpc }, caller, options }): Promise<FleetListeners> => {
+        const { answers } = await askEach(rpc, listeners, undefined, { ...options(), timeoutMs: readMs });
+        return {
+          listeners: answers.flatMap(({ node, answer: { listeners: own, ...rest } }) =>
+            own.map((one) => ({ ...one, ...rest, node })),
+          ),
+          missing: nodesOf(rpc, service).filter((name) => !answers.some(({ node }) => node === name)),
+          userPrefix: toClusterName(caller.tenant, ''),
+        };
+      },
+    }),
+  ];
+}
+
+function pickValues(
+  { properties, timesMs }: DeviceValues,
+  first: readonly string[] = [],
+): Pick<DeviceTableRow, 'values' | 'reportedMs'> {
+  const values = [...new Set([...first, ...Object.keys(properties).toSorted()])]
+    .filter((name) => Object.hasOwn(properties, name) && name.length <= valueLengthMax)
+    .slice(0, valuesMax)
+    .map((name) => [name, toJson(properties[name]).length > valueLengthMax ? '…' : properties[name]]);
+  const times = Object.values(timesMs);
+  return { values: Object.fromEntries(values), ...(times.length > 0 && { reportedMs: Math.max(...times) }) };
+}
