@@ -30,6 +30,7 @@ const openOperations = `
   streams streams/{stream} streams/{stream}/events streams/{stream}/append streams/{stream}/remove streams/{stream}/reset
   clients clients/kick clients/end-session retained retained/remove
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
+  devices/table devices/listeners
   devices/put devices/try-put devices/export devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
   files files/info files/read files/begin files/write files/finish files/abort files/remove files/sign
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
@@ -76,6 +77,7 @@ describe('the administrators of tenants', () => {
     'products',
     'devices',
     'devices?product=boiler',
+    'devices/table',
     'devices/get?device=boiler/b1',
     'devices/read?device=boiler/b1',
     'devices/wanted',
@@ -110,6 +112,8 @@ describe('the administrators of tenants', () => {
     const read = async (address: string): Promise<Record<string, unknown>> =>
       JSON.parse(await site.read(acme, address));
     assert.deepEqual(await read('devices/count'), { online: 1, offline: 0, silent: 0, unknown: 0 });
+    assert.equal((await read('devices/listeners'))['userPrefix'], 'tenant--acme.');
+    assert.doesNotMatch(await site.read(acme, 'devices/listeners'), /nodeHost/);
     assert.equal((await read('alarms'))['total'], 1);
     assert.equal((await read('rules?limit=1'))['next'], 'fan');
     const rest = await site.read(acme, 'rules?after=fan');

@@ -62,6 +62,8 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'GET /api/devices',
     'GET /api/devices/count',
     'GET /api/devices/export',
+    'GET /api/devices/table',
+    'GET /api/devices/listeners',
     'GET /api/devices/live',
     'GET /api/devices/get',
     'GET /api/devices/read',

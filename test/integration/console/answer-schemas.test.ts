@@ -116,6 +116,8 @@ describe('the OpenAPI document', function document() {
     await connection.publishAsync('door/r1', 'open', { qos: 1, retain: true });
     await until(`devices/history?device=${device}`, 'heat');
     for (const path of ['get', 'read', 'log', 'history', 'count']) await check(`devices/${path}?device=${device}`);
+    await check('devices/table', undefined, /heat/);
+    await check('devices/listeners', undefined, /json/);
     for (const path of ['devices', 'devices/live', 'clients', 'retained']) await check(path, undefined, /r1/);
     await checkHistory(device);
     await checkRollouts();

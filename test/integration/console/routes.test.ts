@@ -174,6 +174,7 @@ describe('the addresses of the console', function routes() {
     assert.deepEqual(JSON.parse(await ben.text('devices/export')), {
       devices: [{ device: 'pump/north', entry: { labels: { site: 'north' } } }],
     });
+    assert.deepEqual((await ben.text('devices/table')).match(/"device":"[^"]+/g), ['"device":"pump/north']);
     assert.equal(await ben.status('devices/try-put', { device: 'pump/south' }), 403);
     assert.equal(await ben.status('devices/try-put', { device: 'pump/north', entry: { parent: 'pump/south' } }), 403);
     assert.deepEqual(
