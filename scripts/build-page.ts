@@ -15,6 +15,8 @@ export async function buildPage(): Promise<Record<string, string>> {
     // Editors and charts are large, so the browser loads them when a view uses them.
     splitting: true,
     metafile: true,
+    // The page reads device files with the reader of the command line.
+    alias: { 'csv-parse/sync': 'csv-parse/browser/esm/sync' },
     loader: { '.svg': 'copy' },
     outdir: 'out',
     write: false,

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import { numberToText } from '../data/format.js';
+import { numberToText, toVisible } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Text } from './basics.js';
 
@@ -16,6 +16,14 @@ interface TableProps<T> {
   /** Rows keep their places under the pointer and the focus, so that a click hits the row that was meant. It needs `keyOf`. */
   readonly keepsOrder?: boolean;
   readonly empty?: string;
+  /** Gives each row a checkbox. It needs `keyOf`. */
+  readonly selection?: Selection;
+}
+
+/** The keys of the selected rows, also of those on other pages. */
+interface Selection {
+  readonly keys: ReadonlySet<string>;
+  readonly onChange: (keys: ReadonlySet<string>) => void;
 }
 
 /** Rows with a header. Texts in its cells are treated as texts from outside. */
@@ -26,6 +34,7 @@ export function Table<T>({
   keyOf,
   keepsOrder = false,
   empty = 'None.',
+  selection,
 }: TableProps<T>): VNode {
   const box = useRef<HTMLDivElement>(null);
   const places = useRef(new Map<unknown, number>());
@@ -34,15 +43,21 @@ export function Table<T>({
   const rows = isHeld ? given.toSorted((left, right) => placeOf(left) - placeOf(right)) : given;
   if (keepsOrder) places.current = new Map(rows.map((row, index) => [keyOf?.(row), index]));
   if (rows.length === 0) return <p class="empty">{empty}</p>;
-  const shown = columns.filter((column) => column !== false);
+  const keyed = withKeys(columns.filter((column) => column !== false));
+  const keys = selection === undefined ? [] : rows.map((row) => String(keyOf?.(row)));
   return (
     <div ref={box} class="table" tabIndex={0} role="group" aria-label={name}>
       <table aria-label={name}>
         <thead>
           <tr>
-            {shown.map(([title, , kind]) => (
-              <th key={title} scope="col" class={kind}>
-                {title}
+            {selection !== undefined && (
+              <td class="select all">
+                <Checkbox label="Select all on this page" keys={keys} selection={selection} />
+              </td>
+            )}
+            {keyed.map(([key, [title, , kind]]) => (
+              <th key={key} scope="col" class={kind}>
+                {toVisible(title, 60)}
               </th>
             ))}
           </tr>
@@ -50,8 +65,13 @@ export function Table<T>({
         <tbody>
           {rows.map((row, index) => (
             <tr key={keyOf?.(row) ?? index}>
-              {shown.map(([title, read, kind]) => (
-                <td key={title} class={kind}>
+              {selection !== undefined && (
+                <td class="select">
+                  <Checkbox label={`Select ${keys[index]}`} keys={keys.slice(index, index + 1)} selection={selection} />
+                </td>
+              )}
+              {keyed.map(([key, [, read, kind]]) => (
+                <td key={key} class={kind}>
                   <div>{toCell(read(row))}</div>
                 </td>
               ))}
@@ -60,6 +80,35 @@ export function Table<T>({
         </tbody>
       </table>
     </div>
+  );
+}
+
+/** Titles may come from a model, so two columns can have the same one. */
+function withKeys<T>(columns: readonly Column<T>[]): readonly (readonly [key: string, column: Column<T>])[] {
+  return columns.map((column, at) => {
+    const earlier = columns.slice(0, at).filter(([title]) => title === column[0]);
+    return [`${earlier.length} ${column[0]}`, column];
+  });
+}
+
+function Checkbox({ label, keys, selection }: { label: string; keys: readonly string[]; selection: Selection }): VNode {
+  const count = keys.filter((key) => selection.keys.has(key)).length;
+  const toggle = (): void => {
+    const next = new Set(selection.keys);
+    for (const key of keys) {
+      if (count === keys.length) next.delete(key);
+      else next.add(key);
+    }
+    selection.onChange(next);
+  };
+  return (
+    <input
+      type="checkbox"
+      aria-label={toVisible(label)}
+      checked={count === keys.length}
+      indeterminate={count > 0 && count < keys.length}
+      onChange={toggle}
+    />
   );
 }
 

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { drawSecret, findChanges, readSetting, settingsToPairs } from '../../../../web/views/devices/entry-changes.js';
+
+describe('the edit of a device', () => {
+  it('sends only what differs, and removes by an empty text', () => {
+    const before = Object.entries({ site: 'north', floor: '2', ' odd ': 'x' });
+    const typed = Object.entries({ site: 'north', ' odd ': 'x', ' room ': '7', '': '' });
+    assert.deepEqual(Object.fromEntries(findChanges('label', before, typed)), { floor: '', room: '7' });
+  });
+
+  it('refuses a row that would be lost', () => {
+    assert.throws(() => findChanges('label', [], [['', 'x']]), /no name/);
+    assert.throws(() => findChanges('label', [], [['a', '']]), /no value/);
+    assert.throws(() => findChanges('label', [], Object.entries({ a: '1', 'a ': '2' })), /twice/);
+  });
+
+  it('keeps the type of each setting', () => {
+    const settings = { a: 'eco', b: '21', c: 21, d: 'true', e: { on: [null] }, f: '89490200001234567890' };
+    assert.deepEqual(
+      Object.fromEntries(settingsToPairs(settings).map(([name, text]) => [name, readSetting(text)])),
+      settings,
+    );
+  });
+
+  it('draws another secret each time', () => {
+    assert.match(drawSecret(), /^[a-z\d]{24}$/);
+    assert.notEqual(drawSecret(), drawSecret());
+  });
+});

@@ -1,0 +1,145 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { CommandModel, ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import type { Changes } from '../../data/addresses.js';
+import { toVisible } from '../../data/format.js';
+import type { FormValues } from '../../ui/forms.js';
+import { ModelField } from './model-field.js';
+import { findOwn, readModelField, titleOf } from './model-values.js';
+import { Choice, Labelled } from './parts.js';
+
+const anything: ValueModel = { type: 'any' };
+const keepChoices = [
+  ['', 'Fail'],
+  ['3600000', 'Keep the command for 1 hour'],
+  ['86400000', 'Keep the command for 1 day'],
+] as const;
+const waitChoices = [
+  ['replied', 'The device has replied'],
+  ['sent', 'It is sent, for a device that never replies'],
+] as const;
+
+/** The input of a command, and how it is sent. */
+export function CommandFields({ command }: { command: CommandModel | undefined }): VNode {
+  const input = (
+    <ModelField
+      fieldKey="input"
+      name="Input"
+      model={command?.input ?? anything}
+      isRequired={command?.input !== undefined}
+    />
+  );
+  const isPlain = command !== undefined && command.input === undefined;
+  return (
+    <>
+      {!isPlain && input}
+      <details>
+        <summary>More options</summary>
+        <div class="device-fields">
+          {isPlain && input}
+          <Choice name="keep" label="If the device is offline" choices={keepChoices} />
+          <Choice name="wait" label="The command is done when" choices={waitChoices} />
+        </div>
+      </details>
+    </>
+  );
+}
+
+/** What `CommandFields` holds. Throws if its JSON is wrong. */
+export function readCommand(
+  values: FormValues,
+  name: string,
+  command: CommandModel | undefined,
+): Omit<Changes['devices/command']['input'], 'device'> {
+  const model = command?.input ?? anything;
+  const input = readModelField(values, 'input', 'Input', model) ?? (model.type === 'object' ? {} : undefined);
+  const { keep = '', wait } = values;
+  return {
+    name,
+    ...(input !== undefined && { input }),
+    ...(wait === 'sent' && { wait }),
+    ...(keep !== '' && { ifOffline: 'keep', keepMs: Number(keep) }),
+  };
+}
+
+/** Chooses one of the parts of a model as the field `name`, and shows its inputs. Without parts, the name is typed. */
+function PartChoice<Part extends { readonly title?: string }>({
+  label,
+  parts,
+  children,
+}: {
+  label: string;
+  parts: Readonly<Record<string, Part>> | undefined;
+  children: (part: Part | undefined) => VNode;
+}): VNode {
+  const [name, setName] = useState(Object.keys(parts ?? {})[0] ?? '');
+  return (
+    <>
+      <Labelled label={label}>
+        {(own) =>
+          parts === undefined ? (
+            <input {...own} name="name" required autocomplete="off" spellcheck={false} />
+          ) : (
+            <select {...own} name="name" value={name} onInput={({ currentTarget }) => setName(currentTarget.value)}>
+              {Object.entries(parts).map(([one, part]) => (
+                <option key={one} value={one}>
+                  {toVisible(titleOf(one, part))}
+                </option>
+              ))}
+            </select>
+          )
+        }
+      </Labelled>
+      <div key={name} class="stack">
+        {children(findOwn(parts, name))}
+      </div>
+    </>
+  );
+}
+
+/** Chooses a command of a product, and takes its input. */
+export function AnyCommandFields({ product }: { product: ProductModel | undefined }): VNode {
+  return (
+    <PartChoice label="Command" parts={product?.commands}>
+      {(command) => <CommandFields command={command} />}
+    </PartChoice>
+  );
+}
+
+/** What `AnyCommandFields` holds. */
+export function readAnyCommand(values: FormValues, product: ProductModel | undefined): ReturnType<typeof readCommand> {
+  const { name = '' } = values;
+  return readCommand(values, name, findOwn(product?.commands, name));
+}
+
+/** The properties that may be set; `undefined` if the model lists no properties, and so allows all. */
+export function findWritable(product: ProductModel | undefined): Readonly<Record<string, ValueModel>> | undefined {
+  return (
+    product?.properties &&
+    Object.fromEntries(Object.entries(product.properties).filter(([, one]) => one.write === true))
+  );
+}
+
+/** Says whether a model leaves something to choose of these parts. */
+export function hasChoice(parts: object | undefined): boolean {
+  return parts === undefined || Object.keys(parts).length > 0;
+}
+
+/** Chooses a writable property of a product, and takes its value. */
+export function AnyValueFields({ product }: { product: ProductModel | undefined }): VNode {
+  return (
+    <PartChoice label="Property" parts={findWritable(product)}>
+      {(model) => (
+        <ModelField fieldKey="value" name="Value" model={{ ...(model ?? anything), title: 'Value' }} isRequired />
+      )}
+    </PartChoice>
+  );
+}
+
+/** What `AnyValueFields` holds, as a property with its value. */
+export function readAnyValue(values: FormValues, product: ProductModel | undefined): Readonly<Record<string, unknown>> {
+  const { name = '' } = values;
+  const value = readModelField(values, 'value', 'Value', findOwn(product?.properties, name) ?? anything);
+  if (value === undefined) throw new Error('Give a value.');
+  return { [name]: value };
+}

@@ -1,0 +1,80 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { post } from '../../data/api.js';
+import { timeToText, toVisible } from '../../data/format.js';
+import { Card, Notice } from '../../ui/basics.js';
+import { Action, Dialog } from '../../ui/forms.js';
+import { Table } from '../../ui/table.js';
+import { AnyCommandFields, CommandFields, readAnyCommand, readCommand } from './command-fields.js';
+import type { DeviceProps } from './device-values.js';
+import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.js';
+import { Opener, Titled } from './parts.js';
+
+/** The commands of the model, each with its form, and those that wait for the device. */
+export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
+  const [answer, setAnswer] = useState('');
+  const commands = product?.commands;
+  const send = async (command: ReturnType<typeof readCommand>): Promise<void> => {
+    setAnswer('');
+    const result = await post('devices/command', { ...command, device });
+    const model = findOwn(commands, command.name);
+    const output = result.status === 'replied' ? valueWithUnit(result.output ?? undefined, model?.output) : '';
+    const ends = {
+      replied: output === '' ? 'the device has done it.' : `the device replied ${output}`,
+      sent: 'sent.',
+      kept: 'kept until the device connects.',
+    };
+    setAnswer(`${titleOf(command.name, model)} at ${timeToText(Date.now())}: ${ends[result.status]}`);
+  };
+  const question = `The command goes to ${device}.`;
+  const waiting = kept.map(
+    ({ name, untilMs }) =>
+      `${titleOf(name, findOwn(commands, name))} waits for the device until ${timeToText(untilMs)}.`,
+  );
+  if (!mayChange && kept.length === 0) return null;
+  const tools = mayChange && commands === undefined && (
+    <Action label="Send a command" question={question} run={async (values) => send(readAnyCommand(values, product))}>
+      <AnyCommandFields product={product} />
+    </Action>
+  );
+  return (
+    <Card
+      title="Commands"
+      note={commands === undefined ? 'No model lists its commands, so it can get any.' : undefined}
+      tools={tools}
+    >
+      <Notice tone="good" text={answer} />
+      <Notice tone="info" text={waiting.join('\n')} />
+      {mayChange && commands !== undefined && (
+        <Table
+          name="Commands"
+          rows={Object.entries(commands)}
+          keyOf={([name]) => name}
+          empty="Its product has no commands."
+          columns={[
+            ['Command', ([name, model]) => <Titled name={name} model={model} />],
+            ['Input', ([, { input }]) => input && (limitsToText(input) || input.type), 'wide'],
+            [
+              'Actions',
+              ([name, model]) => (
+                <Opener label="Send" name={titleOf(name, model)}>
+                  {(close) => (
+                    <Dialog
+                      label={toVisible(`Send ${titleOf(name, model)}`, 60)}
+                      question={question}
+                      run={async (values) => send(readCommand(values, name, model))}
+                      onClose={close}
+                    >
+                      <CommandFields command={model} />
+                    </Dialog>
+                  )}
+                </Opener>
+              ),
+              'right',
+            ],
+          ]}
+        />
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,132 @@
+import type { VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { DeviceInfo } from '../../../src/features/devices/api.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';
+import { address } from '../../data/addresses.js';
+import { useApi } from '../../data/api.js';
+import { Card, NextStep, Notice, Show } from '../../ui/basics.js';
+import { useWork } from '../../ui/forms.js';
+import { findLogin, hasJsonTopic, hostOf, type Listener, type Sender, toConnectLine } from './connect-line.js';
+import { freshPassword } from './entry-dialogs.js';
+import { sampleReport } from './model-values.js';
+import { Labelled } from './parts.js';
+
+interface ConnectProps {
+  readonly info: DeviceInfo;
+  readonly product: ProductModel | undefined;
+  readonly session: SessionInfo;
+}
+
+/** The line that sends a report as this device. */
+export function Connect(props: ConnectProps): VNode {
+  return (
+    <Card title="Connect" note="Run this line in a terminal. It sends one sample report as this device.">
+      <Show of={useApi(address('devices/listeners'), 30_000)}>{(fleet) => <Ways {...props} fleet={fleet} />}</Show>
+    </Card>
+  );
+}
+
+function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetListeners }): VNode {
+  const [chosen, choose] = useState('');
+  const [nowMs] = useState(Date.now);
+  const { device, secretNames = [] } = info;
+  const sender: Sender = {
+    device,
+    userPrefix: fleet.userPrefix,
+    hasPassword: secretNames.includes('password'),
+    password: freshPassword.get(device),
+    report: sampleReport(product, nowMs),
+  };
+  const hostFor = (listener: Listener): string => hostOf(listener, { node: session.node, host: location.hostname });
+  const nameOf = (listener: Listener): string =>
+    `${listener.scheme}://${hostFor(listener)}:${listener.port} at ${listener.node}`;
+  const rank = (listener: Listener): number =>
+    2 * Number(findLogin(listener, sender) === 'other') + Number(listener.node !== session.node);
+  const usable = fleet.listeners
+    .filter((one) => one.protocols.includes('json') && findLogin(one, sender) !== undefined)
+    .toSorted((one, other) => rank(one) - rank(other));
+  const listener = usable.find((one) => nameOf(one) === chosen) ?? usable[0];
+  if (listener === undefined) return <NextStep text={whyNone(fleet)} />;
+  if (!hasJsonTopic(device)) {
+    return (
+      <NextStep text="No MQTT topic can name this device: its product and its id each need 1 to 64 characters without /, + and #." />
+    );
+  }
+  return (
+    <div class="stack">
+      {usable.length > 1 && (
+        <Labelled label="Listener">
+          {(own) => (
+            <select {...own} value={nameOf(listener)} onInput={({ currentTarget }) => choose(currentTarget.value)}>
+              {usable.map((one) => (
+                <option key={nameOf(one)}>{nameOf(one)}</option>
+              ))}
+            </select>
+          )}
+        </Labelled>
+      )}
+      <Line text={toConnectLine(listener, hostFor(listener), sender)} />
+      <Notice
+        tone={info.disabled === true ? 'warn' : 'info'}
+        text={info.disabled === true ? 'The device is disabled, so it is refused.' : explain(listener, sender)}
+      />
+    </div>
+  );
+}
+
+function whyNone({ listeners, missing, userPrefix }: FleetListeners): string {
+  if (missing.length > 0) {
+    return `No address is known, because these nodes do not answer or are of an earlier release: ${missing.join(', ')}.`;
+  }
+  if (userPrefix !== '') return 'No MQTT listener lets your devices log in. Ask the operator of the cluster.';
+  if (listeners.length === 0) return 'No node accepts devices by MQTT. Start one with --mqtt HOST:PORT.';
+  const protocols = [...new Set(listeners.flatMap((one) => one.protocols))].join(', ');
+  return `The MQTT listeners speak only ${protocols}, which has its own topics.`;
+}
+
+function explain(listener: Listener, sender: Sender): string {
+  const login = findLogin(listener, sender);
+  const hints = [
+    login === 'device' && !sender.hasPassword && 'The device has no password yet. Set a secret first.',
+    login === 'device' &&
+      sender.hasPassword &&
+      sender.password === undefined &&
+      'Put the password of the device in place of PASSWORD.',
+    login === 'device' &&
+      sender.password !== undefined &&
+      'The line has the new password. It is not shown again after you leave this page.',
+    login === 'other' && !listener.needsCertificate && 'Put a login of this listener in place of USER and PASSWORD.',
+    listener.scheme === 'mqtts' && 'CA.pem is the authority that has signed the certificate of the listener.',
+    listener.needsCertificate && 'CERT.pem and KEY.pem are the certificate and the key of the device.',
+    /^(?:127\.|::1$|localhost$)/.test(listener.host) &&
+      `This listener accepts only clients on the machine of ${listener.node}.`,
+  ];
+  return hints.filter(Boolean).join(' ');
+}
+
+function Line({ text }: { text: string }): VNode {
+  const code = useRef<HTMLElement>(null);
+  const [copied, setCopied] = useState('');
+  const { error, start } = useWork();
+  const copy = async (): Promise<void> => {
+    if (code.current !== null) getSelection()?.selectAllChildren(code.current);
+    if (!isSecureContext) {
+      throw new Error('The browser copies only from a page with HTTPS. The line is selected: press Ctrl+C.');
+    }
+    await navigator.clipboard.writeText(text);
+    setCopied(text);
+  };
+  return (
+    <>
+      <div class="device-line">
+        <code ref={code}>{text}</code>
+        <button type="button" onClick={() => start(copy)}>
+          {copied === text ? 'Copied' : 'Copy'}
+        </button>
+      </div>
+      <Notice tone="warn" text={error} />
+    </>
+  );
+}

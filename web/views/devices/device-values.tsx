@@ -1,0 +1,184 @@
+import type { VNode } from 'preact';
+import type { DeviceInfo } from '../../../src/features/devices/api.js';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import { timeToText, toVisible } from '../../data/format.js';
+import { Card, Notice, Show, Text, Value } from '../../ui/basics.js';
+import { Dialog, type FormValues } from '../../ui/forms.js';
+import { Table } from '../../ui/table.js';
+import { AnyValueFields, readAnyValue } from './command-fields.js';
+import { ModelField } from './model-field.js';
+import { findOwn, readModelField, titleOf, valueWithUnit } from './model-values.js';
+import { Choice, Opener, Titled, WantedBadge } from './parts.js';
+
+/** What the cards of a device get. */
+export interface DeviceProps {
+  readonly info: DeviceInfo;
+  readonly product: ProductModel | undefined;
+  readonly mayChange: boolean;
+}
+
+/** The properties of a device in the order of its model, reported beside wanted. */
+export function Values({ info: { device, wanted }, product, mayChange }: DeviceProps): VNode {
+  const values = useApi(address('devices/read', { device }), 2000);
+  const own = useApi(wanted && address('devices/wanted', { target: device }), 5000).data;
+  const isOwn = (name: string): boolean => findOwn(own?.[0]?.values, name) !== undefined;
+  const modelOf = (name: string): ValueModel | undefined => findOwn(product?.properties, name);
+  const isWritable = Object.values(product?.properties ?? {}).some(({ write }) => write === true);
+  const tools = (
+    <>
+      {wanted && <WantedBadge of={wanted.state} />}
+      {mayChange && product?.properties === undefined && <SetAnyValue device={device} />}
+    </>
+  );
+  const toWanted = (name: string): VNode | undefined => {
+    const value = findOwn(wanted?.values, name);
+    if (value === undefined) return undefined;
+    return (
+      <>
+        {toValue(value, modelOf(name))}{' '}
+        {own !== undefined && !isOwn(name) && <small class="muted">by its product or a label</small>}
+      </>
+    );
+  };
+  return (
+    <Card title="Properties" tools={tools}>
+      <Notice text={wanted?.why && `The wanted values were refused: ${wanted.why}`} />
+      <Show of={values}>
+        {({ properties, timesMs }) => (
+          <Table
+            name="Properties"
+            rows={[
+              ...new Set([
+                ...Object.keys(product?.properties ?? {}),
+                ...Object.keys({ ...properties, ...wanted?.values }).toSorted(),
+              ]),
+            ]}
+            keyOf={(name) => name}
+            empty="The device has reported nothing."
+            columns={[
+              ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
+              ['Reported', (name) => toValue(findOwn(properties, name), modelOf(name))],
+              (isWritable || wanted !== undefined) && ['Wanted', toWanted],
+              ['Reported at', (name) => findOwn(timesMs, name) && timeToText(timesMs[name]), 'wide'],
+              mayChange &&
+                (isWritable || wanted !== undefined) && [
+                  'Actions',
+                  (name) => (
+                    <RowTools
+                      device={device}
+                      name={name}
+                      model={modelOf(name)}
+                      isWanted={isOwn(name)}
+                      initial={findOwn(wanted?.values, name) ?? findOwn(properties, name)}
+                    />
+                  ),
+                  'right',
+                ],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}
+
+/** For a device whose model lists no properties. */
+function SetAnyValue({ device }: { device: string }): VNode {
+  return (
+    <Opener label="Set a value">
+      {(close) => (
+        <SetDialog label="Set a value" device={device} read={(typed) => readAnyValue(typed, undefined)} onClose={close}>
+          <AnyValueFields product={undefined} />
+        </SetDialog>
+      )}
+    </Opener>
+  );
+}
+
+function toValue(value: unknown, model: ValueModel | undefined): VNode | undefined {
+  if (value === undefined) return undefined;
+  if (typeof value === 'object') return <Value of={value} />;
+  return (
+    <b>
+      <Text of={valueWithUnit(value, model)} />
+    </b>
+  );
+}
+
+function RowTools({
+  device,
+  name,
+  model,
+  isWanted,
+  initial,
+}: {
+  device: string;
+  name: string;
+  model: ValueModel | undefined;
+  isWanted: boolean;
+  initial: unknown;
+}): VNode {
+  const title = titleOf(name, model);
+  return (
+    <>
+      {isWanted && (
+        <Opener label="Stop wanting" name={title}>
+          {(close) => (
+            <Dialog
+              label="Stop wanting"
+              question={`${device} keeps the value of ${title} that it has.`}
+              run={() => post('devices/want', { target: device, values: { [name]: null } })}
+              onClose={close}
+            />
+          )}
+        </Opener>
+      )}
+      {model?.write === true && (
+        <Opener label="Set" name={title}>
+          {(close) => (
+            <SetDialog
+              label={toVisible(`Set ${title}`, 60)}
+              device={device}
+              read={(typed) => ({ [name]: readModelField(typed, 'value', name, model) ?? {} })}
+              onClose={close}
+            >
+              <ModelField fieldKey="value" name={name} model={model} initial={initial} isRequired />
+            </SetDialog>
+          )}
+        </Opener>
+      )}
+    </>
+  );
+}
+
+const ways = [
+  ['want', 'Want it: sent until the device reports it, also after it was offline'],
+  ['write', 'Send it once, now'],
+] as const;
+
+function SetDialog({
+  label,
+  device,
+  read,
+  onClose,
+  children,
+}: {
+  label: string;
+  device: string;
+  read: (typed: FormValues) => Readonly<Record<string, unknown>>;
+  onClose: () => void;
+  children: VNode;
+}): VNode {
+  const set = async (typed: FormValues): Promise<unknown> =>
+    typed['way'] === 'want'
+      ? post('devices/want', { target: device, values: read(typed) })
+      : post('devices/command', { device, name: 'write', input: read(typed) });
+  return (
+    <Dialog label={label} question={`The value goes to ${device}.`} run={set} onClose={onClose}>
+      {children}
+      <Choice name="way" label="How" choices={ways} />
+    </Dialog>
+  );
+}

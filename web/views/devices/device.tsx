@@ -1,0 +1,162 @@
+import type { VNode } from 'preact';
+import { useEffect } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { DeviceInfo } from '../../../src/features/devices/api.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import { timeToText } from '../../data/format.js';
+import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { Badge, Card, Link, Notice, Show } from '../../ui/basics.js';
+import { Action } from '../../ui/forms.js';
+import { lazy } from '../../ui/lazy.js';
+import { Table } from '../../ui/table.js';
+import { Commands } from './device-commands.js';
+import { Connect } from './device-connect.js';
+import { Values } from './device-values.js';
+import { settingsToPairs } from './entry-changes.js';
+import { EditDialog, freshPassword, SecretDialog } from './entry-dialogs.js';
+import { titleOf } from './model-values.js';
+import { Chips, Facts, Opener, StateBadge, Tick } from './parts.js';
+
+const DeviceAlarms = lazy(async () => (await import('../alarms/device-alarms.js')).DeviceAlarms);
+const DeviceHistory = lazy(async () => (await import('../history/device-history.js')).DeviceHistory);
+
+/** One device, as its model describes it. */
+export function Device({
+  device,
+  product,
+  session,
+}: {
+  device: string;
+  product: ProductModel | undefined;
+  session: SessionInfo;
+}): VNode {
+  const loaded = useApi(address('devices/get', { device }), 2000);
+  useEffect(() => () => freshPassword.clear(), []);
+  return (
+    <>
+      <a href={linkToList()}>← All devices</a>
+      <Show of={loaded}>
+        {(info) => {
+          const isKnown = info.registered || info.node !== undefined || info.kept !== undefined;
+          const mayChange = isKnown && session.manage.includes('devices');
+          // A device that has never connected needs the line first.
+          const isNew = info.node === undefined || freshPassword.has(device);
+          const connect = <Connect key="connect" info={info} product={product} session={session} />;
+          return [
+            <Card key="head" title={device} tools={mayChange && <Tools info={info} />}>
+              <Notice tone="warn" text={isKnown ? '' : 'Nobody has added this device, and it has not connected.'} />
+              <DeviceFacts info={info} product={product} />
+            </Card>,
+            isNew && connect,
+            <Values key="values" info={info} product={product} mayChange={mayChange} />,
+            <Commands key="commands" info={info} product={product} mayChange={mayChange} />,
+            <DeviceAlarms key="alarms" device={device} session={session} />,
+            <DeviceHistory key="history" device={device} />,
+            <Log key="log" device={device} />,
+            !isNew && connect,
+          ];
+        }}
+      </Show>
+    </>
+  );
+}
+
+/** The list as the user has left it. */
+function linkToList(): string {
+  const kept = ['search', 'product', 'label', 'state', 'wanted', 'after', 'columns'];
+  return linkTo('devices', Object.fromEntries(kept.map((name) => [name, parameter(name)])));
+}
+
+function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductModel | undefined }): VNode {
+  const { device, sinceMs, reason, node, edge, via, parent = via, labels, settings, secretNames } = info;
+  const name = nameToRef(device).product;
+  return (
+    <Facts
+      of={[
+        ['State', <StateBadge key="state" of={info} />],
+        ['Since', sinceMs && timeToText(sinceMs)],
+        ['Reason', reason],
+        [
+          'Product',
+          product === undefined ? (
+            name
+          ) : (
+            <Link of={titleOf(name, product)} href={linkTo('products', { product: name })} />
+          ),
+        ],
+        ['Node', node],
+        ['Edge', edge],
+        ['Behind', parent && <Link of={parent} href={linkWith({ device: parent })} />],
+        ['Secrets', secretNames?.join(', ') ?? 'none'],
+        ['Labels', labels && <Chips of={Object.entries(labels)} />],
+        ['Settings', settings && <Chips of={settingsToPairs(settings)} />],
+      ]}
+    />
+  );
+}
+
+function Tools({ info }: { info: DeviceInfo }): VNode {
+  const { device, state, edge, disabled = false } = info;
+  const remove = async (withHistory: boolean): Promise<void> => {
+    await post('devices/remove', { device, ...(withHistory && { history: true }) });
+    location.hash = linkToList();
+  };
+  return (
+    <>
+      <Opener label="Edit">{(close) => <EditDialog info={info} onClose={close} />}</Opener>
+      <Opener label="Set a secret">{(close) => <SecretDialog info={info} onClose={close} />}</Opener>
+      {(state === 'online' || state === 'silent') && edge === undefined && (
+        <Action
+          label="Disconnect"
+          isDangerous
+          question={`This ends the connection of ${device}. It may connect again.`}
+          run={() => post('devices/kick', { device })}
+        />
+      )}
+      <Action
+        key="disable"
+        label={disabled ? 'Enable' : 'Disable'}
+        isDangerous={!disabled}
+        question={
+          disabled ? `${device} may log in again.` : `This disconnects ${device}, and refuses it until it is enabled.`
+        }
+        run={() => post('devices/put', { device, entry: { disabled: !disabled } })}
+      />
+      <Action
+        key="delete"
+        label="Delete"
+        isDangerous
+        question={`This disconnects ${device}, and deletes its labels, settings, secrets and latest values. It cannot be undone.`}
+        run={({ history }) => remove(history !== undefined)}
+      >
+        <Tick name="history" label="Also delete its readings, events and alarms" />
+      </Action>
+    </>
+  );
+}
+
+function Log({ device }: { device: string }): VNode {
+  const log = useApi(address('devices/log', { device }));
+  return (
+    <Card title="Log" note="The last connections, commands and refused messages.">
+      <Show of={log}>
+        {(entries) => (
+          <Table
+            name="Log"
+            rows={entries.toReversed()}
+            empty="Nothing has happened yet."
+            columns={[
+              ['Time', ({ timeMs }) => timeToText(timeMs)],
+              ['What', ({ kind }) => <Badge of={kind} />],
+              ['Node', ({ node }) => node],
+              ['Details', ({ text }) => text, 'wide'],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,207 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+import type { DeviceTablePage } from '../../../src/features/devices/fleet-operations.js';
+import { address } from '../../data/addresses.js';
+import { type Loaded, useApi } from '../../data/api.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { linkTo, linkWith, parameter } from '../../data/place.js';
+import { Card, NextStep, Notice, Show } from '../../ui/basics.js';
+import { Filter } from '../../ui/forms.js';
+import { lazy } from '../../ui/lazy.js';
+import { Pages, Table } from '../../ui/table.js';
+import { mayAddDevices } from './device-scope.js';
+import { Device } from './device.js';
+import { AddDialog } from './entry-dialogs.js';
+import { ExportDialog, type ListFilter } from './export-dialog.js';
+import { ColumnsDialog, findProperties, listAskedProperties, listColumns } from './list-columns.js';
+import { Opener, StateFigures } from './parts.js';
+import { SelectionBar } from './selection.js';
+
+const ImportDialog = lazy(async () => (await import('./import-dialog.js')).ImportDialog);
+
+interface ListProps {
+  readonly session: SessionInfo;
+  readonly products: readonly ProductModel[];
+  readonly filter: ListFilter;
+}
+
+/** The list of devices, or one of them. */
+export function Devices({ session }: ViewProps): VNode {
+  const device = parameter('device');
+  const filter = {
+    search: parameter('search'),
+    product: parameter('product'),
+    label: parameter('label'),
+    state: parameter('state'),
+    wanted: parameter('wanted'),
+  };
+  return (
+    <Show of={useApi(address('products'), 15_000)}>
+      {(products) =>
+        device === '' ? (
+          <List session={session} products={products} filter={filter} />
+        ) : (
+          <Device
+            key={device}
+            device={device}
+            session={session}
+            product={products.find(({ name }) => name === nameToRef(device).product)}
+          />
+        )
+      }
+    </Show>
+  );
+}
+
+function List(props: ListProps): VNode {
+  const { products, filter } = props;
+  const { product, label } = filter;
+  const page = useApi(
+    address('devices/table', {
+      ...filter,
+      after: parameter('after'),
+      property: listAskedProperties(products, product),
+    }),
+    5000,
+  );
+  const { data: counts, error } = useApi(address('devices/count', { product, label }), 10_000);
+  const isUnused = page.data?.devices.length === 0 && Object.values(filter).join('') + parameter('after') === '';
+  const seen = page.data?.devices.map(({ device }) => nameToRef(device).product) ?? [];
+  const choices = [...new Set(['', product, ...products.map(({ name }) => name), ...seen])].toSorted();
+  return (
+    <>
+      <Notice text={error === page.error ? '' : error} />
+      {!isUnused && <StateFigures of={counts} />}
+      <Card
+        title="Devices"
+        note={isUnused ? undefined : 'Sorted by name.'}
+        tools={page.data && <Tools {...props} page={page.data} />}
+      >
+        {!isUnused && (
+          <Filter
+            fields={[
+              { name: 'search', label: 'Name contains' },
+              { name: 'product', label: 'Product', hint: 'any', choices },
+              { name: 'label', label: 'Label', hint: 'site=north' },
+              { name: 'state', label: 'State', hint: 'any', choices: ['', 'online', 'offline', 'silent', 'unknown'] },
+              { name: 'wanted', label: 'Wanted values', hint: 'any', choices: ['', 'in-sync', 'pending', 'refused'] },
+            ]}
+          />
+        )}
+        <Rows key={JSON.stringify(filter)} {...props} page={page} isUnused={isUnused} />
+      </Card>
+    </>
+  );
+}
+
+function Tools({ session, products, filter, page: { devices, scope } }: ListProps & { page: DeviceTablePage }): VNode {
+  const properties = findProperties(devices, products);
+  const adding = { products: products.map(({ name }) => name), product: filter.product, scope };
+  const mayAdd = session.manage.includes('devices') && mayAddDevices(scope);
+  return (
+    <>
+      {properties !== undefined && properties.all.length > 1 && (
+        <Opener label="Columns">{(close) => <ColumnsDialog properties={properties} onClose={close} />}</Opener>
+      )}
+      {devices.length > 0 && (
+        <Opener label="Export">{(close) => <ExportDialog filter={filter} onClose={close} />}</Opener>
+      )}
+      {mayAdd && (
+        <>
+          <Opener label="Import">{(close) => <ImportDialog {...adding} onClose={close} />}</Opener>
+          <Opener label="Add a device" isPrimary>
+            {(close) => <AddDialog {...adding} onClose={close} />}
+          </Opener>
+          {parameter('new') !== '' && <AddDialog {...adding} onClose={endAdding} />}
+        </>
+      )}
+    </>
+  );
+}
+
+/** After a new device, the address is that of its page already. */
+function endAdding(): void {
+  if (parameter('new') !== '') location.replace(linkWith({ new: '' }));
+}
+
+/** The selection stays across pages, and ends with the filter. */
+function Rows({
+  session,
+  products,
+  filter,
+  page,
+  isUnused,
+}: ListProps & { page: Loaded<DeviceTablePage>; isUnused: boolean }): VNode {
+  const [selected, select] = useState<ReadonlySet<string>>(new Set());
+  const hasMore = page.data?.next !== undefined || parameter('after') !== '';
+  return (
+    <div class="device-rows">
+      {(selected.size > 0 || (page.data?.devices.length ?? 0) > 0) && (
+        <SelectionBar
+          selected={selected}
+          select={select}
+          filter={filter}
+          hasMore={hasMore}
+          products={products}
+          mayChange={session.manage.includes('devices')}
+        />
+      )}
+      <Show of={page}>
+        {({ devices, next, scope }) =>
+          isUnused ? (
+            <FirstStep
+              session={session}
+              hasProducts={products.length > 0}
+              mayAdd={session.manage.includes('devices') && mayAddDevices(scope)}
+            />
+          ) : (
+            <>
+              <Table
+                name="Devices"
+                rows={devices}
+                keyOf={({ device }) => device}
+                selection={{ keys: selected, onChange: select }}
+                empty="No device matches."
+                columns={listColumns(devices, products)}
+              />
+              <Pages next={next} />
+            </>
+          )
+        }
+      </Show>
+    </div>
+  );
+}
+
+function FirstStep({
+  session,
+  hasProducts,
+  mayAdd,
+}: {
+  session: SessionInfo;
+  hasProducts: boolean;
+  mayAdd: boolean;
+}): VNode {
+  if (!hasProducts && session.manage.includes('resources') && session.modules.includes('resources')) {
+    return (
+      <NextStep
+        text="There is no device yet. Begin with a product: it says what its devices report, and which commands they take."
+        action={{ label: 'Add a product', href: linkTo('resources', { new: 'product' }) }}
+      />
+    );
+  }
+  if (!mayAdd) {
+    return (
+      <NextStep text="There is no device that you may see. A device is listed when it is added or has connected." />
+    );
+  }
+  return (
+    <NextStep
+      text="There is no device yet. Add one, or import a file with many. Its page shows the line that sends a first report."
+      action={{ label: 'Add the first device', href: linkTo('devices', { new: 1 }) }}
+    />
+  );
+}

@@ -1,0 +1,218 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.js';
+import { refToName } from '../../../src/features/devices/directory/device-name.js';
+import { address } from '../../data/addresses.js';
+import { get, post } from '../../data/api.js';
+import { linkTo } from '../../data/place.js';
+import { Dialog, type FormValues } from '../../ui/forms.js';
+import { checkInScope, type DeviceScope } from './device-scope.js';
+import { drawSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.js';
+import { Choice, Labelled, Suggesting } from './parts.js';
+
+/** The password that was set last. The line that connects its device shows it, until the user leaves that page. */
+export const freshPassword = new Map<string, string>();
+
+/** Adds one device, and goes to its page. */
+export function AddDialog({
+  products,
+  product,
+  scope,
+  onClose,
+}: {
+  products: readonly string[];
+  product: string;
+  scope: DeviceScope;
+  onClose: () => void;
+}): VNode {
+  const [labels, setLabels] = useState<readonly Pair[]>([]);
+  const add = async ({ product: chosen = '', id = '', secret = '' }: FormValues): Promise<void> => {
+    const device = refToName({ product: chosen.trim(), id: id.trim() });
+    checkInScope(scope, device, true);
+    const entry = {
+      labels: Object.fromEntries(findChanges('label', [], labels)),
+      ...(secret !== '' && { secrets: { password: secret } }),
+    };
+    if ((await get(address('devices/get', { device }))).registered) {
+      throw new Error(`The device ${device} exists already.`);
+    }
+    await post('devices/put', { device, entry });
+    if (secret !== '') freshPassword.set(device, secret);
+    location.hash = linkTo('devices', { device });
+  };
+  return (
+    <Dialog label="Add a device" question="Its page then shows the line that connects it." run={add} onClose={onClose}>
+      <Suggesting
+        name="product"
+        label="Product"
+        initial={product || (products.length === 1 ? (products[0] ?? '') : '')}
+        offers={products}
+        isRequired
+      />
+      <Suggesting
+        name="id"
+        label="Id"
+        hint="Such as its serial number. It cannot be changed later."
+        initial=""
+        offers={[]}
+        isRequired
+      />
+      <SecretField
+        label="Password"
+        hint="Optional. The device needs it at a listener with logins. It cannot be read again."
+        isRequired={false}
+      />
+      <Pairs what="label" legend="Labels" pairs={labels} onChange={setLabels} />
+    </Dialog>
+  );
+}
+
+/** Changes labels, settings and parent. It sends only what differs. */
+export function EditDialog({ info, onClose }: { info: DeviceInfo; onClose: () => void }): VNode {
+  const { device, parent: oldParent = '' } = info;
+  const [oldLabels, oldSettings] = [Object.entries(info.labels ?? {}), settingsToPairs(info.settings)];
+  const [labels, setLabels] = useState<readonly Pair[]>(oldLabels);
+  const [settings, setSettings] = useState(oldSettings);
+  const save = async ({ parent = '' }: FormValues): Promise<unknown> => {
+    const entry: DeviceEntry = {
+      labels: Object.fromEntries(findChanges('label', oldLabels, labels)),
+      settings: Object.fromEntries(
+        findChanges('setting', oldSettings, settings).map(([name, text]) => [name, readSetting(text)]),
+      ),
+      ...(parent !== oldParent && { parent: parent.trim() }),
+    };
+    return post('devices/put', { device, entry });
+  };
+  return (
+    <Dialog
+      label="Save the device"
+      question={`Labels select ${device} in filters, rules and rights. A setting is JSON or a text.`}
+      run={save}
+      onClose={onClose}
+    >
+      <Pairs what="label" legend="Labels" pairs={labels} onChange={setLabels} />
+      <Pairs what="setting" legend="Settings" pairs={settings} onChange={setSettings} />
+      <Suggesting
+        name="parent"
+        label="Parent"
+        hint="Optional. The device that it sits behind, as product/id."
+        initial={oldParent}
+        offers={[]}
+      />
+    </Dialog>
+  );
+}
+
+const overlaps = [
+  ['', 'Ends at once, and the device is disconnected'],
+  ['3600000', 'Counts for 1 more hour'],
+  ['86400000', 'Counts for 1 more day'],
+  ['604800000', 'Counts for 7 more days'],
+] as const;
+
+/** Sets a secret, at once or while the old one still counts. */
+export function SecretDialog({
+  info: { device, secretNames = [] },
+  onClose,
+}: {
+  info: DeviceInfo;
+  onClose: () => void;
+}): VNode {
+  const set = async ({ name = '', secret = '', overlap = '' }: FormValues): Promise<void> => {
+    if (overlap !== '' && secretNames.includes(name)) {
+      await post('devices/rotate', { device, name, secret, overlapMs: Number(overlap) });
+    } else await post('devices/put', { device, entry: { secrets: { [name]: secret } } });
+    if (name === 'password') freshPassword.set(device, secret);
+  };
+  return (
+    <Dialog
+      label="Set a secret"
+      question={`${device} logs in with it. Copy it now, because it cannot be read again.`}
+      run={set}
+      onClose={onClose}
+    >
+      <SecretField label="Secret" isRequired />
+      <Suggesting
+        name="name"
+        label="Name"
+        hint="password for MQTT and HTTP, accessToken for devices of ThingsBoard."
+        initial="password"
+        offers={[...new Set(['password', 'accessToken', ...secretNames])]}
+        isRequired
+      />
+      {secretNames.length > 0 && <Choice name="overlap" label="The old secret" choices={overlaps} />}
+    </Dialog>
+  );
+}
+
+function SecretField({ label, hint, isRequired }: { label: string; hint?: string; isRequired: boolean }): VNode {
+  const [secret, setSecret] = useState('');
+  return (
+    <Labelled label={label} hint={hint}>
+      {(own) => (
+        <div class="device-inputs">
+          <input
+            {...own}
+            name="secret"
+            value={secret}
+            required={isRequired}
+            autocomplete="off"
+            spellcheck={false}
+            onInput={({ currentTarget }) => setSecret(currentTarget.value)}
+          />
+          <button type="button" onClick={() => setSecret(drawSecret())}>
+            Generate
+          </button>
+        </div>
+      )}
+    </Labelled>
+  );
+}
+
+function Pairs({
+  what,
+  legend,
+  pairs,
+  onChange,
+}: {
+  what: string;
+  legend: string;
+  pairs: readonly Pair[];
+  onChange: (pairs: readonly Pair[]) => void;
+}): VNode {
+  const input = (at: number, part: 'Name' | 'Value', text: string, toPair: (typed: string) => Pair): VNode => (
+    <input
+      aria-label={`${part} of ${what} ${at + 1}`}
+      placeholder={part}
+      value={text}
+      autocomplete="off"
+      spellcheck={false}
+      onInput={({ currentTarget }) => onChange(pairs.with(at, toPair(currentTarget.value)))}
+    />
+  );
+  const remove = (at: number, button: HTMLElement): void => {
+    button.closest('fieldset')?.querySelector<HTMLElement>(':scope > button')?.focus();
+    onChange(pairs.toSpliced(at, 1));
+  };
+  return (
+    <fieldset class="device-fields">
+      <legend>{legend}</legend>
+      {pairs.map(([name, text], at) => (
+        <div key={at} class="device-inputs">
+          {input(at, 'Name', name, (typed) => [typed, text])}
+          {input(at, 'Value', text, (typed) => [name, typed])}
+          <button
+            type="button"
+            aria-label={`Remove ${what} ${at + 1}`}
+            onClick={({ currentTarget }) => remove(at, currentTarget)}
+          >
+            Remove
+          </button>
+        </div>
+      ))}
+      <button key="add" type="button" onClick={() => onChange([...pairs, ['', '']])}>
+        Add a {what}
+      </button>
+    </fieldset>
+  );
+}

@@ -1,0 +1,79 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ExportedDevice } from '../../../src/features/devices/api.js';
+import { address } from '../../data/addresses.js';
+import { get } from '../../data/api.js';
+import { Notice } from '../../ui/basics.js';
+import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
+import { useStop } from './bulk-work.js';
+import { Choice, countToText, Modal, saveFile } from './parts.js';
+
+/** The filter of the list, as the address has it. */
+export type ListFilter = Readonly<Record<'search' | 'product' | 'label' | 'state' | 'wanted', string>>;
+
+const formats = [
+  ['csv', 'CSV, for a spreadsheet'],
+  ['jsonl', 'JSON lines'],
+] as const;
+
+/** Saves the devices of a filter, or `only` some of them, as `device export` writes them. */
+export function ExportDialog({
+  filter,
+  only,
+  onClose,
+}: {
+  filter: ListFilter;
+  only?: ReadonlySet<string>;
+  onClose: () => void;
+}): VNode {
+  const { isBusy, error, start } = useWork();
+  const { signal } = useStop();
+  const [note, setNote] = useState('');
+  const save = async ({ format = 'csv' }: FormValues): Promise<void> => {
+    const { DeviceTable, toJsonLine } = await import('../../../src/features/devices/commands/device-table.js');
+    const devices: ExportedDevice[] = [];
+    const last = only && [...only].toSorted().at(-1);
+    for (let after: string | undefined = ''; after !== undefined;) {
+      setNote(`${countToText(devices.length)} so far…`);
+      const at: string = after;
+      const page = await get(address('devices/export', { ...filter, after: at, limit: 1000 }));
+      if (signal.aborted) return;
+      devices.push(...page.devices.filter(({ device }) => only?.has(device) ?? true));
+      after = last !== undefined && (page.next ?? last) >= last ? undefined : page.next;
+    }
+    if (devices.length === 0) return setNote('None of these devices has an entry, so there is nothing to save.');
+    const table = new DeviceTable();
+    for (const device of devices) table.add(device);
+    // Without this mark, Excel reads a file in an older encoding.
+    const lines =
+      format === 'csv'
+        ? [`\uFEFF${table.header()}`, ...devices.map((one) => table.line(one))]
+        : devices.map(toJsonLine);
+    saveFile(`devices.${format}`, lines);
+    setNote(`The file devices.${format} has ${countToText(devices.length)}.`);
+  };
+  return (
+    <Modal title="Export devices" onClose={onClose}>
+      {(close) => (
+        <form class="stack" onSubmit={onSubmit((values) => start(() => save(values)))}>
+          <p>
+            The file has the labels and settings of{' '}
+            {only === undefined ? 'all devices that match the filter' : 'the selected devices'}, and no secrets. An
+            import reads it again. A device that has only connected, and was never added, is left out.
+          </p>
+          <Choice name="format" label="Format" choices={formats} />
+          <Notice tone="info" text={error === '' ? note : ''} />
+          <Notice text={error} />
+          <div class="row end">
+            <button type="button" onClick={close}>
+              {isBusy ? 'Stop' : 'Close'}
+            </button>
+            <button class="primary" aria-disabled={isBusy}>
+              Save the file
+            </button>
+          </div>
+        </form>
+      )}
+    </Modal>
+  );
+}

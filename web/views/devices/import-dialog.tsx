@@ -1,0 +1,213 @@
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { DevicePutTrial } from '../../../src/features/devices/api.js';
+import { type Loaded, messageOf, post } from '../../data/api.js';
+import { bytesToText, numberToText } from '../../data/format.js';
+import { Notice, Show, Text } from '../../ui/basics.js';
+import { Table } from '../../ui/table.js';
+import { BulkWork } from './bulk-work.js';
+import { checkInScope, type DeviceScope } from './device-scope.js';
+import { fileBytesMax, type ImportPlan, type ImportRow, readImportPlan } from './import-plan.js';
+import { Chips, countToText, Labelled, Modal } from './parts.js';
+import { runOnEach } from './run-on-each.js';
+
+/** A row of a preview. `note` has the fields that change, or why it is refused. */
+interface Trial extends Partial<ImportRow> {
+  readonly line: number;
+  readonly result: DevicePutTrial['result'] | 'refused';
+  readonly note: string;
+}
+
+interface Preview extends ImportPlan {
+  readonly trials: readonly Trial[];
+}
+
+/** What an import needs to know of the cluster. */
+export interface ImportProps {
+  readonly products: readonly string[];
+  readonly product: string;
+  readonly scope: DeviceScope;
+  readonly onClose: () => void;
+}
+
+/** Each trial is a request with an audit line. */
+const triedMax = 500;
+const shownMax = 100;
+const badges = {
+  refused: ['bad', 'refuse'],
+  changed: ['warn', 'change'],
+  added: ['good', 'add'],
+  unchanged: ['', 'same'],
+};
+
+/** Reads a file of devices, shows what it would do, and imports it. */
+export function ImportDialog({ products, product: first, scope, onClose }: ImportProps): VNode {
+  const [file, setFile] = useState<File>();
+  const [product, setProduct] = useState(first);
+  const [isBegun, setBegun] = useState(false);
+  const preview = usePreview(file, product, scope);
+  const refused = new Set(preview.data?.trials.filter(({ result }) => result === 'refused').map(({ line }) => line));
+  const rows = preview.data?.rows.filter(({ line }) => !refused.has(line)) ?? [];
+  return (
+    <Modal title="Import devices" onClose={onClose}>
+      {(close) =>
+        isBegun ? (
+          <Importing rows={rows} skipped={refused.size} scope={scope} close={close} />
+        ) : (
+          <>
+            <Labelled
+              label="File"
+              hint="CSV with a header such as product,id,password,site, or JSON lines. Other columns become labels."
+            >
+              {(own) => (
+                <input {...own} type="file" onChange={({ currentTarget }) => setFile(currentTarget.files?.[0])} />
+              )}
+            </Labelled>
+            <Labelled label="Product of rows that name none">
+              {(own) => (
+                <select {...own} value={product} onInput={({ currentTarget }) => setProduct(currentTarget.value)}>
+                  {[...new Set(['', first, ...products])].map((one) => (
+                    <option key={one} value={one}>
+                      {one || 'none'}
+                    </option>
+                  ))}
+                </select>
+              )}
+            </Labelled>
+            {file !== undefined && (
+              <Show of={preview}>{(data) => <PreviewRows preview={data} products={products} />}</Show>
+            )}
+            <div class="row end">
+              <button type="button" onClick={close}>
+                Cancel
+              </button>
+              {rows.length > 0 && (
+                <button type="button" class="primary" onClick={() => setBegun(true)}>
+                  Import {countToText(rows.length)}
+                </button>
+              )}
+            </div>
+          </>
+        )
+      }
+    </Modal>
+  );
+}
+
+function usePreview(file: File | undefined, product: string, scope: DeviceScope): Loaded<Preview> {
+  const [loaded, setLoaded] = useState<Loaded<Preview> & { readonly file?: File; readonly product?: string }>({});
+  useEffect(() => {
+    if (file === undefined) return undefined;
+    const abort = new AbortController();
+    const show = (result: Loaded<Preview>): void =>
+      void (abort.signal.aborted || setLoaded({ ...result, file, product }));
+    readPreview(file, product, scope, abort.signal).then(
+      (data) => show({ data }),
+      (error: unknown) => show({ error: messageOf(error) }),
+    );
+    return () => abort.abort();
+  }, [file, product]);
+  return loaded.file === file && loaded.product === product ? loaded : {};
+}
+
+async function readPreview(file: File, product: string, scope: DeviceScope, signal: AbortSignal): Promise<Preview> {
+  if (file.size > fileBytesMax) {
+    throw new Error(`The file is larger than ${bytesToText(fileBytesMax)}. Use scalebus device import in a terminal.`);
+  }
+  const plan = await readImportPlan(new Uint8Array(await file.arrayBuffer()), product);
+  const trials = plan.faults.map(({ line, fault }): Trial => ({ line, result: 'refused', note: fault }));
+  const tryRow = async (row: ImportRow): Promise<void> => {
+    checkInScope(scope, row.device, false);
+    const { result, changes } = await post('devices/try-put', { device: row.device, entry: row.entry });
+    trials.push({ ...row, result, note: result === 'changed' ? changes.join(', ') : '' });
+  };
+  const { failures } = await runOnEach(plan.rows.slice(0, triedMax), tryRow, { signal, givesUp: false });
+  for (const { item, why } of failures) trials.push({ ...item, result: 'refused', note: why });
+  return { ...plan, trials: trials.toSorted((one, other) => rank(one) - rank(other) || one.line - other.line) };
+}
+
+function rank({ result }: Trial): number {
+  return Object.keys(badges).indexOf(result);
+}
+
+function PreviewRows({ preview, products }: { preview: Preview; products: readonly string[] }): VNode {
+  const { columns, rows, trials } = preview;
+  const count = (wanted: Trial['result']): string =>
+    numberToText(trials.filter(({ result }) => result === wanted).length);
+  const rest =
+    rows.length > triedMax
+      ? ` ${countToText(rows.length - triedMax, 'further row')} can be read, and are not compared with the cluster.`
+      : '';
+  const unknown = [...preview.products].filter((name) => !products.includes(name));
+  return (
+    <>
+      <Notice
+        tone="info"
+        text={`${count('added')} to add, ${count('changed')} to change, ${count('unchanged')} unchanged, ${count('refused')} to refuse.${rest} Nothing is changed yet.`}
+      />
+      {unknown.length > 0 && products.length > 0 && (
+        <Notice
+          tone="warn"
+          text={`There is no model for the product ${unknown.slice(0, 10).join(', ')}. Capital letters matter.`}
+        />
+      )}
+      {columns.length > 0 && (
+        <p class="muted">
+          Columns:{' '}
+          <Text
+            of={columns
+              .map(({ title, field }) => (title === field || field === 'rest' ? title : `${title} (${field})`))
+              .join(', ')}
+            max={2000}
+          />
+        </p>
+      )}
+      <Table
+        name="Preview"
+        rows={trials.slice(0, shownMax)}
+        empty="The file has no rows."
+        columns={[
+          ['Line', ({ line }) => line, 'right'],
+          ['Will', ({ result }) => <span class={`badge ${badges[result][0]}`}>{badges[result][1]}</span>],
+          ['Device', ({ device }) => device],
+          ['Labels', ({ entry }) => <Chips of={Object.entries(entry?.labels ?? {})} most={3} />],
+          ['Secrets', ({ entry }) => Object.keys(entry?.secrets ?? {}).join(', ')],
+          ['Note', ({ note }) => note, 'wide'],
+        ]}
+      />
+      {trials.length > shownMax && <p class="muted">The first {shownMax} are shown, refused rows first.</p>}
+    </>
+  );
+}
+
+function Importing({
+  rows,
+  skipped,
+  scope,
+  close,
+}: {
+  rows: readonly ImportRow[];
+  skipped: number;
+  scope: DeviceScope;
+  close: () => void;
+}): VNode {
+  const [counts] = useState({ added: 0, changed: 0, unchanged: 0 });
+  const put = async ({ device, entry }: ImportRow): Promise<void> => {
+    checkInScope(scope, device, false);
+    const result = await post('devices/put', { device, entry });
+    counts[result] += 1;
+  };
+  const describe = (): string => {
+    const sums = Object.entries(counts).map(([what, count]) => `${numberToText(count)} ${what}`);
+    return `${sums.join(', ')}${skipped === 0 ? '' : `, ${countToText(skipped, 'refused row')} left out`}.`;
+  };
+  return (
+    <BulkWork
+      items={rows}
+      work={put}
+      nameOf={({ line, device }) => `${device} in line ${line}`}
+      describe={describe}
+      close={close}
+    />
+  );
+}

@@ -1,0 +1,46 @@
+import { errorText, withoutCode } from '../../../src/core/errors.js';
+import type { DeviceEntry } from '../../../src/features/devices/api.js';
+import type { Column } from '../../../src/features/devices/commands/device-columns.js';
+import { type DeviceFile, readDeviceFile } from '../../../src/features/devices/commands/read-device-file.js';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+
+/** A row that can be imported. */
+export interface ImportRow {
+  readonly line: number;
+  readonly device: string;
+  readonly entry: DeviceEntry;
+}
+
+/** What a file of devices holds. */
+export interface ImportPlan {
+  readonly columns: readonly Column[];
+  readonly rows: readonly ImportRow[];
+  readonly faults: readonly { readonly line: number; readonly fault: string }[];
+  readonly products: ReadonlySet<string>;
+}
+
+/** The largest file that a tab holds without trouble. */
+export const fileBytesMax: number = 64 * 1024 * 1024;
+
+/** Reads a file as `device import` does. `product` is for rows that name none. Rejects if the file as a whole cannot be read. */
+export async function readImportPlan(bytes: Uint8Array, product: string): Promise<ImportPlan> {
+  const file = openFile(bytes, product);
+  const rows: ImportRow[] = [];
+  const faults: { line: number; fault: string }[] = [];
+  for await (const row of file.rows) {
+    if ('fault' in row) faults.push({ ...row, fault: row.fault.replace('give --product', 'give a product above') });
+    else rows.push(row);
+    // Lets the browser draw and take clicks.
+    if ((rows.length + faults.length) % 2000 === 0) await new Promise((resolve) => void setTimeout(resolve));
+  }
+  const products = new Set(rows.map(({ device }) => nameToRef(device).product));
+  return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults, products };
+}
+
+function openFile(bytes: Uint8Array, product: string): DeviceFile {
+  try {
+    return readDeviceFile(bytes, { product: product === '' ? undefined : product });
+  } catch (cause) {
+    throw new Error(`The file cannot be read: ${withoutCode(errorText(cause))}`, { cause });
+  }
+}

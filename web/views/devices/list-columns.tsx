@@ -1,0 +1,139 @@
+import type { VNode } from 'preact';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+import type { DeviceTableRow } from '../../../src/features/devices/fleet-operations.js';
+import { timeToText } from '../../data/format.js';
+import { linkTo, linkWith, parameter, viewName } from '../../data/place.js';
+import { Link, Text } from '../../ui/basics.js';
+import { Dialog, type FormValues } from '../../ui/forms.js';
+import type { Column } from '../../ui/table.js';
+import { joinNames, splitNames } from '../history/history-series.js';
+import { findOwn, labelOf, titleOf, valueToText, valueWithUnit } from './model-values.js';
+import { Chips, StateBadge, Tick, WantedBadge } from './parts.js';
+
+const [usualColumns, columnsMax, mixedValues] = [4, 12, 3];
+
+function readChosen(): readonly string[] {
+  return splitNames(parameter('columns')).slice(0, columnsMax);
+}
+
+/** The properties that the list may show, so that the node gives these first. */
+export function listAskedProperties(products: readonly ProductModel[], product: string): readonly string[] {
+  const models = products.filter(({ name }) => product === '' || name === product);
+  const usual = models.flatMap(({ properties = {} }) => Object.keys(properties).slice(0, usualColumns));
+  return [...new Set([...readChosen(), ...usual])].slice(0, 60);
+}
+
+/** The properties that can be columns, if all rows are of one product. */
+export interface Properties {
+  readonly product: ProductModel | undefined;
+  readonly all: readonly string[];
+  readonly shown: readonly string[];
+}
+
+/** `undefined` if the rows are of several products. */
+export function findProperties(
+  rows: readonly DeviceTableRow[],
+  products: readonly ProductModel[],
+): Properties | undefined {
+  const [name, other] = new Set(rows.map(({ device }) => nameToRef(device).product));
+  if (name === undefined || other !== undefined) return undefined;
+  const product = products.find((one) => one.name === name);
+  const reported = rows.flatMap(({ values }) => Object.keys(values)).toSorted();
+  const all = [...new Set([...Object.keys(product?.properties ?? {}), ...reported])];
+  const chosen = readChosen().filter((one) => all.includes(one));
+  return { product, all, shown: chosen.length > 0 ? chosen : all.slice(0, usualColumns) };
+}
+
+/** The columns of a list of devices. */
+export function listColumns(
+  rows: readonly DeviceTableRow[],
+  products: readonly ProductModel[],
+): readonly (Column<DeviceTableRow> | false)[] {
+  const properties = findProperties(rows, products);
+  const values = properties?.shown.map((name): Column<DeviceTableRow> => {
+    const model = findOwn(properties.product?.properties, name);
+    const read = (row: DeviceTableRow): VNode | undefined => {
+      const text = valueToText(findOwn(row.values, name), model);
+      return text === '' ? undefined : <Text of={text} max={40} />;
+    };
+    const isNumber =
+      model === undefined
+        ? rows.some((row) => typeof row.values[name] === 'number')
+        : /number|integer/.test(model.type);
+    return isNumber ? [labelOf(name, model), read, 'right'] : [labelOf(name, model), read];
+  });
+  return [
+    ['Device', ({ device }) => <Link of={device} href={linkOf(device)} />],
+    ['State', (row) => <StateBadge of={row} />],
+    ...(values ?? [['Latest values', (row) => toSummary(row, products)] satisfies Column<DeviceTableRow>]),
+    [
+      'Last report',
+      ({ reportedMs, fault }) => (fault === undefined ? reportedMs && timeToText(reportedMs) : `Not read: ${fault}`),
+    ],
+    rows.some(({ wanted }) => wanted !== undefined) && [
+      'Wanted',
+      ({ wanted }) => wanted && <WantedBadge of={wanted.state} />,
+    ],
+    ['Labels', ({ labels = {} }) => <Chips of={Object.entries(labels)} most={3} />, 'wide'],
+  ];
+}
+
+/** From the list, the address keeps the filter for the way back. */
+function linkOf(device: string): string {
+  return viewName() === 'devices' ? linkWith({ device }) : linkTo('devices', { device });
+}
+
+function toSummary({ device, values }: DeviceTableRow, products: readonly ProductModel[]): VNode | undefined {
+  const { properties = {} } = products.find(({ name }) => name === nameToRef(device).product) ?? {};
+  const names = [...new Set([...Object.keys(properties), ...Object.keys(values)])].filter((name) =>
+    Object.hasOwn(values, name),
+  );
+  if (names.length === 0) return undefined;
+  return (
+    <span class="device-summary">
+      {names.slice(0, mixedValues).map((name) => (
+        <span key={name}>
+          <span class="muted">
+            <Text of={titleOf(name, findOwn(properties, name))} max={30} />
+          </span>{' '}
+          <Text of={valueWithUnit(values[name], findOwn(properties, name))} max={30} />
+        </span>
+      ))}
+    </span>
+  );
+}
+
+/** Chooses the properties that are columns. The address keeps them. */
+export function ColumnsDialog({
+  properties: { product, all, shown },
+  onClose,
+}: {
+  properties: Properties;
+  onClose: () => void;
+}): VNode {
+  const choose = async (ticks: FormValues): Promise<void> => {
+    const chosen = all.filter((_name, index) => `c${index}` in ticks);
+    if (chosen.length > columnsMax) throw new Error(`Choose at most ${columnsMax} properties.`);
+    location.hash = linkWith({ columns: joinNames(chosen) });
+  };
+  return (
+    <Dialog
+      label="Show these columns"
+      question="Each property is a column with its latest value."
+      run={choose}
+      onClose={onClose}
+    >
+      <div class="device-fields">
+        {all.map((name, index) => (
+          <Tick
+            key={name}
+            name={`c${index}`}
+            label={labelOf(name, findOwn(product?.properties, name))}
+            isOn={shown.includes(name)}
+          />
+        ))}
+      </div>
+    </Dialog>
+  );
+}

@@ -1,0 +1,112 @@
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { readingToText, timeToText } from '../../data/format.js';
+
+/** A field of an object whose names come from outside, such as `constructor`. */
+export function findOwn<T>(fields: Readonly<Record<string, T>> | undefined, name: string): T | undefined {
+  return fields !== undefined && Object.hasOwn(fields, name) ? fields[name] : undefined;
+}
+
+/** The title of a part of a model, or else its name. */
+export function titleOf(name: string, model: { readonly title?: string } | undefined): string {
+  return model?.title ?? name;
+}
+
+/** The title of a value with its unit, for a column or a field. */
+export function labelOf(name: string, model: ValueModel | undefined): string {
+  return model?.unit === undefined ? titleOf(name, model) : `${titleOf(name, model)} (${model.unit})`;
+}
+
+/** A value for people, without its unit. */
+export function valueToText(value: unknown, model?: ValueModel): string {
+  if (value === undefined) return '';
+  if (typeof value === 'number') return model?.type === 'time' ? timeToText(value) : readingToText(value);
+  return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
+}
+
+/** A value for people. Only a number gets the unit. */
+export function valueWithUnit(value: unknown, model: ValueModel | undefined): string {
+  const text = valueToText(value, model);
+  return typeof value === 'number' && model?.unit !== undefined ? `${text} ${model.unit}` : text;
+}
+
+/** What a model allows, such as `5 to 90`; empty if it allows every value of its type. */
+export function limitsToText({ oneOf, min, max, lengthMax, type, fields }: ValueModel): string {
+  if (oneOf !== undefined) return oneOf.join(', ');
+  if (fields !== undefined) {
+    return Object.entries(fields)
+      .map(([name, field]) => labelOf(name, field))
+      .join(', ');
+  }
+  if (min !== undefined) return max === undefined ? `at least ${min}` : `${min} to ${max}`;
+  if (max !== undefined) return `at most ${max}`;
+  return lengthMax === undefined ? '' : `at most ${lengthMax} ${type === 'list' ? 'items' : 'characters'}`;
+}
+
+/** A value that the model accepts. */
+export function sampleOf(model: ValueModel, nowMs: number): unknown {
+  const { type, oneOf, fields = {}, items, lengthMax } = model;
+  if (oneOf?.[0] !== undefined) return oneOf[0];
+  if (type === 'number' || type === 'integer') return sampleNumber(model);
+  if (type === 'boolean') return true;
+  if (type === 'text') return 'ok'.slice(0, lengthMax);
+  if (type === 'time') return nowMs;
+  if (type === 'list') return items === undefined || lengthMax === 0 ? [] : [sampleOf(items, nowMs)];
+  if (type === 'any') return 1;
+  return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, sampleOf(field, nowMs)]));
+}
+
+function sampleNumber({ type, min = -Infinity, max = Infinity }: ValueModel): number {
+  if (type === 'integer') return Math.min(Math.max(1, Math.ceil(min)), Math.floor(max));
+  return min <= 21.5 && max >= 21.5 ? 21.5 : Math.min(Math.max(1, min), max);
+}
+
+const samplesMax = 8;
+
+/** A report with the first properties of a product. */
+export function sampleReport(product: ProductModel | undefined, nowMs: number): Readonly<Record<string, unknown>> {
+  const properties = Object.entries(product?.properties ?? {}).slice(0, samplesMax);
+  if (properties.length === 0) return { temperature: 21.5 };
+  return Object.fromEntries(properties.map(([name, model]) => [name, sampleOf(model, nowMs)]));
+}
+
+/** The name in a form of a field of an object. */
+export function toFieldKey(parent: string, name: string): string {
+  return `${parent}/${encodeURIComponent(name)}`;
+}
+
+/** The value that the inputs of `ModelField` hold; `undefined` if they are empty. Throws if JSON is wrong. */
+export function readModelField(
+  texts: Readonly<Record<string, string>>,
+  key: string,
+  name: string,
+  model: ValueModel,
+): unknown {
+  if (model.type === 'object' && model.fields !== undefined) {
+    const given = Object.entries(model.fields)
+      .map(([own, field]) => [own, readModelField(texts, toFieldKey(key, own), own, field)] as const)
+      .filter(([, value]) => value !== undefined);
+    return given.length === 0 ? undefined : Object.fromEntries(given);
+  }
+  const text = texts[key] ?? '';
+  if (text === '') return undefined;
+  const choices = choicesOf(model);
+  if (choices !== undefined) return choices[Number(text)];
+  if (model.type === 'text') return text;
+  if (model.type === 'time') return new Date(text).getTime();
+  // A number would lose digits of a 64-bit counter.
+  if (model.type === 'integer') return Number.isSafeInteger(Number(text)) ? Number(text) : text;
+  return model.type === 'number' ? Number(text) : readJson(text, titleOf(name, model));
+}
+
+/** The values of a model that a list can offer. */
+export function choicesOf({ type, oneOf }: ValueModel): readonly unknown[] | undefined {
+  return oneOf ?? (type === 'boolean' ? [true, false] : undefined);
+}
+
+function readJson(text: string, title: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new Error(`${title} is not JSON. Write a number, a "text" in quotes, [1, 2] or {"on": true}.`, { cause });
+  }
+}

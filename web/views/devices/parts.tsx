@@ -1,0 +1,248 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { DeviceInfo } from '../../../src/features/devices/api.js';
+import { toVisible } from '../../data/format.js';
+import { Badge, Figures, Text } from '../../ui/basics.js';
+
+/** A button that shows a dialog. `name` tells it from equal buttons in other rows. */
+export function Opener({
+  label,
+  name,
+  isPrimary = false,
+  children,
+}: {
+  label: string;
+  name?: string;
+  isPrimary?: boolean;
+  children: (close: () => void) => VNode;
+}): VNode {
+  // The dialog keeps what the user saw at the click, also if newer data arrive.
+  const [dialog, setDialog] = useState<VNode>();
+  return (
+    <>
+      <button
+        type="button"
+        class={isPrimary ? 'primary' : undefined}
+        aria-haspopup="dialog"
+        aria-label={name === undefined ? undefined : toVisible(`${label} ${name}`)}
+        onClick={() => setDialog(children(() => setDialog(undefined)))}
+      >
+        {label}
+      </button>
+      {dialog}
+    </>
+  );
+}
+
+/** A dialog with several steps. `children` gets the function that closes it. */
+export function Modal({
+  title,
+  onClose,
+  children,
+}: {
+  title: string;
+  onClose: () => void;
+  children: (close: () => void) => ComponentChildren;
+}): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  return (
+    <dialog ref={dialog} class="steps" onClose={onClose} aria-label={title}>
+      <div class="stack">
+        <h2>{title}</h2>
+        {children(() => dialog.current?.close())}
+      </div>
+    </dialog>
+  );
+}
+
+/** An input with its label and a hint below. `children` gets the attributes that join them. */
+export function Labelled({
+  label,
+  hint = '',
+  children,
+}: {
+  label: string;
+  hint?: string | undefined;
+  children: (attributes: { readonly id: string; readonly 'aria-describedby': string | undefined }) => ComponentChildren;
+}): VNode {
+  const id = useId();
+  return (
+    <div class="field">
+      <label for={id}>
+        <Text of={label} />
+      </label>
+      {children({ id, 'aria-describedby': hint === '' ? undefined : `${id}-hint` })}
+      {hint !== '' && (
+        <small id={`${id}-hint`} class="field-note">
+          <Text of={hint} max={400} />
+        </small>
+      )}
+    </div>
+  );
+}
+
+/** A text input of a form that offers some texts, and takes others too. */
+export function Suggesting({
+  name,
+  label,
+  hint,
+  initial,
+  offers,
+  isRequired = false,
+}: {
+  name: string;
+  label: string;
+  hint?: string;
+  initial: string;
+  offers: readonly string[];
+  isRequired?: boolean;
+}): VNode {
+  return (
+    <Labelled label={label} hint={hint}>
+      {(own) => (
+        <>
+          <input
+            {...own}
+            name={name}
+            defaultValue={initial}
+            list={`${own.id}-list`}
+            required={isRequired}
+            autocomplete="off"
+            spellcheck={false}
+          />
+          <datalist id={`${own.id}-list`}>
+            {offers.map((one) => (
+              <option key={one} value={one} />
+            ))}
+          </datalist>
+        </>
+      )}
+    </Labelled>
+  );
+}
+
+/** A list of a form. Its first choice is the usual one. */
+export function Choice({
+  name,
+  label,
+  choices,
+}: {
+  name: string;
+  label: string;
+  choices: readonly (readonly [value: string, text: string])[];
+}): VNode {
+  return (
+    <Labelled label={label}>
+      {(own) => (
+        <select {...own} name={name}>
+          {choices.map(([value, text]) => (
+            <option key={value} value={value}>
+              {toVisible(text)}
+            </option>
+          ))}
+        </select>
+      )}
+    </Labelled>
+  );
+}
+
+/** A checkbox of a form. */
+export function Tick({ name, label, isOn = false }: { name: string; label: string; isOn?: boolean }): VNode {
+  return (
+    <label class="tick">
+      <input type="checkbox" name={name} defaultChecked={isOn} />
+      <Text of={label} />
+    </label>
+  );
+}
+
+/** The state of a device. */
+export function StateBadge({ of }: { of: Pick<DeviceInfo, 'state' | 'disabled'> }): VNode {
+  return <Badge of={of.disabled === true ? 'disabled' : of.state} />;
+}
+
+/** How many devices are in each state. */
+export function StateFigures({ of }: { of: Readonly<Record<DeviceInfo['state'], number>> | undefined }): VNode {
+  return (
+    <Figures
+      of={[
+        ['Online', of?.online],
+        ['Offline', of?.offline],
+        ['Silent', of?.silent],
+        ['Unknown', of?.unknown],
+      ]}
+    />
+  );
+}
+
+const wantedBadges = { 'in-sync': ['good', 'in sync'], pending: ['warn', 'pending'], refused: ['bad', 'refused'] };
+
+/** Says whether a device has its wanted values. */
+export function WantedBadge({ of }: { of: keyof typeof wantedBadges }): VNode {
+  const [tone, text] = wantedBadges[of];
+  return <span class={`badge ${tone}`}>{text}</span>;
+}
+
+/** Labels or settings. */
+export function Chips({ of, most = 100 }: { of: readonly (readonly [string, string])[]; most?: number }): VNode {
+  if (of.length === 0) return <span class="muted">–</span>;
+  return (
+    <span class="device-chips">
+      {of.slice(0, most).map(([name, text]) => (
+        <span key={name}>
+          <Text of={name} max={40} />=<Text of={text} max={60} />
+        </span>
+      ))}
+      {of.length > most && <small class="muted">and {of.length - most} more</small>}
+    </span>
+  );
+}
+
+/** The title of a part of a model, with the name that devices use. */
+export function Titled({ name, model }: { name: string; model: { readonly title?: string } | undefined }): VNode {
+  return (
+    <>
+      <Text of={model?.title ?? name} />{' '}
+      {model?.title !== undefined && (
+        <code class="muted model-name">
+          <Text of={name} />
+        </code>
+      )}
+    </>
+  );
+}
+
+/** Facts about a thing, side by side. Those without a value are left out. */
+export function Facts({ of }: { of: readonly (readonly [name: string, value: ComponentChildren])[] }): VNode {
+  return (
+    <dl class="device-facts">
+      {of
+        .filter(([, value]) => value !== undefined && value !== false)
+        .map(([name, value]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{typeof value === 'string' ? <Text of={value} /> : value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+/** Lets the browser save a text as a file. */
+export function saveFile(name: string, lines: readonly string[]): void {
+  const href = URL.createObjectURL(
+    new Blob(
+      lines.map((line) => `${line}\n`),
+      { type: 'application/octet-stream' },
+    ),
+  );
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  // Some browsers begin to read only after the user has chosen a folder.
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** `1 device` or `1,200 devices`. */
+export function countToText(count: number, noun = 'device'): string {
+  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+}

@@ -1,0 +1,209 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { refToName } from '../../../src/features/devices/directory/device-name.js';
+import { address } from '../../data/addresses.js';
+import { post, useApi } from '../../data/api.js';
+import { durationToText } from '../../data/format.js';
+import { linkTo } from '../../data/place.js';
+import { Card, NextStep, Show } from '../../ui/basics.js';
+import { Action, Dialog } from '../../ui/forms.js';
+import { Table } from '../../ui/table.js';
+import { AnyValueFields, findWritable, hasChoice, readAnyValue } from './command-fields.js';
+import { hasName } from './device-scope.js';
+import { listAskedProperties, listColumns } from './list-columns.js';
+import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.js';
+import { Facts, Opener, StateFigures, Titled } from './parts.js';
+
+const shownDevices = 5;
+const ifUnknown = { accept: 'is accepted', register: 'is added', refuse: 'is refused' };
+
+/** A product with its model and its first devices. */
+export function Product({
+  product,
+  products,
+  session,
+}: {
+  product: ProductModel;
+  products: readonly ProductModel[];
+  session: SessionInfo;
+}): VNode {
+  const { name } = product;
+  const page = useApi(
+    address('devices/table', { product: name, limit: shownDevices, property: listAskedProperties(products, name) }),
+    5000,
+  );
+  const counts = useApi(address('devices/count', { product: name }), 10_000).data;
+  const target = refToName({ product: name, id: '*' });
+  const mayChange = session.manage.includes('devices') && page.data !== undefined && hasName(page.data.scope, target);
+  const add = mayChange ? { label: 'Add a device', href: linkTo('devices', { product: name, new: 1 }) } : undefined;
+  const tools = page.data !== undefined && page.data.devices.length > 0 && (
+    <>
+      <a class="button" href={linkTo('devices', { product: name })}>
+        All its devices
+      </a>
+      {add && (
+        <a class="button primary" href={add.href}>
+          {add.label}
+        </a>
+      )}
+    </>
+  );
+  return (
+    <>
+      <Head product={product} session={session} />
+      <StateFigures of={counts} />
+      <Card
+        title="Devices"
+        note={page.data?.next === undefined ? undefined : `The first ${shownDevices} by name.`}
+        tools={tools}
+      >
+        <Show of={page}>
+          {({ devices }) =>
+            devices.length === 0 ? (
+              <NextStep text="This product has no device yet." action={add} />
+            ) : (
+              <Table
+                name="Devices"
+                rows={devices}
+                keyOf={({ device }) => device}
+                columns={listColumns(devices, products)}
+              />
+            )
+          }
+        </Show>
+      </Card>
+      <Properties product={product} target={target} mayChange={mayChange} />
+      <Messages product={product} />
+    </>
+  );
+}
+
+function Messages({ product: { commands = {}, events = {} } }: { product: ProductModel }): VNode {
+  return (
+    <div class="columns">
+      <Card title="Commands">
+        <Table
+          name="Commands"
+          rows={Object.entries(commands)}
+          empty="The model lists no commands."
+          columns={[
+            ['Command', ([own, model]) => <Titled name={own} model={model} />],
+            ['Input', ([, { input }]) => describe(input), 'wide'],
+            ['Reply', ([, { output }]) => describe(output)],
+          ]}
+        />
+      </Card>
+      <Card title="Events">
+        <Table
+          name="Events"
+          rows={Object.entries(events)}
+          empty="The model lists no events."
+          columns={[
+            ['Event', ([own, model]) => <Titled name={own} model={model} />],
+            ['Data', ([, { data }]) => describe(data), 'wide'],
+          ]}
+        />
+      </Card>
+    </div>
+  );
+}
+
+function describe(model: ValueModel | undefined): string {
+  if (model === undefined) return '';
+  return model.fields === undefined
+    ? [model.type, limitsToText(model), model.unit].filter(Boolean).join(', ')
+    : limitsToText(model);
+}
+
+function Head({ product, session }: { product: ProductModel; session: SessionInfo }): VNode {
+  const { name, ifInvalid, onlineForMs, silentAfterMs } = product;
+  const mayEdit = session.manage.includes('resources') && session.modules.includes('resources');
+  // A product may also come from a file or a program.
+  const resources = useApi(mayEdit ? address('resources', { filter: `product/${name}` }) : undefined, 0).data;
+  const tools = (
+    <>
+      {session.manage.includes('rules') && (
+        <a class="button" href={linkTo('rules', { new: 1, product: name })}>
+          Add a rule
+        </a>
+      )}
+      {resources?.rows.some(({ id }) => id === `product/${name}`) === true && (
+        <a class="button" href={linkTo('resources', { id: `product/${name}` })}>
+          Edit the model
+        </a>
+      )}
+    </>
+  );
+  return (
+    <Card title={titleOf(name, product)} tools={tools}>
+      <Facts
+        of={[
+          ['Name', name],
+          ['A message with a wrong value', ifInvalid === 'refuse' ? 'is refused' : 'passes, and is counted'],
+          ['A device that nobody has added', product.ifUnknown && ifUnknown[product.ifUnknown]],
+          ['Online after a message for', onlineForMs && durationToText(onlineForMs)],
+          ['Silent after', silentAfterMs && durationToText(silentAfterMs)],
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Properties({
+  product,
+  target,
+  mayChange,
+}: {
+  product: ProductModel;
+  target: string;
+  mayChange: boolean;
+}): VNode {
+  const wishes = useApi(address('devices/wanted'), 5000).data;
+  const wanted = wishes?.find((one) => one.target === target)?.values;
+  const modelOf = (name: string): ValueModel | undefined => findOwn(product.properties, name);
+  const tools = mayChange && hasChoice(findWritable(product)) && (
+    <Action
+      label="Want a value"
+      question={`All devices of ${product.name} get this value, also later ones, unless a label or the device itself has another wanted value.`}
+      run={async (typed) => post('devices/want', { target, values: readAnyValue(typed, product) })}
+    >
+      <AnyValueFields product={product} />
+    </Action>
+  );
+  const toTools = (name: string): VNode | false =>
+    findOwn(wanted, name) !== undefined && (
+      <Opener label="Stop wanting" name={titleOf(name, modelOf(name))}>
+        {(close) => (
+          <Dialog
+            label="Stop wanting"
+            question="The devices keep the value that they have."
+            run={() => post('devices/want', { target, values: { [name]: null } })}
+            onClose={close}
+          />
+        )}
+      </Opener>
+    );
+  return (
+    <Card title="Properties" tools={tools}>
+      <Table
+        name="Properties"
+        rows={Object.keys({ ...product.properties, ...wanted })}
+        keyOf={(name) => name}
+        empty="The model lists no properties, so its devices may report any."
+        columns={[
+          ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
+          ['Type', (name) => modelOf(name)?.type],
+          ['Unit', (name) => modelOf(name)?.unit],
+          ['Writable', (name) => (modelOf(name)?.write === true ? 'yes' : '')],
+          ['Values', (name) => limitsToText(modelOf(name) ?? { type: 'any' }), 'wide'],
+          wanted !== undefined && [
+            'Wanted of all devices',
+            (name) => valueWithUnit(findOwn(wanted, name), modelOf(name)),
+          ],
+          wanted !== undefined && mayChange && ['Actions', toTools, 'right'],
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,193 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+import { address } from '../../data/addresses.js';
+import { get, post } from '../../data/api.js';
+import { numberToText } from '../../data/format.js';
+import { linkTo } from '../../data/place.js';
+import { Notice } from '../../ui/basics.js';
+import { useWork } from '../../ui/forms.js';
+import { devicesMax, joinNames } from '../history/history-series.js';
+import { type BulkAction, BulkDialog, useStop } from './bulk-work.js';
+import {
+  AnyCommandFields,
+  AnyValueFields,
+  findWritable,
+  hasChoice,
+  readAnyCommand,
+  readAnyValue,
+} from './command-fields.js';
+import { type ListFilter, ExportDialog } from './export-dialog.js';
+import { countToText, Opener, Suggesting, Tick } from './parts.js';
+
+const selectedMax = 200_000;
+
+interface SelectionProps {
+  readonly selected: ReadonlySet<string>;
+  readonly select: (devices: ReadonlySet<string>) => void;
+  readonly filter: ListFilter;
+  /** The filter has more devices than this page. */
+  readonly hasMore: boolean;
+  readonly products: readonly ProductModel[];
+  readonly mayChange: boolean;
+}
+
+/** What can be done with the selected devices. The keyboard finds it before the rows. It is drawn below them, so that they do not move. */
+export function SelectionBar({ selected, select, filter, hasMore, products, mayChange }: SelectionProps): VNode {
+  const [open, setOpen] = useState<{
+    readonly action: BulkAction;
+    readonly devices: readonly string[];
+    readonly done: Set<string>;
+  }>();
+  const close = (): void => {
+    // What has failed or was not tried stays selected, for another attempt.
+    select(new Set([...selected].filter((device) => open?.done.has(device) !== true)));
+    setOpen(undefined);
+  };
+  const devices = [...selected];
+  const { product: first } = nameToRef(devices[0] ?? '/');
+  const isOneProduct = devices.every((device) => device.startsWith(`${first}/`));
+  const actions = mayChange ? listActions(products.find(({ name }) => isOneProduct && name === first)) : [];
+  return (
+    <div class="row device-selection" role="group" aria-label="Selection">
+      <span role="status" class={selected.size === 0 ? 'muted' : undefined}>
+        {selected.size === 0 ? 'Tick devices to act on several at once.' : <b>{countToText(selected.size)} selected</b>}
+      </span>
+      {selected.size > 0 && (
+        <>
+          {hasMore && <SelectAll filter={filter} select={select} />}
+          <button type="button" onClick={() => select(new Set())}>
+            Clear
+          </button>
+          <span class="gap" />
+          {selected.size <= devicesMax && (
+            <a class="button" href={linkTo('history', { devices: joinNames(devices) })}>
+              Show history
+            </a>
+          )}
+          <Opener label="Export these">
+            {(end) => <ExportDialog filter={filter} only={selected} onClose={end} />}
+          </Opener>
+          {actions.map((action) => (
+            <button
+              key={action.label}
+              type="button"
+              aria-haspopup="dialog"
+              onClick={() => setOpen({ action, devices: devices.toSorted(), done: new Set() })}
+            >
+              {action.label}
+            </button>
+          ))}
+        </>
+      )}
+      {open !== undefined && (
+        <BulkDialog
+          action={open.action}
+          devices={open.devices}
+          onDone={(device) => open.done.add(device)}
+          onClose={close}
+        />
+      )}
+    </div>
+  );
+}
+
+/** Reads the names first, so that an action shows its number and reaches no device that came later. */
+function SelectAll({ filter, select }: Pick<SelectionProps, 'filter' | 'select'>): VNode {
+  const { isBusy, error, start } = useWork();
+  const [count, setCount] = useState(0);
+  const { signal } = useStop();
+  const readAll = async (): Promise<void> => {
+    const names = new Set<string>();
+    for (let after: string | undefined = ''; after !== undefined && !signal.aborted;) {
+      setCount(names.size);
+      if (names.size >= selectedMax) throw new Error(`More than ${countToText(selectedMax)} match. Narrow the filter.`);
+      const at: string = after;
+      const { devices, next } = await get(address('devices', { ...filter, after: at, limit: 1000 }));
+      for (const { device } of devices) names.add(device);
+      after = next;
+    }
+    if (!signal.aborted) select(names);
+  };
+  return (
+    <>
+      <button type="button" aria-disabled={isBusy} onClick={() => start(readAll)}>
+        {isBusy ? `Selecting… ${numberToText(count)}` : 'Select all that match'}
+      </button>
+      <Notice text={error} />
+    </>
+  );
+}
+
+function listActions(product: ProductModel | undefined): readonly BulkAction[] {
+  const command: BulkAction = {
+    label: 'Send a command',
+    question: 'Each device gets this command.',
+    result: 'took the command',
+    givesUp: false,
+    fields: <AnyCommandFields product={product} />,
+    prepare: (values) => {
+      const sent = readAnyCommand(values, product);
+      return (device) => post('devices/command', { ...sent, device });
+    },
+  };
+  const want: BulkAction = {
+    label: 'Want a value',
+    question: 'Each device gets this value now, or when it connects, until it reports it.',
+    result: 'got the wanted value',
+    fields: <AnyValueFields product={product} />,
+    prepare: (typed) => {
+      const values = readAnyValue(typed, product);
+      return (target) => post('devices/want', { target, values });
+    },
+  };
+  return [
+    ...(hasChoice(product?.commands) ? [command] : []),
+    ...(hasChoice(findWritable(product)) ? [want] : []),
+    ...entryActions,
+  ];
+}
+
+const entryActions: readonly BulkAction[] = [
+  {
+    label: 'Set a label',
+    question: 'Each device gets this label. Its other labels stay.',
+    result: 'changed',
+    fields: (
+      <>
+        <Suggesting name="name" label="Name of the label" initial="" offers={[]} isRequired />
+        <Suggesting name="value" label="Value" hint="Leave it empty to remove the label." initial="" offers={[]} />
+      </>
+    ),
+    prepare:
+      ({ name = '', value = '' }) =>
+      (device) =>
+        post('devices/put', { device, entry: { labels: { [name.trim()]: value } } }),
+  },
+  {
+    label: 'Enable',
+    question: 'These devices may log in again.',
+    result: 'enabled',
+    prepare: () => (device) => post('devices/put', { device, entry: { disabled: false } }),
+  },
+  {
+    label: 'Disable',
+    question: 'This disconnects these devices, and refuses them until they are enabled.',
+    result: 'disabled',
+    isDangerous: true,
+    prepare: () => (device) => post('devices/put', { device, entry: { disabled: true } }),
+  },
+  {
+    label: 'Delete',
+    question:
+      'This disconnects these devices, and deletes their labels, settings, secrets and latest values. It cannot be undone.',
+    result: 'deleted',
+    isDangerous: true,
+    fields: <Tick name="history" label="Also delete their readings, events and alarms" />,
+    prepare:
+      ({ history }) =>
+      (device) =>
+        post('devices/remove', { device, ...(history !== undefined && { history: true }) }),
+  },
+];
