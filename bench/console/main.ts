@@ -5,13 +5,27 @@ import { get, type IncomingMessage } from 'node:http';
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { createConsole, createNode } from '../../src/index.js';
+import type { ProgramGoal } from '../harness/program-lines.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 
 const isSmoke = process.argv.includes('--smoke');
 const [devices, topics, rounds] = isSmoke ? [2000, 200, 1] : [100_000, 10_000, 7];
 
+const listMsMax = 300;
+const table = 'api/devices/table?property=volts&property=amperes&property=watts&property=energy';
+
+/** The list as the page asks for it. The first request also sorts the names of all devices. */
+const lists = {
+  'list of devices, first page': [table, '"volts":230'],
+  'list of devices, a later page': [`${table}&after=meter/d9`, '"volts":230'],
+  'list of devices, search for one name': [`${table}&search=d${devices - 1}`, `meter/d${devices - 1}`],
+  'list of devices, search without a match': [`${table}&search=nothing`, '"devices":[]'],
+  'list of devices, a label of 10 devices': [`${table}&label=site%3Dsite-7-a`, '"site":"site-7-a"'],
+  'list of devices, a state without a match': [`${table}&state=silent`, '"devices":[]'],
+} as const;
+
 /** Each address with what its answer must contain. */
-const cases = {
+const others = {
   livez: 'ok',
   'api/overview': '"topic":"/topic/',
   'api/stats': '"topic":"/topic/',
@@ -23,6 +37,11 @@ const cases = {
   'api/devices/count': `"online":${devices}`,
   [`api/devices?search=d${devices - 1}`]: `meter/d${devices - 1}`,
 };
+
+const cases: readonly (readonly [name: string, path: string, expected: string])[] = [
+  ...Object.entries(lists).map(([name, [path, expected]]) => [name, path, expected] as const),
+  ...Object.entries(others).map(([path, expected]) => [path, path, expected] as const),
+];
 
 const schedulerPath = '/proc/thread-self/schedstat';
 const scheduler = existsSync(schedulerPath) ? openSync(schedulerPath, 'r') : undefined;
@@ -47,9 +66,9 @@ for (let round = 0; round < rounds; round += 1) {
   for (let index = 0; index < topics; index += 1) node.bus.publish(`/topic/${index}`, round);
   // Otherwise the overview would come from the cache.
   await pause(900);
-  for (const [path, expected] of Object.entries(cases)) samples.push(await measure(path, expected));
+  for (const [, path, expected] of cases) samples.push(await measure(path, expected));
 }
-const rows = Object.keys(cases).map((path) => {
+const rows = cases.map(([name, path]) => {
   const sorted = (field: 'answerMs' | 'turnMs' | 'cpuMs' | 'bytes'): number[] =>
     samples
       .filter((one) => one.path === path)
@@ -57,7 +76,7 @@ const rows = Object.keys(cases).map((path) => {
       .toSorted((left, right) => left - right);
   const [answers, turns] = [sorted('answerMs'), sorted('turnMs')];
   return {
-    path,
+    name,
     bytes: sorted('bytes').at(-1),
     answerMs: answers[rounds >> 1],
     answerMsMax: answers.at(-1),
@@ -67,8 +86,23 @@ const rows = Object.keys(cases).map((path) => {
     cpuMsMax: sorted('cpuMs').at(-1),
   };
 });
-if (process.argv.includes('--json')) console.log(JSON.stringify({ bench: 'console', devices, topics, rows }));
-else console.table(rows);
+const goals = rows
+  .filter(({ name }) => name in lists)
+  .map(({ name, answerMsMax = Number.NaN }): ProgramGoal => ({
+    name,
+    metric: 'answerMsMax',
+    value: answerMsMax,
+    atMost: listMsMax,
+  }));
+if (process.argv.includes('--json')) console.log(JSON.stringify({ bench: 'console', devices, topics, rows, goals }));
+else {
+  console.table(rows);
+  for (const { name, value, atMost } of goals) {
+    console.log(
+      `${name}: the slowest answer took ${value} ms; the goal of ${atMost} ms is ${value <= atMost ? 'met' : 'missed'}`,
+    );
+  }
+}
 await node.stop();
 
 interface Sample {
@@ -132,14 +166,20 @@ async function ask(path: string): Promise<Buffer[]> {
 
 async function addDevices(): Promise<void> {
   const { host } = await loadDevices(node);
+  const puts: Promise<unknown>[] = [];
   for (let index = 0; index < devices; index += 1) {
     const id = `d${index}`;
-    host.attach(
+    puts.push(
+      node.devices.put(`meter/${id}`, { labels: { site: `site-${Math.floor(index / 10)}-a`, kind: 'indoor' } }),
+    );
+    const attached = host.attach(
       { product: 'meter', id },
       { clientId: id, remote: 'bench', command: () => Promise.resolve(), drop: () => undefined },
     );
-    if (index % 500 === 0) await pause(1);
+    attached.report({ volts: 230, amperes: 1.5, watts: 345, energy: index }, Date.now());
+    if (index % 500 === 0) await Promise.all([pause(1), ...puts.splice(0)]);
   }
+  await Promise.all(puts);
   const end = performance.now() + 120_000;
   while ((await node.devices.count()).online < devices) {
     assert.ok(performance.now() < end, 'the devices did not come online');
