@@ -6,7 +6,7 @@ import { nameToRef, stateTopic } from './device-name.js';
 import type { DeviceRecord, DirectoryWire } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { bytesPerDevice } from './pacer.js';
-import { SortedNames } from './sorted-names.js';
+import { SortedNames } from './lists/sorted-names.js';
 import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
 import { findTenant, toOwnName } from '../../../core/tenant-names.js';
 

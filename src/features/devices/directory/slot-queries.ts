@@ -9,8 +9,8 @@ import { refToName } from './device-name.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { Pacer } from './pacer.js';
-import { RecordSieve } from './record-sieve.js';
-import { findPlaceAfter } from './sorted-names.js';
+import { RecordSieve } from './lists/record-sieve.js';
+import { findPlaceAfter } from './lists/sorted-names.js';
 
 /** Names that cost as much as the work on two devices. */
 const namesPerStep = 64;

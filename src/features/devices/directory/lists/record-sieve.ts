@@ -1,7 +1,7 @@
-import { isLabelSelector, selects } from '../../../cluster/access/scope.js';
-import { isWellFormed, textToBytes } from '../../../core/text.js';
-import { matchesName, type ScopedQuery } from './device-info.js';
-import { readHead } from './device-record.js';
+import { isLabelSelector, selects } from '../../../../cluster/access/scope.js';
+import { isWellFormed, textToBytes } from '../../../../core/text.js';
+import { matchesName, type ScopedQuery } from '../device-info.js';
+import { readHead } from '../device-record.js';
 
 /** Names that cost as much as the work on one device. */
 const namesPerDevice = 128;

@@ -1,4 +1,4 @@
-import type { PlacedRole } from '../../../state/placement/api.js';
+import type { PlacedRole } from '../../../../state/placement/api.js';
 
 /** The names in owned slots, in order, so that a page costs the same however many devices there are. A slot is sorted when a list first needs it. */
 export class SortedNames {
