@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { AdminArea } from '../src/cluster/access/api.js';
+import { type AdminArea, adminAreas } from '../src/cluster/access/api.js';
 import type { ViewProps } from './data/cluster.js';
 import { lazy } from './ui/lazy.js';
 import { Overview } from './views/overview/overview.js';
@@ -11,6 +11,8 @@ export interface View {
   readonly title: string;
   /** Of a list, one area is enough. Without it, the view needs a right to subscribe. */
   readonly area?: AdminArea | readonly AdminArea[];
+  /** A tenant does not get the view, whatever its rights are. */
+  readonly isForOperator?: true;
   readonly about: string;
   /** The command that shows the same. */
   readonly command?: string;
@@ -27,6 +29,7 @@ const noRegistry = [
   'scalebus node --registry --data data',
 ] as const;
 const withBroker = 'scalebus node --mqtt 127.0.0.1:1883';
+const noDevices = ['devices', 'No node accepts devices. Start one with a port for MQTT.', withBroker] as const;
 
 /** All views, in the order of the navigation. */
 export const views: readonly View[] = [
@@ -47,19 +50,50 @@ export const views: readonly View[] = [
     about: 'State, latest values, history and log of each device.',
     command: 'device ls',
     icon: 'M6 6h12v12H6zM10 10h4v4h-4zM9 3v3M15 3v3M9 18v3M15 18v3M3 9h3M3 15h3M18 9h3M18 15h3',
-    needs: ['devices', 'No node accepts devices. Start one with a port for MQTT.', withBroker],
-    Content: lazy(async () => (await import('./views/devices.js')).Devices),
+    needs: noDevices,
+    Content: lazy(async () => (await import('./views/devices/devices.js')).Devices),
+  },
+  {
+    group: 'Fleet',
+    name: 'products',
+    title: 'Products',
+    area: 'devices',
+    about: 'What each kind of device reports, and which commands it takes.',
+    command: 'product ls',
+    icon: 'M4 4h8l8 8-8 8-8-8zM8.5 8.5h.1',
+    needs: noDevices,
+    Content: lazy(async () => (await import('./views/devices/products.js')).Products),
+  },
+  {
+    group: 'Fleet',
+    name: 'history',
+    title: 'History',
+    area: 'devices',
+    about: 'What devices have reported, in any range of time.',
+    command: 'readings query',
+    icon: 'M4 4v16h16M8 15l4-5 3 3 5-7',
+    needs: noDevices,
+    Content: lazy(async () => (await import('./views/history/history.js')).History),
   },
   {
     group: 'Fleet',
     name: 'alarms',
     title: 'Alarms',
     area: 'alarms',
-    about: 'Alarms that rules have raised and that are still active.',
+    about: 'What needs attention now, what has alarmed before, and what is muted.',
     command: 'alarm ls',
     icon: 'M4 17h16l-2-3V9A6 6 0 0 0 6 9v5zM10 21h4',
-    needs: ['alarms', 'No rule raises alarms. Give a rule the field alarm.'],
-    Content: lazy(async () => (await import('./views/alarms.js')).Alarms),
+    Content: lazy(async () => (await import('./views/alarms/alarms.js')).Alarms),
+  },
+  {
+    group: 'Fleet',
+    name: 'rollouts',
+    title: 'Rollouts',
+    area: 'devices',
+    about: 'Updates of firmware, and the files that they bring.',
+    command: 'rollout ls',
+    icon: 'M12 15V4M7 9l5-5 5 5M4 15v5h16v-5',
+    Content: lazy(async () => (await import('./views/rollouts/rollouts.js')).Rollouts),
   },
   {
     group: 'Fleet',
@@ -81,7 +115,7 @@ export const views: readonly View[] = [
     command: 'rule ls',
     icon: 'M13 3L5 14h6l-1 7 9-11h-7z',
     needs: ['rules', 'No node runs rules. Start one with --rule FILE, or with --registry to edit rules here.'],
-    Content: lazy(async () => (await import('./views/rules.js')).Rules),
+    Content: lazy(async () => (await import('./views/rules/rules.js')).Rules),
   },
   {
     group: 'Automation',
@@ -91,8 +125,7 @@ export const views: readonly View[] = [
     about: 'Connections to other systems, with their queues.',
     command: 'bridge ls',
     icon: 'M4 8h16l-4-4M20 16H4l4 4',
-    needs: ['bridges', 'There is no bridge. Add a resource of the kind bridge.'],
-    Content: lazy(async () => (await import('./views/bridges.js')).Bridges),
+    Content: lazy(async () => (await import('./views/bridges/bridges.js')).Bridges),
   },
   {
     group: 'Automation',
@@ -193,7 +226,41 @@ export const views: readonly View[] = [
     command: 'get',
     icon: 'M5 3h9l5 5v13H5zM9 13h6M9 17h6M14 3v5h5',
     needs: noRegistry,
-    Content: lazy(async () => (await import('./views/resources.js')).Resources),
+    Content: lazy(async () => (await import('./views/resources/resources.js')).Resources),
+  },
+  {
+    group: 'Administration',
+    name: 'accounts',
+    title: 'Accounts',
+    area: 'resources',
+    about: 'Who can log in, and what each account and role may do.',
+    command: 'get account',
+    icon: 'M12 4a4 4 0 1 0 .01 0M4 21c0-8 16-8 16 0',
+    needs: noRegistry,
+    Content: lazy(async () => (await import('./views/access/accounts.js')).Accounts),
+  },
+  {
+    group: 'Administration',
+    name: 'tokens',
+    title: 'API tokens',
+    area: adminAreas,
+    about: 'Secrets by which programs use the HTTP API in the name of an account.',
+    command: 'token ls',
+    icon: 'M8 11a4.5 4.5 0 1 0 .01 0M11 12l9-9M16 7l3 3',
+    needs: noRegistry,
+    Content: lazy(async () => (await import('./views/access/tokens.js')).Tokens),
+  },
+  {
+    group: 'Administration',
+    name: 'tenants',
+    title: 'Tenants',
+    area: 'resources',
+    isForOperator: true,
+    about: 'Customers that share the cluster, and see nothing of each other.',
+    command: 'get tenant',
+    icon: 'M4 21V4h10v17M14 10h6v11M2 21h20M8 8h2M8 12h2M8 16h2',
+    needs: noRegistry,
+    Content: lazy(async () => (await import('./views/access/tenants.js')).Tenants),
   },
   {
     group: 'Administration',

@@ -66,7 +66,7 @@ describe('the page of the console in Chromium', function inChromium() {
     cluster.hub.bus.subscribe('/hot/*', ({ topic }) => void hot.push(topic));
     await tab.open('rules?name=forward');
     const editor = page.getByLabel('Text of the rule');
-    const text = await editor.inputValue();
+    const { text } = (await cluster.hub.resources.get('rule/forward'))[0] ?? assert.fail('no rule');
     await editor.fill(text.replace('> 90', '>'));
     await tab.see(/^Line \d+: expected/);
     await editor.fill(text.replace('> 90', '> 42'));
@@ -259,7 +259,16 @@ describe('the page of the console in Chromium', function inChromium() {
     await tab.open('explain');
     await tab.button('Log out').click();
     await tab.logIn('ben', password);
-    assert.deepEqual(await page.locator('nav a').allInnerTexts(), ['Overview', 'Devices', 'Alarms', 'Rules']);
+    assert.deepEqual(await page.locator('nav a').allInnerTexts(), [
+      'Overview',
+      'Devices',
+      'Products',
+      'History',
+      'Alarms',
+      'Rollouts',
+      'Rules',
+      'API tokens',
+    ]);
     await tab.open('devices');
     await tab.see('room/r1');
     assert.equal(await page.locator('tbody tr').count(), 1);

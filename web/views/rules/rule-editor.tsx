@@ -5,6 +5,7 @@ import type { RuleCheck, RuleInfo } from '../../../src/features/rules/cluster/ru
 import { messageOf, post } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
+import { useKindSchema } from '../../forms/kind-schemas.js';
 import { pathInYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
 import { Card, Code, Notice } from '../../ui/basics.js';
 import { Apply, Editor, useDraft } from '../../ui/editor.js';
@@ -28,7 +29,8 @@ interface RuleEditorProps {
 /** The steps of a rule beside its text. Both edit the text, which a node checks meanwhile. */
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
-  const [text, setText] = useDraft(`rules ${name} ${product}`, stored);
+  const [text, setText, began] = useDraft(`rules ${name} ${product}`, stored);
+  const schema = useKindSchema('rule');
   // Nodes check and try no text of a tenant. It learns its mistakes in the review.
   const mayTry = session.tenant === undefined;
   const { faults, placed, error } = useCheck(mayTry && text !== stored ? text : undefined);
@@ -53,14 +55,25 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
           />
         </Card>
         <Card title="Text" note={text === stored ? 'The steps follow as you type.' : 'Changed, and not applied yet.'}>
-          <Editor label="Text of the rule" text={text} onInput={setText} wrongLines={faults.map(({ line }) => line)} />
+          <Editor
+            label="Text of the rule"
+            text={text}
+            schema={schema}
+            onInput={setText}
+            wrongLines={faults.map(({ line }) => line)}
+          />
           {(error !== '' || faults.length > 0) && (
             <footer>
               <Notice text={error || faults.map(faultToLines).join('\n')} />
             </footer>
           )}
           {file === undefined ? (
-            <Apply area="rules" text={text} onDone={finish} />
+            <Apply
+              area="rules"
+              text={text}
+              began={rule === undefined ? { id: '', text: '' } : { id: `rule/${name}`, text: began }}
+              onDone={finish}
+            />
           ) : (
             <footer class="muted">
               You can try changes here. To keep them, edit <Code of={file} /> on its node.
