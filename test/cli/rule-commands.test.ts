@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
 import { createNode } from '../../src/node/create-node.js';
 import { checkRules, startRules } from '../../src/features/rules/node-rules.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
 
 const rule =
@@ -35,12 +35,14 @@ const refused: readonly (readonly [string, string | Buffer, RegExp])[] = [
 let folder = '';
 
 describe('scalebus rule', () => {
-  const [cool, , printed, , replay] = findAllBlocks('docs/guide/rule-tools.md').map(({ text }) => text.trim());
+  const [cool, printed, replay] = ['cool', 'printed', 'replay'].map((name) =>
+    readNamedBlock('docs/guide/rule-tools.md', name),
+  );
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-rule-'))));
   after(() => rmSync(folder, { recursive: true }));
 
   it('gives a trial the settings of a device', async () => {
-    const file = save(findAllBlocks('docs/guide/rule-devices.md')[0]?.text ?? '');
+    const file = save(readNamedBlock('docs/guide/alarms.md', 'over-its-limit'));
     const event = ['--event', '/device/boiler/b1/message/property/report {"properties":{"temperature":85}}'];
     assert.match(await run(0, 'try', file, ...event), /"change":"raised"/);
     assert.match(

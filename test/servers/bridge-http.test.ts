@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { freePort } from '../../bench/harness/ports.js';
-import { EndRig, guideFile, startMs } from '../features/bridges/ends/end-rig.js';
+import { EndRig, guideFile, guideTable, startMs } from '../features/bridges/ends/end-rig.js';
 import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.js';
 import { skipBecause, skipWithout } from './needs.js';
 
@@ -99,8 +99,8 @@ describe('a bridge to a real database with HTTP', function httpBridge() {
     const port = await freePort();
     const server = await startClickHouse(port);
     rig.onEnd(() => server.remove());
-    const { fields, setup } = guideFile('http', 'clickhouse', port);
-    await post(`http://127.0.0.1:${port}`, setup);
+    const { fields } = guideFile('http', 'clickhouse', port);
+    await post(`http://127.0.0.1:${port}`, guideTable('http', 'clickhouse'));
     await rig.start(fields);
     await Promise.all([20, 'hot', 21.5].map((temperature) => rig.report('b1', { temperature })));
     await rig.settled(2, 1);

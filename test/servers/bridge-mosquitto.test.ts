@@ -13,7 +13,7 @@ import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.
 import { addsUp } from '../../src/features/bridges/sim/bridge-checker.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { lineToPattern } from '../docs/run-snippets.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { eventually, Programs } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { skipWithout } from './needs.js';
@@ -82,21 +82,24 @@ describe('a bridge to mosquitto', function () {
   it('does what the page about failover says', async () => {
     const ports = [await freePort(), await freePort(), await freePort()];
     const nodePort = await freePort();
-    const [start = '', yaml = '', ...steps] = findAllBlocks('docs/guide/bridges/failover.md').map(({ text }) =>
-      text
+    const block = (name: string): string =>
+      readNamedBlock('docs/guide/bridges.md', name)
         .replaceAll(/188([456])/g, (_, digit: string) => String(ports[Number(digit) - 4]))
-        .replace(/\.\/plant|cloud\.yaml/, (name) => join(folder, name)),
-    );
-    const lines = start.split('\n').map((line) => line.split(' ').slice(1));
+        .replace(/\.\/plant|cloud\.yaml/, (file) => join(folder, file));
+    const lines = block('start')
+      .split('\n')
+      .map((line) => line.split(' ').slice(1));
     const broker = (index: number): ChildProcess => {
       const server = spawn('mosquitto', lines[index] ?? [], { stdio: 'ignore' });
       ends.push(() => server.kill('SIGKILL'));
       return server;
     };
     const address = `127.0.0.1:${nodePort}`;
-    const type = async (step: number): Promise<string[]> => {
+    const type = async (step: string): Promise<string[]> => {
       const terminal = new KeptTerminal();
-      for (const [program = '', ...words] of (steps[step] ?? '').split('\n').map((line) => line.split(' '))) {
+      for (const [program = '', ...words] of block(step)
+        .split('\n')
+        .map((line) => line.split(' '))) {
         if (program === 'scalebus') {
           assert.equal(
             await createProgram(terminal).run([...words, '--node', address, '--timeout', '60000']),
@@ -106,7 +109,7 @@ describe('a bridge to mosquitto', function () {
         } else terminal.line((await execute(program, words, { timeout: patienceMs })).stdout);
       }
       const shown = stripVTControlCharacters(terminal.lines.join('\n'));
-      return (steps[step + 1] ?? '')
+      return block(`${step}-output`)
         .split('\n')
         .flatMap((line) => (lineToPattern(line).test(shown) ? [] : [line, shown]));
     };
@@ -120,13 +123,13 @@ describe('a bridge to mosquitto', function () {
       patienceMs,
     );
     await Promise.all(ports.map(untilListening));
-    writeFileSync(join(folder, 'cloud.yaml'), yaml);
-    assert.deepEqual(await type(0), []);
+    writeFileSync(join(folder, 'cloud.yaml'), block('failover'));
+    assert.deepEqual(await type('apply'), []);
     first.kill('SIGINT');
     await once(first, 'exit');
-    assert.deepEqual(await type(2), []);
+    assert.deepEqual(await type('fail'), []);
     broker(0);
-    await eventually('the return', async () => (await type(4)).length === 0, patienceMs);
+    await eventually('the return', async () => (await type('return')).length === 0, patienceMs);
   });
 
   it('loses nothing while its servers are stopped, are killed, refuse and come back, and its node is killed', async () => {

@@ -4,7 +4,7 @@ import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { EndRig, guideFile, readTls, startMs, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { EndRig, guideFile, guideTable, readTls, startMs, tlsFiles } from '../features/bridges/ends/end-rig.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 
@@ -67,11 +67,11 @@ for (const [type, database] of [
     });
 
     it('runs the file of the guide when its table exists, and reads the history of a device in pages', async () => {
-      const { fields, setup } = guideFile('sql', type, 0);
+      const { fields } = guideFile('sql', type, 0);
       rig.setEnv('BRIDGE_DB_PASSWORD', '123456');
       await rig.start({ ...fields, server: login.server });
       await rig.fails(/exist/);
-      await query(setup);
+      await query(guideTable('sql', type));
       const points = Array.from({ length: 5200 }, (_, n) => ({
         timeMs: startMs + n,
         properties: { temperature: n + 0.5, ...(type === 'mysql' ? { a: 1, b: 2 } : {}) },

@@ -5,7 +5,7 @@ import { bridgeEnds } from '../../../src/features/bridges/bridge-ends.js';
 import { createFileTools } from '../../../src/features/bridges/file-tools.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { Simulator } from '../../../src/testing/simulator.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { BridgeLab } from './bridge-lab.js';
 
 function read(text: string) {
@@ -59,11 +59,16 @@ describe('a bridge file', function () {
     );
   });
 
-  for (const page of ['README', 'failover', 'mqtt', 'from-nanomq', 'from-mosquitto']) {
-    it(`of the page ${page} is valid`, async () => {
-      const files = findAllBlocks(`docs/guide/bridges/${page}.md`).filter(({ text }) => text.includes('kind: bridge'));
-      assert.ok(files.length > 0);
-      for (const { text } of files) await read(text);
+  for (const [page, name] of [
+    ['guide/bridges', 'failover'],
+    ['guide/bridges', 'cloud'],
+    ['reference/bridges', 'servers'],
+    ['reference/bridges/mqtt', 'cloud'],
+    ['reference/from/nanomq', 'emqx1'],
+    ['reference/from/mosquitto-bridge', 'cloud'],
+  ] as const) {
+    it(`${name} of the page ${page} is valid`, async () => {
+      await read(readNamedBlock(`docs/${page}.md`, name));
     });
   }
 

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { textToBytes } from '../../../src/core/text.js';
 import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
-import { findAllBlocks } from '../../docs/snippets.js';
+import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import { findAllBlocks, readNamedBlock } from '../../docs/snippets.js';
 import { outputsOf } from './trial-fixture.js';
 
 const report = (device: string, properties: object): TrialEvent => ({
@@ -11,10 +12,27 @@ const report = (device: string, properties: object): TrialEvent => ({
 });
 const demo = (temperature: number): TrialEvent => ({ topic: '/demo/a', value: { temperature, mode: 'eco' } });
 const mqtt = (topic: string, text: string): TrialEvent => ({ topic: `/mqtt/${topic}`, value: textToBytes(text) });
+const boiler = (id: string, temperature: number, atMs = 0): TrialEvent => ({
+  ...report(`boiler/${id}`, { temperature }),
+  atMs,
+});
 const hall = '{"room":"hall","temperature":31}';
 
-/** By the name of the rule: events, and the beginning of each output. */
+/** By the name of the block: events, and the beginning of each output. */
 const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
+  hot: [[boiler('b1', 85), boiler('b1', 70)], '/hot/b1 {"boiler":"b1","celsius":85}', 'where is false: 70 > 80'],
+  'hot-once': [
+    [boiler('b1', 85), boiler('b1', 86, 1000), boiler('b2', 87, 2000), boiler('b1', 88, 61_000)],
+    '/hot/b1 {"boiler":"b1","celsius":85}',
+    '/hot/b2 {"boiler":"b2","celsius":87}',
+    '/hot/b1 {"boiler":"b1","celsius":88}',
+  ],
+  'hot-average': [[boiler('b1', 79), boiler('b1', 85), boiler('b2', 80)], '/hot/b1 {"celsius":82,"samples":2}'],
+  'hot-limit': [
+    [boiler('b1', 85), boiler('b2', 85), boiler('b1', 95, 400_000)],
+    '/hot/b2 {"celsius":85,"site":null}',
+    '/hot/b1 {"celsius":95,"site":"north"}',
+  ],
   refill: [
     [report('tank/t', { level: 5 })],
     'warehouse/stock {"tank":"t"}',
@@ -60,17 +78,35 @@ const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
   doorbell: [[mqtt('door/button', '')], '/mqtt/door/light "ON"', '/mqtt/door/light "OFF"'],
 };
 
-describe('the guides to steps, SQL and Node-RED', () => {
-  const blocks = ['rule-steps', 'rules-from-sql', 'from-node-red'].flatMap((page) =>
-    findAllBlocks(`docs/guide/${page}.md`),
+describe('the guides to rules, steps, SQL and Node-RED', () => {
+  const blocks = ['guide/rules', 'guide/rule-steps', 'reference/from/sql', 'reference/from/node-red'].flatMap((page) =>
+    findAllBlocks(`docs/${page}.md`),
   );
-  const sql = readFileSync('docs/guide/rules-from-sql.md', 'utf8');
+  const sql = readFileSync('docs/reference/from/sql.md', 'utf8');
 
-  for (const { text } of blocks.filter(({ info }) => info === 'yaml')) {
-    const name = /^name: (\S+)/.exec(text)?.[1] ?? '';
+  const devices = readTrialDevices({ 'boiler/b1': { settings: { limit: '90' }, labels: { site: 'north' } } });
+
+  it('have a schedule that fires on working days', async () => {
+    const nowMs = Date.parse('2026-01-09T00:00:00Z');
+    assert.deepEqual(
+      await outputsOf(readNamedBlock('docs/guide/rules.md', 'morning'), [], { nowMs, waitMs: 4 * 86_400_000 }),
+      ['09', '12'].map((day) => `/shift/begins {"timeMs":${Date.parse(`2026-01-${day}T06:00:00Z`)}}`),
+    );
+  });
+
+  it('have an alarm that clears at a lower limit than it is raised at', async () => {
+    const events = [81, 78, 82, 74].map((temperature) => boiler('b1', temperature));
+    const lines = await outputsOf(readNamedBlock('docs/guide/alarms.md', 'boiler-hot'), events);
+    assert.deepEqual(
+      lines.map((line) => line.replace(/\{.*"change":"(\w+)".*"temperature":(\d+).*/, '$1 $2')),
+      ['/alarm/boiler-hot/b1 raised 81', '/alarm/boiler-hot/b1 cleared 74'],
+    );
+  });
+
+  for (const { text, name = '' } of blocks.filter((block) => block.info === 'yaml' && block.name !== 'morning')) {
     it(`have a rule ${name} that does what they say`, async () => {
       const [events, ...expected] = cases[name] ?? assert.fail('add a case');
-      const lines = await outputsOf(text, events, { answers: { stock: { liters: 500 } } });
+      const lines = await outputsOf(text, events, { answers: { stock: { liters: 500 } }, devices });
       assert.deepEqual(
         lines.map((line, index) => line.slice(0, expected[index]?.length)),
         expected,

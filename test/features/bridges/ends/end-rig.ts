@@ -9,7 +9,7 @@ import { loadBridges } from '../../../../src/features/bridges/load-bridges.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { BridgeInfo } from '../../../../src/features/bridges/api.js';
 import type { BridgeEndFixture } from '../../../../src/testing/index.js';
-import { findAllBlocks } from '../../../docs/snippets.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 import { eventually } from '../../../integration/process-fixture.js';
 
 /** The time of the first report in these tests. */
@@ -27,19 +27,25 @@ export function readTls(): { cert: Buffer; key: Buffer } {
   return { cert: readFileSync(tlsFiles.cert), key: readFileSync(tlsFiles.key) };
 }
 
-/** A bridge file of the guide with the host of a test server, and the block before it. */
+/** The fields of a bridge file of the manual, with the host of a test server. */
 export function guideFile(
-  page: string,
+  end: string,
   name: string,
   port: number,
-): { fields: Record<string, unknown> & { server: string }; setup: string } {
-  const blocks = findAllBlocks(`docs/guide/bridges/${page}.md`);
-  const at = blocks.findIndex(({ text }) => text.startsWith(`kind: bridge\nname: ${name}\n`));
-  const fields = parse(blocks[at]?.text.split('\n').slice(2).join('\n') ?? '') as { server: string };
-  return {
-    fields: { ...fields, server: fields.server.replace(/\/\/[^/]+/, `//127.0.0.1:${port}`) },
-    setup: blocks[at - 1]?.text ?? '',
-  };
+): { fields: Record<string, unknown> & { server: string } } {
+  const text = readNamedBlock(pageOf(end), name);
+  assert.ok(text.startsWith(`kind: bridge\nname: ${name}\n`), text);
+  const fields = parse(text.split('\n').slice(2).join('\n')) as { server: string };
+  return { fields: { ...fields, server: fields.server.replace(/\/\/[^/]+/, `//127.0.0.1:${port}`) } };
+}
+
+/** The statement with which the manual creates the table of that bridge. */
+export function guideTable(end: string, name: string): string {
+  return readNamedBlock(pageOf(end), `${name}-table`);
+}
+
+function pageOf(end: string): string {
+  return end === 'sql' ? 'docs/guide/databases.md' : `docs/reference/bridges/${end}.md`;
 }
 
 /** Made inside `describe`, it gives each test a real node with one bridge. */

@@ -6,7 +6,7 @@ import type { TrialDevice, TrialEvent } from '../../../../src/features/rules/rul
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { readTrialDevices } from '../../../../src/features/rules/trial/trial-devices.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
-import { findAllBlocks } from '../../../docs/snippets.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 import { outputsOf } from '../trial-fixture.js';
 
 const head = 'name: r\nfrom: /device/boiler/{device}/message/**\n';
@@ -25,7 +25,7 @@ function faultsOf(text: string): string {
 
 describe('the facts of a device in a rule', () => {
   it('give each device of the guide its own limit', async () => {
-    const [{ text } = assert.fail()] = findAllBlocks('docs/guide/rule-devices.md');
+    const text = readNamedBlock('docs/guide/alarms.md', 'over-its-limit');
     const device = { settings: { limit: '90' }, labels: { site: 'north' } };
     const events = [
       report('b1', { temperature: 85 }),

@@ -13,7 +13,7 @@ import { builtInSteps } from '../../../../src/features/rules/steps/built-in-step
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { hideSecrets } from '../../../../src/state/resources/api/hide-secrets.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
-import { findAllBlocks } from '../../../docs/snippets.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';
 import { outputsOf } from '../trial-fixture.js';
 import { head, LocalRule } from './local-rule.js';
@@ -25,7 +25,7 @@ const text = `${alarm}escalate: [{ after: 10m, ${step('first')} }, { after: 30m,
 
 describe('an alarm that nobody acknowledges', () => {
   it('calls the shift and then the manager of the guide', async () => {
-    const [{ text: guide } = assert.fail()] = findAllBlocks('docs/guide/alarm-calls.md');
+    const guide = readNamedBlock('docs/guide/alarms.md', 'leak');
     const event = { topic: '/device/leak/k1/message/property/report', value: { properties: { wet: true } } };
     assert.deepEqual(
       (await outputsOf(guide, [event])).map((line) => line.replace(/\{.*"change":"(\w+)".*"atMs":(\d+).*/, '$1 $2')),

@@ -8,6 +8,7 @@ import { nodeRunners } from '../../../../src/features/rules/cluster/node-runners
 import type { BusApi, BusEvent } from '../../../../src/cluster/bus/api.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 import { LocalRule, withTable } from './local-rule.js';
 
 interface Row {
@@ -20,13 +21,14 @@ type Heard = Pick<BusEvent, 'topic' | 'value' | 'source'> & { readonly atMs: num
 
 const seed = Number(process.env['SCALEBUS_TEST_SEED'] ?? 1);
 const midnightMs = Date.parse('2026-01-05T00:00:00Z');
-const examples = readFileSync('docs/guide/rules.md', 'utf8')
+const page = 'docs/reference/rule-recipes.md';
+const examples = readFileSync(page, 'utf8')
   .split(/^##+ /m)
-  .filter((text) => /^\d+\. /.test(text))
+  .filter((text) => text.includes('```yaml'))
   .map((text) => ({
     title: text.slice(0, text.indexOf('\n')),
-    rule: /```yaml\n([^`]*)/.exec(text)?.[1] ?? '',
-    table: /```text\n([^`]*)/.exec(text)?.[1] ?? 'id',
+    rule: readNamedBlock(page, /```yaml name=(\S+)/.exec(text)?.[1] ?? ''),
+    table: text.includes('table: limits.csv') ? readNamedBlock(page, 'limits') : 'id',
     rows: Array.from(
       text.replaceAll('`', '').matchAll(/^\| ([\d:]{8}) \|(.*)\|(.*)\|$/gm),
       ([, time = '', event = '', output = '']) => ({
