@@ -12,10 +12,12 @@ import { loadExtensions } from './load-extensions.js';
 import { accountCommands } from './login/account-commands.js';
 import { loginCommands } from './login/login-commands.js';
 import { withRegistry } from './open-registry.js';
+import { projectCommands } from './project/project-commands.js';
 import { showTop } from './top-command.js';
 
 /** The commands of the terminal itself, and those that need the config, the modules or the links of a node. */
 export const ownCommands: readonly Entry[] = [
+  ...projectCommands,
   defineCommand({
     usage: 'top',
     summary: 'show members, links, subscriptions and topics with their rates, live',

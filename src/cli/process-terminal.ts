@@ -3,6 +3,8 @@ import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { escapeForTerminal } from '../core/log-text.js';
+import { after } from '../core/clock.js';
+import { devStopMaxMs, followDev, isDevChild } from './project/dev-child.js';
 
 /** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(): Terminal {
@@ -14,6 +16,13 @@ export function createProcessTerminal(): Terminal {
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
+  const clock = new NodeClock();
+  if (isDevChild()) {
+    followDev(() => {
+      abort.abort();
+      clock.setTimer(after(clock.now(), devStopMaxMs), () => process.exit(exitCodes.interrupted));
+    });
+  }
   let hasScreen = false;
   // Node would end the process as in a crash. The listener that restores the cursor of a screen ends nothing.
   process.on('SIGHUP', () => {
@@ -21,7 +30,9 @@ export function createProcessTerminal(): Terminal {
   });
   const isWatched = process.stdout.isTTY || process.stderr.isTTY;
   // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
-  process.stdout.on('error', () => process.exit(exitCodes.done));
+  // A node whose `scalebus dev` was killed still stops in order.
+  if (isDevChild()) for (const stream of [process.stdout, process.stderr]) stream.on('error', () => abort.abort());
+  else process.stdout.on('error', () => process.exit(exitCodes.done));
   return {
     line: (text) => {
       // A document that goes into a file must stay as it is, because it may be applied again.
@@ -44,6 +55,6 @@ export function createProcessTerminal(): Terminal {
     signal: abort.signal,
     onReload: isWatched ? undefined : (reload) => void process.on('SIGHUP', reload),
     env: process.env,
-    clock: new NodeClock(),
+    clock,
   };
 }

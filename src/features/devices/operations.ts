@@ -92,6 +92,8 @@ const remove = {
 
 /** Gives the products of a node. */
 export const productsWire = defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent));
+/** For commands that register devices. */
+export const putWire = put;
 
 const view = { right: ['view', 'devices'] } as const;
 const manage = { right: ['manage', 'devices'] } as const;

@@ -2,10 +2,11 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { ClusterError } from '../../core/errors.js';
 
-/** Imports a module of the user. Rejects with `invalid-options`. */
-export async function importModule(file: string): Promise<object> {
+/** Imports a module of the user, and imports it again for each new `version`. Rejects with `invalid-options`. */
+export async function importModule(file: string, version?: string): Promise<object> {
   try {
-    const exported: object = await import(pathToFileURL(resolve(file)).href);
+    const query = version === undefined ? '' : `?${encodeURIComponent(version)}`;
+    const exported: object = await import(pathToFileURL(resolve(file)).href + query);
     return exported;
   } catch (cause) {
     const isTypeScript = cause instanceof Error && 'code' in cause && cause.code === 'ERR_UNKNOWN_FILE_EXTENSION';

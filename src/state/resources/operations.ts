@@ -49,6 +49,9 @@ const rollback = defineWire(service, 'rollback', call<Filter & { readonly revisi
 const remove = defineWire(service, 'delete', call<readonly string[], ResourceCommit>());
 const status = defineWire(service, 'status', call<ReportQuery, readonly NodeReport[]>(idempotent));
 
+/** For commands that list resources or wait for them. */
+export const resourceWires = { get, status };
+
 const view = { right: ['view', 'resources'] } as const;
 const change = { right: ['manage', 'resources'], recorded: { isCommit: true } } as const;
 const filter = optional('kind, or kind/name');

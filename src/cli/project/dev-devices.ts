@@ -1,0 +1,86 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { count, fields, list, text } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import { productsWire, putWire } from '../../features/devices/operations.js';
+import type { DeviceSimulation } from '../../features/devices/simulated/device-simulation.js';
+import { simulationFields } from '../../features/devices/simulated/options.js';
+import { simulateDevices } from '../../features/devices/simulated/simulate-devices.js';
+import type { GuestWork } from '../../host/commands/command.js';
+import { importModule, moduleError } from '../../host/commands/import-module.js';
+import { stampOf } from './file-stamps.js';
+import { layout } from './project-layout.js';
+
+const { everyMs, eventEveryMs, behavior } = simulationFields.shape;
+/** It has no ids, so that it cannot replace the password of a real device. */
+const fleetFields = list(
+  fields({
+    product: text({ required: true }),
+    count: count({ usual: 5, most: 1000 }),
+    everyMs,
+    eventEveryMs,
+    behavior,
+  }),
+  { single: true, required: true },
+);
+
+/** The simulated devices of `scalebus dev`. */
+export class DevDevices {
+  readonly #password = randomBytes(16).toString('hex');
+  readonly #running: DeviceSimulation[] = [];
+  /** What the running devices were made from. */
+  #source = '';
+
+  /** Starts the devices, or starts them again if their file, their product or the brokers have changed. After a mistake the old ones run on. */
+  async update({ ask, terminal }: GuestWork, brokers: readonly string[]): Promise<void> {
+    const stamp = stampOf([layout.simulation]);
+    const fleets = existsSync(layout.simulation) ? await readFleets(stamp) : [];
+    const models = fleets.length === 0 ? [] : await ask(productsWire, undefined);
+    const plans = fleets.map((fleet) => {
+      const product = models.find(({ name }) => name === fleet.product);
+      if (product !== undefined) return { fleet, product };
+      throw new ClusterError('not-found', `${layout.simulation}: the cluster has no product ${fleet.product}`);
+    });
+    const source = toJson([stamp, brokers, plans.map(({ product }) => product)]);
+    if (source === this.#source) return;
+    if (plans.length > 0 && brokers.length === 0) {
+      throw new ClusterError('invalid-options', 'simulated devices need a node with mqtt and without TLS');
+    }
+    await this.stop();
+    for (const { fleet, product } of plans) {
+      const { name } = product;
+      const entry = { labels: { simulated: 'true' }, secrets: { password: this.#password } };
+      const devices = Array.from({ length: fleet.count }, (_, at) => `sim-${at + 1}`);
+      for (const id of devices) await ask(putWire, { device: `${name}/${id}`, entry });
+      const simulation = await simulateDevices({
+        ...fleet,
+        product,
+        brokers,
+        devices,
+        password: this.#password,
+        qos: 1,
+      });
+      this.#running.push(simulation);
+      simulation.ended().catch((error: unknown) => terminal.note(`${layout.simulation}: ${errorText(error)}`));
+      await simulation.online({ timeoutMs: 20_000 });
+      terminal.line(`${devices.length} simulated devices of ${name} are online`);
+    }
+    this.#source = source;
+  }
+
+  async stop(): Promise<void> {
+    this.#source = '';
+    await Promise.all(this.#running.splice(0).map((simulation) => simulation.stop()));
+  }
+}
+
+async function readFleets(stamp: string) {
+  const exported = readField(await importModule(layout.simulation, stamp), 'default');
+  try {
+    return read(fleetFields, exported, { of: 'its default export' });
+  } catch (cause) {
+    throw moduleError(layout.simulation, withoutCode(errorText(cause)), cause);
+  }
+}

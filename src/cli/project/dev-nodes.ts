@@ -1,0 +1,91 @@
+import { ClusterError, errorText } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { after } from '../../core/clock.js';
+import type { GuestWork } from '../../host/commands/command.js';
+import type { Terminal } from '../../host/commands/terminal.js';
+import { connectGuest } from '../../node/guests/connect-guest.js';
+import { createWork } from '../command-work.js';
+import { checkPorts, type NodePlan, readNodePlan } from './node-plan.js';
+import { checkInProcess, NodeProcess } from './node-process.js';
+
+/** Long enough to see what the other nodes do without it. */
+const restartMs = 15_000;
+const askMaxMs = 30_000;
+
+/** The node processes of `scalebus dev`. */
+export class DevNodes {
+  readonly #terminal: Terminal;
+  /** By config file. */
+  readonly #nodes = new Map<string, NodeProcess>();
+  #isStopped = false;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+  }
+
+  get all(): readonly NodeProcess[] {
+    return [...this.#nodes.values()];
+  }
+
+  /** Starts no node if a file has a mistake or a port is taken. */
+  async start(files: readonly string[]): Promise<void> {
+    const plans = files.map((file) => readNodePlan(file, this.#terminal.env));
+    await checkPorts(plans);
+    await Promise.all(plans.map((plan) => this.#run(plan)));
+  }
+
+  /** Restarts nodes one after the other. None of them stops if the check finds a mistake, and the rest run on if one does not start. */
+  async restart(files: readonly string[]): Promise<void> {
+    const plans = files.map((file) => readNodePlan(file, this.#terminal.env));
+    for (const plan of plans) {
+      await checkPorts([plan], this.#nodes.get(plan.file)?.plan.ports);
+      await checkInProcess(plan, this.#terminal);
+    }
+    // A node that is down comes first, so that the others keep their majority.
+    const rank = ({ file }: NodePlan): number => Number(this.#nodes.get(file)?.isReady);
+    for (const plan of plans.toSorted((left, right) => rank(left) - rank(right))) {
+      this.#terminal.line(`restarting node ${plan.name}`);
+      await this.#nodes.get(plan.file)?.stop();
+      await this.#run(plan);
+    }
+  }
+
+  /** Connects to a running node with the cluster key of its file, while `run` runs. */
+  async connect(run: (work: GuestWork) => Promise<void>): Promise<void> {
+    const node = this.all.find(({ isReady }) => isReady);
+    if (node?.address === undefined) throw new ClusterError('unavailable', 'no node runs');
+    const { key, tls } = node.plan.config.node;
+    // The login and the variables of the user may belong to another cluster.
+    const terminal = { ...this.#terminal, env: {} };
+    const connect: typeof connectGuest = (options) => connectGuest({ ...options, ...withoutUndefined({ key, tls }) });
+    await createWork({ terminal, connect }, { node: node.address, timeoutMs: askMaxMs, json: false }, []).connect(run);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await Promise.all(this.all.map((node) => node.stop()));
+  }
+
+  async #run(plan: NodePlan): Promise<void> {
+    if (this.#isStopped) throw new ClusterError('cancelled', 'the command has ended');
+    const node = new NodeProcess(plan, this.#terminal);
+    this.#nodes.set(plan.file, node);
+    await node.ready();
+    this.#terminal.line(`node ${plan.name} runs as process ${node.pid}`);
+    void node.ended.then((how) => this.#onEnd(node, how));
+  }
+
+  #onEnd(node: NodeProcess, how: string | number): void {
+    const { clock, signal } = this.#terminal;
+    if (node.wasStopped || signal.aborted) return;
+    const { name } = node.plan;
+    const why = typeof how === 'string' ? how : `exit code ${how}`;
+    this.#terminal.line(`node ${name} has ended with ${why}; it starts again in ${restartMs / 1000} s`);
+    clock.setTimer(after(clock.now(), restartMs), () => {
+      if (node.wasStopped) return;
+      this.#run(node.plan).catch((error: unknown) => {
+        if (!this.#isStopped) this.#terminal.note(`${errorText(error)}. Save ${node.plan.file} to try again.`);
+      });
+    });
+  }
+}

@@ -1,0 +1,33 @@
+import { findDoubts } from '../../config/doubtful-texts.js';
+import type { GuestWork } from '../../host/commands/command.js';
+import { apply } from '../../state/resources/api/resource-changes.js';
+import { readResourceFiles } from '../../state/resources/api/resource-files.js';
+import { commitToLines, reportToLines } from '../../state/resources/commands/resource-lines.js';
+import { resourceWires } from '../../state/resources/operations.js';
+import { readSources } from '../../state/resources/read-sources.js';
+import { layout, listYamlFiles } from './project-layout.js';
+
+const readyMaxMs = 20_000;
+
+/** Applies the resources of the project as one commit, waits for the nodes, and names what runs without a file. */
+export async function applyResources({ ask, terminal }: GuestWork, codeKey: string | undefined): Promise<void> {
+  const sources = await readResourceFiles(listYamlFiles('.', layout.resources), codeKey);
+  for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
+  if (sources.length > 0) {
+    const commit = await ask(apply, sources);
+    const reports = await ask(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
+    for (const line of commitToLines(commit)) terminal.line(line);
+    for (const report of reports) {
+      // New data is at risk for a moment, until it has its copies. `scalebus status` shows what stays so.
+      const lines = reportToLines({
+        ...report,
+        concerns: (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk'),
+      });
+      if (lines.length > 1 || report.state !== 'ready') for (const line of lines) terminal.note(line);
+    }
+  }
+  const { drafts } = await readSources(sources, () => '');
+  for (const { id } of await ask(resourceWires.get, {})) {
+    if (!drafts.has(id)) terminal.line(`${id} is in no file, and runs on. To end it: npx scalebus delete ${id}`);
+  }
+}

@@ -1,0 +1,111 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join, resolve } from 'node:path';
+import { isRecord } from '../../config/faults.js';
+import { ClusterError, errorText, readField } from '../../core/errors.js';
+import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
+import { createNodeFiles } from './node-templates.js';
+import { findNodeFiles, layout } from './project-layout.js';
+import { sampleFiles } from './sample-files.js';
+
+/** The random bytes of each secret. People may have to type a password. */
+const secretBytes = { 'cluster-key': 32, 'data-key': 32, 'admin-password': 12, 'operator-password': 12 };
+const scripts = { dev: 'scalebus dev', test: 'node --test' };
+
+/** Writes the files of a project that the folder lacks, and returns lines for a person. Throws `invalid-options`. */
+export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
+  const earlier = findNodeFiles(folder);
+  // A sample that somebody has deleted from a project must not come back.
+  const isProject = earlier.length > 0 && existsSync(join(folder, layout.resources));
+  const manifest = planManifest(folder);
+  checkIgnored(folder);
+  const open = { ...(nodes === 1 && isProject ? {} : createNodeFiles(nodes)), ...(isProject ? {} : sampleFiles) };
+  const closed = {
+    // They come first, so that git never sees a secret.
+    [`${layout.secrets}/.gitignore`]: '*\n',
+    [`${layout.data}/.gitignore`]: '*\n',
+    ...Object.fromEntries(
+      Object.entries(secretBytes).map(([name, bytes]) => [
+        `${layout.secrets}/${name}`,
+        `${randomBytes(bytes).toString('hex')}\n`,
+      ]),
+    ),
+  };
+  const lines = [
+    ...Object.entries(open).map(([path, text]) => writeNew(folder, path, text, false)),
+    ...Object.entries(closed).map(([path, text]) => writeNew(folder, path, text, true)),
+  ];
+  if (manifest.text !== undefined) writeFileSync(join(folder, 'package.json'), manifest.text);
+  const isReplaced = earlier.includes(layout.node) && nodes === 3;
+  return [
+    ...lines,
+    ...manifest.lines,
+    '',
+    ...(isReplaced ? [`dev now runs the nodes in ${layout.nodes}/, and not ${layout.node}. They start empty.`] : []),
+    ...(isInstalled(folder) ? [] : ['The service imports scalebus, so first install it in this folder with npm.']),
+    'Start it with: npx scalebus dev',
+  ];
+}
+
+function writeNew(folder: string, path: string, text: string, isPrivate: boolean): string {
+  const file = join(folder, path);
+  try {
+    mkdirSync(dirname(file), { recursive: true, mode: isPrivate ? folderMode : 0o777 });
+    writeFileSync(file, text, { flag: 'wx', mode: isPrivate ? fileMode : 0o666 });
+    return `created  ${path}`;
+  } catch (cause) {
+    if (readField(cause, 'code') === 'EEXIST' && readField(cause, 'syscall') === 'open') return `kept     ${path}`;
+    throw new ClusterError('invalid-options', `${path} cannot be written: ${errorText(cause)}`, { cause });
+  }
+}
+
+function checkIgnored(folder: string): void {
+  for (const path of [`${layout.secrets}/.gitignore`, `${layout.data}/.gitignore`]) {
+    const file = join(folder, path);
+    if (!existsSync(file) || /^\*\r?$/m.test(readFileSync(file, 'utf8'))) continue;
+    throw new ClusterError('invalid-options', `${path} would let git see secrets: add a line with * to it`);
+  }
+}
+
+/** The new text of package.json, if it lacks a script. All that it has stays. */
+function planManifest(folder: string): { readonly text?: string; readonly lines: readonly string[] } {
+  const file = join(folder, 'package.json');
+  if (!existsSync(file)) {
+    return { text: `${JSON.stringify({ private: true, scripts }, undefined, 2)}\n`, lines: ['created  package.json'] };
+  }
+  const text = readFileSync(file, 'utf8').replace(/^\uFEFF/, '');
+  const manifest = parseManifest(text);
+  const own = isRecord(manifest['scripts']) ? manifest['scripts'] : {};
+  const added = Object.entries(scripts).filter(([name]) => isFree(own[name]));
+  const hasOtherTest = !isFree(own['test']) && own['test'] !== scripts.test;
+  const lines = hasOtherTest ? [`kept     your script test; test the service with: ${scripts.test}`] : [];
+  if (added.length === 0) return { lines };
+  const indent = /^[ \t]+(?=")/m.exec(text)?.[0] ?? 2;
+  const next = `${JSON.stringify({ ...manifest, scripts: { ...own, ...Object.fromEntries(added) } }, undefined, indent)}\n`;
+  return {
+    text: text.includes('\r\n') ? next.replaceAll('\n', '\r\n') : next,
+    lines: [...added.map(([name]) => `added    the script ${name} to package.json`), ...lines],
+  };
+}
+
+/** `npm init` writes a script that only fails. */
+function isFree(script: unknown): boolean {
+  return script === undefined || script === 'echo "Error: no test specified" && exit 1';
+}
+
+function parseManifest(text: string): Readonly<Record<string, unknown>> {
+  let manifest: unknown;
+  try {
+    manifest = JSON.parse(text);
+  } catch (cause) {
+    throw new ClusterError('invalid-options', `package.json is no JSON: ${errorText(cause)}`, { cause });
+  }
+  if (isRecord(manifest)) return manifest;
+  throw new ClusterError('invalid-options', 'package.json has no object: correct it or delete it');
+}
+
+function isInstalled(folder: string): boolean {
+  const places = createRequire(resolve(folder, 'package.json')).resolve.paths('scalebus') ?? [];
+  return places.some((place) => existsSync(join(place, 'scalebus')));
+}

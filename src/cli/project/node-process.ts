@@ -1,0 +1,162 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { isRecord } from '../../config/faults.js';
+import { must } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import { endsInTime } from '../../core/time/waiting.js';
+import type { Terminal } from '../../host/commands/terminal.js';
+import { devChildVariable, devStopMaxMs } from './dev-child.js';
+import type { NodePlan } from './node-plan.js';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const startMaxMs = 120_000;
+/** What `scalebus node --json` prints by itself. All other lines come from the code of the project. */
+const ownKinds = /^(node|http|mqtt|rules|members|audit|joined|updated|suspect|alive|left|failed|stopped|reloaded)$/;
+
+/** One run of `scalebus node`, as a process that ends with this one. */
+export class NodeProcess {
+  readonly plan: NodePlan;
+  /** Resolves with the signal that has ended it, or with its exit code. */
+  readonly ended: Promise<string | number>;
+  address: string | undefined;
+  consoleUrl: string | undefined;
+  /** `mqtt://HOST:PORT` of each listener without TLS. */
+  readonly brokers: string[] = [];
+  readonly #terminal: Terminal;
+  readonly #child: ChildProcess;
+  readonly #listening: Promise<boolean>;
+  #state: 'starting' | 'ready' | 'stopping' | 'ended' = 'starting';
+  #wasStopped = false;
+
+  constructor(plan: NodePlan, terminal: Terminal) {
+    this.plan = plan;
+    this.#terminal = terminal;
+    this.#child = startCommand(['node', '--config', plan.file, '--json'], terminal);
+    this.ended = whenEnded(this.#child, terminal).finally(() => {
+      this.#state = 'ended';
+    });
+    const { mqtt, http } = plan.config;
+    const lastKind = mqtt === undefined ? (http === undefined ? 'node' : 'http') : 'mqtt';
+    this.#listening = new Promise((resolve) => {
+      readLines(this.#child, 'stdout', (line) => {
+        if (this.#takeLine(line) !== lastKind) return;
+        if (this.#state === 'starting') this.#state = 'ready';
+        resolve(true);
+      });
+      void this.ended.then(() => resolve(false));
+    });
+    readLines(this.#child, 'stderr', (line) => {
+      // Nodes that stop together warn of each other.
+      if (!terminal.signal.aborted) terminal.note(`[${plan.name}] ${logToText(line)}`);
+    });
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  get isReady(): boolean {
+    return this.#state === 'ready';
+  }
+
+  /** `stop` was called, so its end is no surprise. */
+  get wasStopped(): boolean {
+    return this.#wasStopped;
+  }
+
+  /** Resolves when its ports are open. Rejects with `unavailable` if it ends before, or takes too long. */
+  async ready(): Promise<void> {
+    if ((await endsInTime(this.#terminal.clock, startMaxMs, this.#listening)) && (await this.#listening)) return;
+    throw new ClusterError('unavailable', `the node of ${this.plan.file} has not started; the lines above say why`);
+  }
+
+  async stop(): Promise<void> {
+    this.#wasStopped = true;
+    if (this.#state === 'ended') return;
+    this.#state = 'stopping';
+    if (this.#child.connected) this.#child.disconnect();
+    if (!(await endsInTime(this.#terminal.clock, devStopMaxMs, this.ended))) this.#child.kill('SIGKILL');
+    await this.ended;
+  }
+
+  /** Returns the kind of one of the node's own lines. */
+  #takeLine(line: string): string | undefined {
+    const { kind, address, url } = findFields(line) ?? {};
+    if (typeof kind !== 'string' || !ownKinds.test(kind)) {
+      this.#terminal.line(`[${this.plan.name}] ${line}`);
+      return undefined;
+    }
+    if (kind === 'http' && typeof url === 'string') this.consoleUrl = url;
+    if (typeof address !== 'string') return kind;
+    if (kind === 'node') this.address = address;
+    if (kind === 'mqtt' && isPlainMqtt(address)) this.brokers.push(`mqtt://${address}`);
+    return kind;
+  }
+}
+
+/** Checks a config file and loads its modules in a new process, because a process loads each module only once. Throws `invalid-options`. */
+export async function checkInProcess({ file, config }: NodePlan, terminal: Terminal): Promise<void> {
+  const child = startCommand(
+    ['check', file, '--as', 'config', ...config.load.flatMap((one) => ['--load', one])],
+    terminal,
+  );
+  const lines: string[] = [];
+  for (const stream of ['stdout', 'stderr'] as const) readLines(child, stream, (line) => lines.push(line));
+  const ended = whenEnded(child, terminal);
+  if (!(await endsInTime(terminal.clock, devStopMaxMs, ended))) child.kill('SIGKILL');
+  if ((await ended) === 0) return;
+  throw new ClusterError('invalid-options', lines.join('\n') || `the modules of ${file} do not finish loading`);
+}
+
+function startCommand(words: readonly string[], { env }: Terminal): ChildProcess {
+  return fork(must(process.argv[1], 'the path of this program'), words, {
+    env: { ...env, [devChildVariable]: 'true' },
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+  });
+}
+
+/** Resolves after its last lines. The event `close` of the process does not always come after `disconnect()`. */
+async function whenEnded(child: ChildProcess, terminal: Terminal): Promise<string | number> {
+  const outputs = [child.stdout, child.stderr].flatMap((output) => output ?? []);
+  const closed = Promise.all(outputs.map((output) => new Promise((resolve) => void output.once('close', resolve))));
+  const how = await new Promise<string | number>((resolve) => {
+    child.once('exit', (code, signal) => resolve(signal ?? code ?? 1));
+    child.on('error', (error) => {
+      terminal.note(error.message);
+      if (child.pid === undefined) resolve(1);
+    });
+  });
+  // A program that the project's code has started may hold them open.
+  if (!(await endsInTime(terminal.clock, 2000, closed))) for (const output of outputs) output.destroy();
+  return how;
+}
+
+function readLines(child: ChildProcess, name: 'stdout' | 'stderr', take: (line: string) => unknown): void {
+  const input = child[name];
+  if (input !== null) createInterface({ input }).on('line', take);
+}
+
+function isPlainMqtt(address: string): boolean {
+  return !/^(\w+:\/\/|unix:)/.test(address);
+}
+
+function findFields(line: string): Fields | undefined {
+  try {
+    const value: unknown = JSON.parse(line);
+    return isRecord(value) ? value : undefined;
+  } catch {
+    // The code of the project may print any text, and the caller shows it.
+    return undefined;
+  }
+}
+
+function logToText(line: string): string {
+  const { kind, text, ...rest } = findFields(line) ?? {};
+  if (typeof kind !== 'string' || typeof text !== 'string') {
+    return typeof rest['message'] === 'string' && 'error' in rest ? rest['message'] : line;
+  }
+  const fields = Object.entries(rest).map(([name, value]) => ` ${name}=${toJson(value)}`);
+  return `${kind}: ${text}${fields.join('')}`;
+}

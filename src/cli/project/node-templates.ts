@@ -1,0 +1,59 @@
+import { layout } from './project-layout.js';
+
+const names = ['a', 'b', 'c'];
+const addresses = `[${names.map((_, at) => `127.0.0.1:${7700 + at}`).join(', ')}]`;
+
+/** The texts of the config files, by their paths. */
+export function createNodeFiles(count: 1 | 3): Readonly<Record<string, string>> {
+  if (count === 1) return { [layout.node]: toNodeFile('main', 0, '', alone) };
+  const files = names.map((name, at) => [`${layout.nodes}/${name}.yaml`, toNodeFile(name, at, '../', together)]);
+  return Object.fromEntries(files);
+}
+
+const alone = `# This node looks for no others, and keeps the resources itself.
+seeds: []
+registry: true`;
+
+const together = `# For three machines, replace each 127.0.0.1 by the address of the machine.
+seeds: ${addresses}
+# These nodes keep the resources. Two of them must run.
+registry: ${addresses}
+# All data is on three nodes, so nothing that was acknowledged is lost with one of them.
+copies: 3`;
+
+function toNodeFile(name: string, at: number, root: string, cluster: string): string {
+  return `# yaml-language-server: $schema=${root}node_modules/scalebus/dist/schemas/config.json
+name: ${name}
+listen: 127.0.0.1:${7700 + at}
+data: ${root}data/${name}
+${cluster}
+
+# The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
+key: !file ${root}secrets/cluster-key
+dataKeyFile: ${root}secrets/data-key
+# Only old releases need the old handshake, which helps strangers to guess the cluster key.
+refuseOldHandshake: true
+# An event fails if the expressions of a rule would hold up the node.
+resources: { expressionStepsMax: 2000000 }
+
+# The console. It always needs a login.
+http: 127.0.0.1:${7780 + at}
+httpAccounts: true
+
+mqtt: 127.0.0.1:${1883 + at}
+mqttBroker:
+  # A device logs in as product/id with its own password, and can use only its own topics.
+  logins: [{ kind: devices }]
+  # It cannot take the client id of another device, or messages of a shared subscription.
+  clientIds: { '*': ['\${username}', '\${username}:*'] }
+  sharedGroups: { '*': [] }
+  quotas: { connectionsMax: 10, sessionsMax: 10 }${cluster === alone ? handled : ''}
+
+load: [${root}services/boilers.mjs]
+`;
+}
+
+/** With `copies`, an acknowledgement waits for that anyway. */
+const handled = `
+  # A report is acknowledged only when the history has stored it.
+  devices: { acknowledge: handled }`;

@@ -1,0 +1,25 @@
+import { choice, fields } from '../../config/kinds.js';
+import { defineLocalCommand } from '../../host/commands/command.js';
+import { flag } from '../../host/operations/inputs.js';
+
+/** `scalebus init` and `scalebus dev`. Both work in the current folder. */
+export const projectCommands = [
+  defineLocalCommand({
+    usage: 'init',
+    summary: 'write a device platform that runs into this folder; it replaces no file',
+    flags: fields({
+      nodes: flag('--nodes <N>', 'number of nodes; 3 keep three copies of all data', choice([1, 3], { usual: 1 })),
+    }),
+    noAddress: 'It needs no node.',
+    run: async ({ terminal }, { nodes }) => {
+      const { initProject } = await import('./init-project.js');
+      for (const line of initProject('.', nodes)) terminal.line(line);
+    },
+  }),
+  defineLocalCommand({
+    usage: 'dev',
+    summary: 'run the nodes of this folder with simulated devices, and apply saved files, until Ctrl-C',
+    noAddress: 'It starts nodes on this machine.',
+    run: async ({ terminal }) => (await import('./run-dev.js')).runDev(terminal),
+  }),
+];

@@ -1,0 +1,186 @@
+import { existsSync } from 'node:fs';
+import { readVariable } from '../../config/settings.js';
+import { onAbort, unlessAborted } from '../../core/abort-listener.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../core/errors.js';
+import { every } from '../../core/time/every.js';
+import { waitFor } from '../../core/time/waiting.js';
+import type { GuestWork } from '../../host/commands/command.js';
+import type { Terminal } from '../../host/commands/terminal.js';
+import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { askAgain } from './ask-again.js';
+import { DevDevices } from './dev-devices.js';
+import { DevNodes } from './dev-nodes.js';
+import { applyResources } from './dev-resources.js';
+import { SavedParts } from './file-stamps.js';
+import { findNodeFiles, layout } from './project-layout.js';
+
+const lookEveryMs = 250;
+
+/** `scalebus dev`: runs the project of the current folder until the command is interrupted. */
+export async function runDev(terminal: Terminal): Promise<void> {
+  const files = findNodeFiles('.');
+  if (files.length === 0) {
+    const text = `this folder has no ${layout.node} and no files in ${layout.nodes}/: run scalebus init first`;
+    throw new ClusterError('invalid-options', text);
+  }
+  if (!existsSync(layout.secrets)) {
+    terminal.note(`there is no folder ${layout.secrets}; scalebus init makes new secrets`);
+  }
+  const project = new RunningProject(files, terminal);
+  const release = every(holdProcess(new NodeClock()), 60_000, () => undefined);
+  const running = project.run();
+  try {
+    await unlessAborted(running, terminal.signal);
+  } catch (error) {
+    if (!terminal.signal.aborted) throw error;
+  } finally {
+    if (terminal.signal.aborted) terminal.line('stopping the nodes in order; a second Ctrl-C does not wait for them');
+    await project.stop();
+    // Work that was interrupted may have started devices meanwhile.
+    await Promise.allSettled([running]);
+    await project.stop();
+    release();
+  }
+  terminal.line('stopped');
+}
+
+class RunningProject {
+  readonly #files: readonly string[];
+  readonly #terminal: Terminal;
+  readonly #nodes: DevNodes;
+  readonly #devices = new DevDevices();
+  readonly #saved = new SavedParts();
+  /** Nodes that do not run their saved files, because of a mistake. */
+  readonly #stale = new Set<string>();
+
+  constructor(files: readonly string[], terminal: Terminal) {
+    this.#files = files;
+    this.#terminal = terminal;
+    this.#nodes = new DevNodes(terminal);
+  }
+
+  async run(): Promise<void> {
+    this.#findSaved();
+    await this.#nodes.start(this.#files);
+    const alarms = this.#showAlarms();
+    await this.#apply();
+    await this.#simulate();
+    for (const line of this.#describe()) this.#terminal.line(line);
+    while (await this.#pause(lookEveryMs)) await this.#followFiles();
+    await alarms;
+  }
+
+  async stop(): Promise<void> {
+    await this.#devices.stop();
+    await this.#nodes.stop();
+  }
+
+  #findSaved() {
+    const saved = this.#saved;
+    const hasServices = saved.take('services', [layout.services]);
+    return {
+      nodes: this.#files.filter((file) => saved.take(file, [file]) || hasServices),
+      hasOtherNodes:
+        saved.take('nodes', [layout.node, layout.nodes]) && String(findNodeFiles('.')) !== String(this.#files),
+      hasResources: saved.take('resources', [layout.resources, layout.secrets]),
+      hasSimulation: saved.take('simulation', [layout.simulation]),
+    };
+  }
+
+  async #followFiles(): Promise<void> {
+    const { nodes, hasOtherNodes, hasResources, hasSimulation } = this.#findSaved();
+    if (hasOtherNodes) {
+      this.#terminal.line('The folder has other node files now. To run these, start scalebus dev again.');
+    }
+    const changed = nodes.filter((file) => existsSync(file));
+    const wasDown = !this.#nodes.all.some(({ isReady }) => isReady);
+    if (changed.length > 0) await this.#restart(changed);
+    if (hasResources || (wasDown && changed.length > 0)) await this.#apply();
+    if (hasResources || hasSimulation || changed.length > 0) await this.#simulate();
+  }
+
+  #restart(files: readonly string[]): Promise<void> {
+    for (const file of files) this.#stale.add(file);
+    return this.#try('Nodes that have not restarted run on as they were.', async () => {
+      await this.#nodes.restart([...this.#stale].filter((file) => existsSync(file)));
+      this.#stale.clear();
+    });
+  }
+
+  #apply(): Promise<void> {
+    const codeKey = readVariable(this.#terminal.env, 'SCALEBUS_CODE_KEY');
+    return this.#try('The resources that were applied before run on.', () =>
+      this.#ask((work) => applyResources(work, codeKey)),
+    );
+  }
+
+  #simulate(): Promise<void> {
+    const brokers = this.#nodes.all.flatMap((node) => node.brokers);
+    return this.#try('The simulated devices do not follow their file.', () =>
+      this.#ask((work) => this.#devices.update(work, brokers)),
+    );
+  }
+
+  #ask(run: (work: GuestWork) => Promise<void>): Promise<void> {
+    return askAgain(
+      () => this.#nodes.connect(run),
+      async (why) => {
+        if (this.#terminal.signal.aborted) return false;
+        this.#terminal.note(`waiting for the cluster: ${why}`);
+        return this.#pause(2000);
+      },
+    );
+  }
+
+  async #try(outcome: string, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      if (this.#terminal.signal.aborted) return;
+      for (const line of withoutCode(errorText(error)).split('\n')) this.#terminal.note(line);
+      this.#terminal.note(`${outcome} Save the file to try again.`);
+    }
+  }
+
+  async #showAlarms(): Promise<void> {
+    const terminal = this.#terminal;
+    do {
+      try {
+        await this.#nodes.connect(async ({ guest }) => {
+          for await (const { value } of guest.subscribe(['/alarm/**'], { signal: terminal.signal })) {
+            const words = ['rule', 'key', 'change'].map((name) => readField(value, name));
+            if (words.every((word) => typeof word === 'string')) terminal.line(`alarm ${words.join(' ')}`);
+          }
+        });
+      } catch (error) {
+        // The end of a node has its own line.
+        const isAway = ['link-lost', 'unavailable'].includes(ClusterError.from(error, 'internal').code);
+        if (!isAway && !terminal.signal.aborted) terminal.note(`alarms are not shown: ${errorText(error)}`);
+      }
+    } while (await this.#pause(1000));
+  }
+
+  /** Resolves with false when the command is interrupted. */
+  async #pause(durationMs: number): Promise<boolean> {
+    const { clock, signal } = this.#terminal;
+    if (!signal.aborted) await waitFor(clock, durationMs, (done) => onAbort(signal, done));
+    return !signal.aborted;
+  }
+
+  #describe(): readonly string[] {
+    const urls = this.#nodes.all.flatMap(({ consoleUrl }) => consoleUrl ?? []);
+    const brokers = this.#nodes.all.flatMap((node) => node.brokers);
+    const password = `${layout.secrets}/admin-password`;
+    const login = [
+      `Log in    as admin, with the password in the file ${password}`,
+      `Commands  npx scalebus login ${urls[0]} --user admin < ${password}`,
+    ];
+    return [
+      '',
+      ...(urls.length === 0 ? [] : [`Console   ${urls.join('  ')}`, ...(existsSync(password) ? login : [])]),
+      ...(brokers.length === 0 ? [] : [`MQTT      ${brokers.join('  ')}`]),
+      '',
+      'Saved files are applied. Ctrl-C stops everything.',
+    ];
+  }
+}

@@ -1,0 +1,123 @@
+/** What `scalebus dev` does beside the way of the tutorial, which test/package follows. */
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { initProject } from '../../../src/cli/project/init-project.js';
+import { buildTimeoutMs, builtCommand, createModuleFolder } from '../built-package.js';
+import { eventually, Program } from '../process-fixture.js';
+import { OwnPorts } from './own-ports.js';
+
+describe('scalebus dev', function dev() {
+  this.timeout(buildTimeoutMs);
+  let folder: string;
+  let ports: OwnPorts;
+  let program: Program;
+  const start = (): Program => (program = new Program('dev', [builtCommand(), 'dev'], { cwd: folder }));
+  const read = (path: string): string => readFileSync(join(folder, path), 'utf8');
+
+  /** As editors do that write a new file and rename it. Resolves when the output that follows has the pattern. */
+  async function save(path: string, text: string | undefined, pattern: RegExp): Promise<void> {
+    const [out, errors] = [program.out.length, program.errors.length];
+    if (text === undefined) rmSync(join(folder, path));
+    else {
+      writeFileSync(join(folder, 'draft'), text);
+      renameSync(join(folder, 'draft'), join(folder, path));
+    }
+    const printed = (): string => program.out.slice(out) + program.errors.slice(errors);
+    await eventually(String(pattern), () => pattern.test(printed()), 60_000).catch((cause: unknown) => {
+      throw new Error(printed(), { cause });
+    });
+  }
+
+  async function ask(path: string): Promise<string> {
+    const authorization = `Basic ${btoa(`admin:${read('secrets/admin-password').trim()}`)}`;
+    const answer = await fetch(ports.inText(`http://127.0.0.1:7780/api/${path}`), { headers: { authorization } });
+    assert.equal(answer.status, 200);
+    return answer.text();
+  }
+
+  const nodePids = (): number[] => Array.from(program.out.matchAll(/runs as process (\d+)/g), ([, pid]) => Number(pid));
+
+  before(async () => {
+    folder = createModuleFolder();
+    ports = await OwnPorts.draw([7700, 7780, 1883]);
+  });
+  after(async () => {
+    if (program.isRunning) program.kill('SIGTERM');
+    await program.exit(60_000);
+    rmSync(folder, { recursive: true });
+  });
+
+  it('names init in a folder without a project', async () => {
+    assert.equal(await start().exit(), 2);
+    assert.match(program.errors, /run scalebus init first/);
+    initProject(folder, 1);
+    ports.inFile(join(folder, 'node.yaml'));
+  });
+
+  it('names a port that is taken with its file, and starts nothing', async () => {
+    const port = Number(ports.inText(':1883').slice(1));
+    const other = createServer().listen(port, '127.0.0.1');
+    await once(other, 'listening');
+    try {
+      assert.equal(await start().exit(), 5);
+    } finally {
+      other.close();
+    }
+    assert.ok(program.errors.includes(`127.0.0.1:${port} (mqtt in node.yaml) is taken`), program.errors);
+    assert.equal(program.out, '');
+  });
+
+  it('starts without a warning, and prints no secret', async () => {
+    await start().until(/Ctrl-C stops/, 0, 120_000);
+    assert.equal(program.errors, '');
+    assert.doesNotMatch(program.out, /[\da-f]{24}/);
+  });
+
+  it('shows a mistake in a resource, lets the old one run, and applies the correction', async () => {
+    const rule = read('resources/too-hot.yaml');
+    await save('resources/too-hot.yaml', rule.replace('severity', 'severty'), /too-hot\.yaml:10:3: [^]*run on/);
+    assert.match(await ask('resources?filter=rule'), /severity: major/);
+    await save('resources/too-hot.yaml', rule.replace('major', 'minor'), /revision 2\n/);
+    assert.match(await ask('resources?filter=rule'), /severity: minor/);
+  });
+
+  it('keeps the resource of a deleted file, and says how to delete it', async () => {
+    await save('resources/too-hot.yaml', undefined, /in no file.* scalebus delete rule\/too-hot/);
+    assert.match(await ask('resources?filter=rule'), /too-hot/);
+  });
+
+  it('follows the file of the simulation', async () => {
+    const simulation = read('simulation.mjs');
+    await save('simulation.mjs', simulation.replace("'boiler'", "'pump'"), /has no product pump/);
+    await save('simulation.mjs', simulation.replace('count: 5', 'count: 6'), /6 simulated devices of boiler/);
+  });
+
+  it('keeps the node after a mistake in its file or its service, and restarts it after the correction', async () => {
+    const [config, service] = [read('node.yaml'), read('services/boilers.mjs')];
+    await save('services/boilers.mjs', `${service}oops(`, /boilers\.mjs cannot be loaded[^]*run on/);
+    await save('node.yaml', `${config}nmae: x\n`, /node\.yaml:\d+:1: [^]*run on/);
+    // The timer would keep a process alive whose node has stopped.
+    const talking = `${service}console.log('new code');\nsetInterval(() => undefined, 1000);\n`;
+    await save('services/boilers.mjs', talking, /node\.yaml:\d+:1: [^]*run on/);
+    assert.equal(nodePids().length, 1);
+    await ask('members');
+    await save('node.yaml', `${config}tags: { hall: north }\n`, /\[main\] new code[^]*runs as process/);
+    assert.match(await ask('members'), /north/);
+  });
+
+  it('leaves no node behind when it is killed', async () => {
+    const [, pid = 0] = nodePids();
+    assert.ok(isRunning(pid));
+    program.kill('SIGKILL');
+    await eventually('the end of the node', () => !nodePids().some(isRunning), 60_000);
+  });
+});
+
+/** A process without a parent can stay in the list as a zombie. */
+function isRunning(pid: number): boolean {
+  return /^\s*[^Z\s]/.test(spawnSync('ps', ['-o', 'stat=', '-p', String(pid)], { encoding: 'utf8' }).stdout);
+}
