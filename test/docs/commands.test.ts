@@ -53,6 +53,7 @@ const foreign: ReadonlySet<string> = new Set([
   'nc',
   'openssl',
   'jq',
+  'psql',
   'echo',
   'sha256sum',
   'mv',
@@ -188,7 +189,7 @@ function linesOf(text: string): string[] {
 function split(line: string): string[][] {
   const commands: string[][] = [[]];
   for (const [word] of line.matchAll(/#.*|'[^']*'|"[^"]*"|\|\||&&|[|;]|(?:[^\s'"|;&]|'[^']*')+/g)) {
-    if (word.startsWith('#')) break;
+    if (word.startsWith('#') || word === '<') break;
     if (['|', '||', '&&', ';'].includes(word)) commands.push([]);
     else commands.at(-1)?.push(word.replaceAll(/^['"]|['"]$/g, ''));
   }
@@ -214,7 +215,7 @@ async function faultOfNpx([program, ...rest]: readonly string[]): Promise<string
 }
 
 function faultOfNpm([verb = '', ...rest]: readonly string[]): string | undefined {
-  if (['ci', 'install', 'pack'].includes(verb)) return undefined;
+  if (['ci', 'init', 'install', 'pack'].includes(verb)) return undefined;
   const script = verb === 'run' ? (rest[0] ?? '') : verb;
   if (scripts[script] === undefined) return `there is no script ${script}`;
   const args = rest.includes('--') ? rest.slice(rest.indexOf('--') + 1) : [];

@@ -1,0 +1,32 @@
+# yaml-language-server: $schema=node_modules/scalebus/dist/schemas/config.json
+name: main
+listen: 127.0.0.1:7700
+data: data/main
+# This node looks for no others, and keeps the resources itself.
+seeds: []
+registry: true
+
+# The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
+key: !file secrets/cluster-key
+dataKeyFile: secrets/data-key
+# Only old releases need the old handshake, which helps strangers to guess the cluster key.
+refuseOldHandshake: true
+# An event fails if the expressions of a rule would hold up the node.
+resources: { expressionStepsMax: 2000000 }
+
+# The console. It always needs a login.
+http: 127.0.0.1:7780
+httpAccounts: true
+
+mqtt: 127.0.0.1:1883
+mqttBroker:
+  # A device logs in as product/id with its own password, and can use only its own topics.
+  logins: [{ kind: devices }]
+  # It cannot take the client id of another device, or messages of a shared subscription.
+  clientIds: { '*': ['${username}', '${username}:*'] }
+  sharedGroups: { '*': [] }
+  quotas: { connectionsMax: 10, sessionsMax: 10 }
+  # A report is acknowledged only when the history has stored it.
+  devices: { acknowledge: handled }
+
+load: [services/boilers.mjs]
