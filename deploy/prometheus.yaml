@@ -1,4 +1,4 @@
-# Scrapes the nodes of compose.yaml. docs/guide/production.md has the account; put its key into the file prometheus-password.
+# Scrapes the nodes of compose.yaml. docs/guide/monitoring.md has the account; put its key into the file prometheus-password.
 #   prometheus --config.file prometheus.yaml
 global: { scrape_interval: 15s, evaluation_interval: 15s }
 rule_files: [prometheus-alerts.yaml]

@@ -7,7 +7,7 @@ import { createProgram } from '../../src/cli/commands.js';
 import { parseYaml } from '../../src/config/yaml.js';
 import { must } from '../../src/core/assert.js';
 import { readYamlFiles } from '../compatibility/read-yaml.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { KeptTerminal } from './cli-fixture.js';
 
 async function run(...args: string[]): Promise<{ readonly code: number; readonly text: string }> {
@@ -28,12 +28,9 @@ describe('scalebus check', () => {
   }
 
   it('knows each type of file by its fields, and needs no variable', async () => {
-    const config = must(
-      findAllBlocks('docs/reference/dialect.md').find(({ info }) => info === 'yaml'),
-      'an example',
-    );
+    const config = readNamedBlock('docs/reference/dialect.md', 'secrets.yaml');
     const { code, text } = await check({
-      'node.yaml': `${config.text}\nhub: [127.0.0.1:1]\ndata: data\n`,
+      'node.yaml': `${config}\nhub: [127.0.0.1:1]\ndata: data\n`,
       'plant.yaml': [
         'kind: stream\nname: s\ntopics: [/a]\nretention: { age: 30d }',
         'kind: account\nname: a\nkey: ${ACCOUNT_A}',

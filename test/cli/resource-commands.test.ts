@@ -13,17 +13,18 @@ import { createNode } from '../../src/node/create-node.js';
 import { createMqttBroker } from '../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
 import { MemoryRegistry } from '../../src/state/registry/sim/memory-registry.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { KeptTerminal } from './cli-fixture.js';
 import { resourceContract } from '../../src/state/resources/operations.js';
 
 const codeKey = 'the key for code of documents';
-const blocks = findAllBlocks('docs/guide/resources.md');
-const [plant = '', accounts = '', meters = '', limits = ''] = blocks
-  .filter(({ info }) => info === 'yaml')
-  .map(({ text }) => text.replace(/:188\d/, ':0'));
+const example = (name: string): string => readNamedBlock('docs/guide/resources.md', name).replace(/:188\d/, ':0');
+const plant = example('plant.yaml');
+const accounts = example('accounts.yaml');
+const meters = example('meters.yaml');
+const limits = example('limits.yaml');
 
 /** The addresses on which a node has begun to listen. */
 function listenersOf(node: ClusterNode): string[] {
@@ -92,7 +93,7 @@ describe('the guide "Change a running cluster"', function () {
 
   it('applies, shows, changes, undoes and deletes', async () => {
     const file = write('plant.yaml', plant);
-    assert.equal(await run(0, 'apply', '-f', file, '--wait'), blocks.find(({ info }) => info === 'text')?.text.trim());
+    assert.equal(await run(0, 'apply', '-f', file, '--wait'), example('applied'));
     await report(listenersOf(gate)[0], 'boiler/b1/report', '{"temperature":95}');
     assert.match(await run(0, 'stream', 'read', 'alarms', '--count', '1'), /\/alarm\/b1/);
     assert.equal(
@@ -116,13 +117,19 @@ describe('the guide "Change a running cluster"', function () {
     await run(3, 'get', 'rule/hot');
   });
 
-  it('reports a port that is taken, and keeps the old listener @slow', async () => {
-    await run(0, 'apply', '-f', write('plant.yaml', plant), '--wait');
-    const text = await run(1, 'apply', '-f', write('plant.yaml', plant.replace('127.0.0.1:0', core.address)), '--wait');
-    assert.match(text, /core: ready at revision 2\ngate: failed at revision 2\n  mqtt-gateway\/boilers failed: /);
-    await report(listenersOf(gate)[0], 'boiler/b1/report', '{}');
-    await run(0, 'rollback', '--wait');
-  });
+  for (const kind of ['mqtt-broker', 'mqtt-gateway']) {
+    it(`reports a port that is taken, and keeps the old ${kind} @slow`, async () => {
+      const own = plant.replace('mqtt-broker', kind);
+      await run(0, 'apply', '-f', write('plant.yaml', own), '--wait');
+      const text = await run(1, 'apply', '-f', write('plant.yaml', own.replace('127.0.0.1:0', core.address)), '--wait');
+      assert.ok(
+        text.includes(`core: ready at revision 2\ngate: failed at revision 2\n  ${kind}/boilers failed: `),
+        text,
+      );
+      await report(listenersOf(gate).at(-1), 'boiler/b1/report', '{}');
+      await run(0, 'rollback', '--wait');
+    });
+  }
 
   it('takes a folder with accounts, settings and their files @slow', async () => {
     const values: unknown[] = [];

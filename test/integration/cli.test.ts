@@ -7,7 +7,7 @@ import mqtt from 'mqtt';
 import { createProgram } from '../../src/cli/commands.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
-import { findAllBlocks } from '../docs/snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { joinTimeoutMs } from '../patient-join.js';
 import { createModuleFolder } from './built-package.js';
 import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
@@ -144,11 +144,11 @@ describe('the command line, as processes', function commandLine() {
   });
 
   it('node --load: adds the module of the guide', async () => {
-    const module = findAllBlocks('docs/guide/cli.md').find(({ info }) => info === 'js load');
+    const module = readNamedBlock('docs/guide/cli.md', 'greeting.mjs');
     const near = createModuleFolder();
     const file = join(near, 'greeting.mjs');
     try {
-      writeFileSync(file, module?.text ?? '');
+      writeFileSync(file, module);
       const flags = ['--name', 'loaded', '--listen', '127.0.0.1:0', '--seed', at.gateway, '--label', label];
       const loaded = scalebus('node', ...flags, '--config', patient, '--tag', 'zone=a', '--load', file);
       const [, address = ''] = await loaded.until(/^node loaded (\S+)$/m);

@@ -9,6 +9,7 @@ import { RealBrokers } from '../integration/real-brokers.js';
 import { UserFolder } from '../package/user-folder.js';
 import { buildImage, type Image } from './deployment/image.js';
 import { createMachines, type Machine, secret } from './deployment/machine.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { skipBecause, skipWithout } from './needs.js';
 
 interface ComposeService {
@@ -18,7 +19,8 @@ interface ComposeService {
 }
 
 const read = (path: string): string => readFileSync(path, 'utf8');
-const [nodeFile = '', accountFile = ''] = read('docs/guide/production.md').match(/(?<=```yaml\n).*?(?=```)/gs) ?? [];
+const nodeFile = readNamedBlock('docs/guide/production.md', 'node.yaml');
+const accountFile = readNamedBlock('docs/guide/monitoring.md', 'monitoring.yaml');
 const login = { username: 'sensor', password: secret, protocolVersion: 4 } as const;
 
 describe('the build of the Dockerfile', function deployments() {

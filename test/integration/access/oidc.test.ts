@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { resolveNodeConfig } from '../../../src/cli/node-config.js';
 import { type ClusterNode, createConsole } from '../../../src/index.js';
 import { Client, Consoles } from '../console/console-fixture.js';
 import { type OidcConsole, startOidc } from './oidc-ways.js';
 import { pem } from './site.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { Browser } from './test-provider.js';
 
 describe('a console with an OIDC provider', function suite() {
@@ -19,10 +20,7 @@ describe('a console with an OIDC provider', function suite() {
 
   before(async () => {
     const config = join(consoles.folder(), 'node.yaml');
-    writeFileSync(
-      config,
-      /```yaml\n([^`]*httpOidc[^`]*)```/.exec(readFileSync('docs/guide/console.md', 'utf8'))?.[1] ?? '',
-    );
+    writeFileSync(config, readNamedBlock('docs/guide/console.md', 'oidc.yaml'));
     const { http } = resolveNodeConfig({ config }, { OIDC_SECRET: 'the secret of the console' });
     assert.equal(http?.oidc?.clientSecret, 'the secret of the console');
     node = await consoles.startNode({ roles: { 'night-shift': { view: ['cluster'] } } });

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createProgram } from '../../../src/cli/commands.js';
 import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
 import mqtt from 'mqtt';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { eventually, Programs } from '../process-fixture.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { Client, Consoles, key } from './console-fixture.js';
 
 const clusterKey = 'the key that only nodes have';
@@ -44,7 +45,7 @@ describe('logins of people and scripts', function suite() {
   after(() => consoles.stop());
 
   it('runs the commands of the guide', async () => {
-    const [, block = ''] = /## Log in\n.*?```sh\n(.*?)\n```/s.exec(readFileSync('docs/guide/cli.md', 'utf8')) ?? [];
+    const block = readNamedBlock('docs/guide/cli.md', 'login');
     const [first = '', ...others] = block
       .replaceAll('npx scalebus ', '')
       .replace('http://127.0.0.1:7780', client.url)

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { freePort } from '../../../bench/harness/ports.js';
 import { eventually, Programs } from '../process-fixture.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { RealBrokers } from '../real-brokers.js';
 
 describe('several processes', function processes() {
@@ -85,7 +86,7 @@ describe('several processes', function processes() {
 
   it('run the program of the guide', async () => {
     real.onEnd(() => programs.stop());
-    const code = /```ts check\n(.*?)```/s.exec(readFileSync('docs/guide/processes.md', 'utf8'))?.[1] ?? '';
+    const code = readNamedBlock('docs/guide/production.md', 'processes');
     const own = code
       .replace("'auto'", '2, port: 0, seeds: []')
       .replace(':1883', ':0')
