@@ -119,7 +119,7 @@ describe('the guide "Change a running cluster"', function () {
 
   for (const kind of ['mqtt-broker', 'mqtt-gateway']) {
     it(`reports a port that is taken, and keeps the old ${kind} @slow`, async () => {
-      const own = plant.replace('mqtt-broker', kind);
+      const own = kind === 'mqtt-broker' ? plant : plant.replace('mqtt-broker', kind).replace('devices: true', '');
       await run(0, 'apply', '-f', write('plant.yaml', own), '--wait');
       const text = await run(1, 'apply', '-f', write('plant.yaml', own.replace('127.0.0.1:0', core.address)), '--wait');
       assert.ok(

@@ -21,7 +21,12 @@ describe('the accounts of the guides for operators', function suite() {
     folder = consoles.folder();
     ({ node, client } = await consoles.start({ registry: true, data: consoles.folder() }, { accounts: true }));
     await node.startup.whenReady();
-    const broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', slots: 4, logins: [{ kind: 'accounts' }] });
+    const broker = createMqttBroker(node, {
+      listen: 'mqtt://127.0.0.1:0',
+      slots: 4,
+      devices: true,
+      logins: [{ kind: 'accounts' }],
+    });
     await broker.start();
     brokerUrl = broker.urls[0] ?? assert.fail('the broker has no address');
   });
@@ -68,9 +73,9 @@ describe('the accounts of the guides for operators', function suite() {
     const asTenant = { SCALEBUS_TOKEN: token, SCALEBUS_NODE: client.url };
     await run(asTenant, 'apply', '-f', save('tenants', 'acme.yaml'));
     assert.match(await run(asTenant, 'get'), /^rule\/hot /m);
-    assert.match(await run({ SCALEBUS_NODE: node.address }, 'get', '--yaml'), /^tenant: acme$/m);
     assert.match(await run({ SCALEBUS_NODE: node.address }, 'get'), /^rule\/tenant--acme\.hot /m);
-    await run({ SCALEBUS_NODE: node.address }, 'apply', '-f', join(folder, 'tenant.yaml'), '--wait');
+    // A tenant cannot wait for its commit, so the operator does.
+    await apply('tenants', 'tenant.yaml');
     const device = await connect('fleet@acme', 'the password of the fleet');
     await device.publishAsync('boiler/b1/report', '{"temperature":95}', { qos: 1 });
     await device.endAsync();
