@@ -1,16 +1,18 @@
-/** The README's first example, word for word as a person types it, in an empty folder outside the checkout. */
+/** The README, word for word as a person types it, in an empty folder outside the checkout. Only its ports are others. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findAllBlocks, findOutputs } from '../docs/snippets.js';
+import { lineToPattern, withLabel } from '../docs/run-snippets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { lineToPattern, withLabel, withPatientJoin } from '../docs/run-snippets.js';
+import { OwnPorts } from '../integration/project/own-ports.js';
 import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
-const readme = readFileSync(join(rootFolder, 'README.md'), 'utf8');
+const block = (name: string): string => readNamedBlock('README.md', name);
+const waitMs = 120_000;
 
-describe('the first example of the README, in an empty folder', function example() {
+describe('the first steps of the README, in an empty folder', function example() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
 
@@ -22,49 +24,38 @@ describe('the first example of the README, in an empty folder', function example
     folder.remove();
   });
 
-  it('works from a tarball', async () => {
-    const install = typedLines('npm install').replace(/"git[^"]*"/, await packInto(folder));
-    await folder.type(`mkdir hello && cd hello && ${install.replace('./', '../')}`);
-    await followExample();
+  it('work from a tarball', async () => {
+    await follow(block('install').replace(/"git[^"]*"/, `.${await packInto(folder)}`));
   });
 
-  it('works from the URL of a git repository', async function fromGit() {
+  it('work from the URL of a git repository', async function fromGit() {
     // It installs all tools of the build once more: half a minute of processor time.
     if (process.env['CI'] !== 'true') this.skip();
     copyCheckout(join(folder.path, 'scalebus'));
-    await folder.type(`${typedLines('mkdir')} && ${typedLines('npm install')}`);
-    await followExample();
+    await follow(block('install'));
   });
 
-  /** Saves both files under the names that the text gives, and types what it says in two terminals. */
-  async function followExample(): Promise<void> {
-    const label = drawLabel();
-    const [server, client] = ['server.mts', 'client.mts'].map((name, index) => {
-      const block = findAllBlocks('README.md').find(({ info }) => info === `ts run=hello/${index + 1}`);
-      assert.ok(block !== undefined && readme.includes(`\`${name}\``), name);
-      folder.write(`hello/${name}`, withLabel(withPatientJoin(block.text, index), label));
-      return typedLines(`npx tsx ${name}`);
+  /** Installs, waits for the alarm and the data of its chart, and runs the program beside the platform. */
+  async function follow(install: string): Promise<void> {
+    await folder.type(`set -e\n${install}`);
+    const ports = await OwnPorts.draw([7700, 7780, 1883]);
+    ports.inFile(join(folder.path, 'plant/node.yaml'));
+    const dev = folder.start(`cd plant && ${block('dev')}`);
+    await dev.until(/alarm too-hot sim-1 raised/, 0, waitMs);
+    const password = readFileSync(join(folder.path, 'plant/secrets/admin-password'), 'utf8').trim();
+    const question = 'readings/rows?device=boiler/sim-1&property=temperature&from=5m&every=1s';
+    const chart = await fetch(ports.inText(`http://127.0.0.1:7780/api/${question}`), {
+      headers: { authorization: `Basic ${btoa(`admin:${password}`)}` },
     });
-    const first = folder.start(`cd hello && ${server ?? ''}`);
-    await first.until(/\n/, 0, 60_000);
-    const second = folder.start(`cd hello && ${client ?? ''}`);
-    assert.equal(await second.exit(60_000), 0, second.errors);
-    for (const { group, code } of findOutputs(join(rootFolder, 'README.md'))) {
-      const program = group === 'hello/1' ? first : second;
-      for (const line of code.split('\n')) await program.until(lineToPattern(line));
-    }
-    assert.equal(first.errors + second.errors, '');
+    assert.match(await chart.text(), /"mean":\d/);
+
+    folder.write('plant/hello.mjs', withLabel(block('hello.mjs'), drawLabel()));
+    const hello = folder.start('cd plant && node hello.mjs');
+    assert.equal(await hello.exit(waitMs), 0, hello.errors);
+    assert.match(hello.out, lineToPattern(block('hello.out')));
+    assert.equal(hello.errors, '');
   }
 });
-
-/** The one command of the README that begins so, without its comment. */
-function typedLines(start: string): string {
-  const lines = [...readme.matchAll(/^```sh\n([^]*?)^```/gm)].flatMap(([, text = '']) => text.split('\n'));
-  const inline = [...readme.matchAll(/`([^`\n]+)`/g)].map(([, text = '']) => text);
-  const found = [...lines, ...inline].find((line) => line.startsWith(start));
-  assert.ok(found !== undefined, `the README has no command ${start}`);
-  return found.replace(/ +#.*/, '');
-}
 
 /** A repository with one commit: the files of this checkout as they are now. */
 function copyCheckout(target: string): void {
