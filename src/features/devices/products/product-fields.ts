@@ -89,9 +89,9 @@ export const productFields = fields({
   commands: map(commandFields),
   /** A message with a wrong value passes and is counted, or the whole message is dropped. @defaultValue `count` */
   ifInvalid: choice(['count', 'refuse']),
-  /** What happens to a device that is not in the directory. @defaultValue `accept` */
+  /** What happens to a device that is not in the directory. @defaultValue `refuse` with a login, else `accept` */
   ifUnknown: choice(['accept', 'register', 'refuse']),
-  /** What happens to a device whose entry is in a part of the cluster that cannot be reached. @defaultValue `refuse` */
+  /** What happens to a device whose entry is in a part of the cluster that cannot be reached. @defaultValue `accept` if unknown devices get in without a login, else `refuse` */
   ifUnreachable: choice(['accept', 'refuse']),
   /** A device is online for this time after each message, also without a connection. */
   onlineForMs: duration(),
