@@ -8,6 +8,7 @@ import { type Field, formOf, isData, type Shape, unitNameOf } from '../src/confi
 import { usualOf } from '../src/config/json-schema.js';
 import { durationToText, sizeToText } from '../src/config/units.js';
 import { loadDescribed } from './described-fields.js';
+import { toCode, toMarkdownTable } from './reference/markdown-table.js';
 
 const marked = /^(<!-- options (\S+) (\w+)([^>]*)-->\n)[^]*?^(<!-- end -->)/gm;
 
@@ -38,15 +39,17 @@ function toTable(field: Field, selection: readonly string[]): string {
   };
   const left = new Set(selection.filter((word) => word.startsWith('-')).flatMap(covered));
   const rows = (wanted.length === 0 ? all : wanted.flatMap(covered)).filter((row) => !left.has(row));
-  return ['| option | takes | default | meaning |', '| --- | --- | --- | --- |', ...rows.map(toLine)].join('\n');
+  return toMarkdownTable(['option', 'takes', 'default', 'meaning'], rows.map(toCells));
 }
 
-interface Row {
+/** An option, with the names of the groups around it before its own. */
+export interface Row {
   readonly name: string;
   readonly field: Field;
 }
 
-function listRows(group: Field, prefix: string): readonly Row[] {
+/** The options of a group and of all groups in it, by the names that a file uses. */
+export function listRows(group: Field, prefix: string): readonly Row[] {
   const shape = shapeOf(group);
   return Object.entries(shape).flatMap(([own, field]) => {
     if (field.traits.isOld === true) return [];
@@ -61,18 +64,18 @@ function shapeOf(field: Field): Shape {
   return form.kind === 'group' ? form.shape : {};
 }
 
-function toLine({ name, field }: Row): string {
+function toCells({ name, field }: Row): readonly string[] {
+  const { takes, fallback, meaning } = describeField(field);
+  return [toCode(name), takes, fallback, meaning];
+}
+
+/** What a table says of a field. `fallback` is its default. */
+export function describeField(field: Field): Readonly<Record<'takes' | 'fallback' | 'meaning', string>> {
   const [meaning = '', told] = (field.traits.doc ?? field.traits.about ?? '').split(/\s*@defaultValue\s+/);
   const usual = usualOf(field, true);
   const shown = typeof usual === 'string' ? usual : JSON.stringify(usual);
-  const fallback = usual === undefined || /^(?:\{\}|\[\])$/.test(shown) ? '' : `\`${shown}\``;
-  const cells = [
-    `\`${name}\``,
-    takenBy(field),
-    field.traits.required === true ? 'required' : (told ?? fallback),
-    meaning,
-  ];
-  return `| ${cells.map((cell) => cell.replaceAll('|', String.raw`\|`)).join(' | ')} |`;
+  const declared = usual === undefined || /^(?:\{\}|\[\])$/.test(shown) ? '' : toCode(shown);
+  return { takes: takenBy(field), fallback: field.traits.required === true ? 'required' : (told ?? declared), meaning };
 }
 
 /** Shorter than the words of an error. */

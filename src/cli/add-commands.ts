@@ -15,7 +15,8 @@ import { loadOperations } from '../node/all-operations.js';
 import { type CommandContext, createWork } from './command-work.js';
 import { ownCommands } from './own-commands.js';
 
-const commonFlags = {
+/** The flags of every command that connects to a node. */
+export const commonFlags = {
   node: flag('--node <HOST:PORT>', `node, or URL of its console (or SCALEBUS_NODE); default port ${defaultPort}`),
   key: flag('--key <KEY>', 'secret of the cluster; SCALEBUS_KEY is safer'),
   timeoutMs: flag('--timeout <TIME>', 'time to wait for the node and its answers', duration({ usual: '10s' })),

@@ -1,43 +1,43 @@
 /**
- * The codes of all errors. Programs switch on the code, people read the message. The list says for each code who causes it, whether the
- * work may have been carried out, and what to do.
+ * The codes of all errors. Programs switch on the code, people read the message. `mayHaveRun` says whether the work may have been
+ * carried out. The reference of errors is made from this list.
  *
- * - `invalid-options`: the program; did not run; correct the option that the message names.
- * - `address-in-use`: the machine; did not run; use another port or stop the other program.
- * - `insecure-address`: the program; did not run; set a key, TLS or `insecure: true`.
- * - `name-taken`: another live node has this name; did not run; use another name.
- * - `join-failed`: no seed answered in time; did not run; check the seeds. With the option for it the node keeps trying.
- * - `not-started`: the program; did not run; start the node first.
- * - `stopped`: the program; *may have run* when the node stopped during the work; do not use a node after `stop`.
- * - `invalid-topic`: the caller; did not run; the message says what is wrong with the topic or pattern.
- * - `invalid-value`: the caller; did not run; the value is not data, or a schema refused it: `details` list the paths.
- * - `too-large`: the caller; did not run; the message names the limit. With `ran`, the answer was too large.
- * - `group-conflict`: a subscription of the same group has another strategy or reliability; did not run; use the same for all.
- * - `no-responders`: no node serves it now; did not run; try later.
- * - `not-found`: there is no such node, service, method or instance; did not run; correct the name.
- * - `incompatible`: the other side has another contract or wire version; did not run; upgrade one side.
- * - `unavailable`: the peer cannot be reached or refuses work for now; did not run; try another one.
- * - `overloaded`: a queue or a limit is full, or a breaker is open; did not run; try later and less often.
- * - `not-executed`: the peer said, or the link proves, that the work did not start; did not run; safe to repeat, whatever the method.
- * - `link-lost`: the link ended during the work; *may have run*; repeat only idempotent work.
- * - `deadline-exceeded`: time is up; *may have run*; repeat only idempotent work.
- * - `cancelled`: the caller; *may have run*; do not repeat.
- * - `unauthorized`: a key, certificate or access rule refused; did not run; use other credentials.
- * - `rejected`: the peer refuses this link or stream; did not run; see the message.
- * - `protocol`: the peer broke the protocol; *may have run*; the link is closed; please report it.
- * - `remote`: the handler on the other side failed; *ran*; `cause` and `details` have what it said.
- * - `handler-failed`: a handler in this process failed; *ran*; see `cause`.
- * - `call-depth`: the chain of calls is longer than the limit; did not run; there is a loop.
- * - `gap`: events were lost before this point and the subscription asked to fail for it.
- * - `overflow`: a subscription or an Observable with overflow `error` was too slow; *ran*; later items are lost.
- * - `quorum-lost`: too few of the known members can be reached; did not run; try again when they are back.
- * - `conflict`: another writer was faster; did not run; read what is there, and decide again.
- * - `compacted`: the registry no longer knows the changes after a revision; did not run; watch again, with a snapshot.
- * - `in-use`: another process has the data folder, or this one has the log open; did not run; stop the other user.
- * - `disk-full`: the disk, or a limit of the log, is full; did not run; free space or raise the limit.
- * - `disk-failed`: the file system reported a fault; *may have run*; see the cause, and check the disk.
- * - `damaged`: stored data is damaged, and its owner may not go on without it; did not run; restore it from a copy.
- * - `internal`: a fault of this package; *may have run*; please report it.
+ * - `invalid-options`: The program gave a wrong option. Correct the one in the message.
+ * - `address-in-use`: Another program uses the port. Stop it or use another port.
+ * - `insecure-address`: The address can be reached from other machines. Set a key, TLS or `insecure: true`.
+ * - `name-taken`: Another live node has this name. Use another name.
+ * - `join-failed`: No seed answered in time. Check the seeds.
+ * - `not-started`: The node is not started. Call `await node.start()` first.
+ * - `stopped`: This node has stopped. Do not use a node after `stop`.
+ * - `invalid-topic`: The message says what is wrong with the topic or pattern.
+ * - `invalid-value`: The value is not data, or a schema refused it: see `details`. When a schema refused an output, `ran` is true.
+ * - `too-large`: Something is above a limit, which the message names. When the answer was too large, `ran` is true.
+ * - `group-conflict`: Subscriptions of one group have different strategies or reliability. Use the same for all.
+ * - `no-responders`: No node serves it now. Try later.
+ * - `not-found`: There is no such node, service, method, instance or tag. Correct the name.
+ * - `incompatible`: The other side has another contract or wire version. Upgrade one side.
+ * - `unavailable`: The peer cannot be reached or refuses work for now. Try another one.
+ * - `overloaded`: A queue or a limit is full, or too many calls failed. Try later and less often.
+ * - `not-executed`: The work certainly did not begin. It is safe to repeat it, whatever the method.
+ * - `link-lost`: The link ended during the work. Repeat only idempotent work.
+ * - `deadline-exceeded`: The time was over. Repeat only idempotent work.
+ * - `cancelled`: The caller has cancelled the work. Do not repeat it.
+ * - `unauthorized`: A key, a certificate or an access rule refused the work. Use other credentials.
+ * - `rejected`: The peer refuses this link or stream. See the message.
+ * - `protocol`: The peer broke the protocol, and the link is closed. Please report it.
+ * - `remote`: The handler on the other side ran and failed. `cause` and `details` have what it said.
+ * - `handler-failed`: A handler in this process ran and failed. See `cause`.
+ * - `call-depth`: The chain of calls is longer than the limit. There is a loop.
+ * - `gap`: Events were lost before this point, and the subscription has asked to fail in that case.
+ * - `overflow`: The reader of a subscription or an Observable was too slow. Later items are lost.
+ * - `quorum-lost`: Too few of the known members can be reached. Try again when they are back.
+ * - `conflict`: Another writer was faster. Read the current state and decide again.
+ * - `compacted`: The registry no longer knows the changes after a revision. Watch again without `afterRevision`.
+ * - `in-use`: Another process has the data folder, or the log is open already. Stop the other user.
+ * - `disk-full`: The disk, or a limit of the log, is full. Free space or raise the limit.
+ * - `disk-failed`: The file system reported a fault. See `cause` and check the disk.
+ * - `damaged`: Stored data is damaged, and its owner may not continue without it. Restore it from a copy.
+ * - `internal`: This package has a fault. Please report it.
  */
 export type ErrorCode =
   | 'invalid-options'

@@ -1,26 +1,28 @@
 /** Checks that every command and flag in the documents exists. No command is run. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
+import type { Command } from 'commander';
 import { benches } from '../../bench/catalogue.js';
 import { parseOptions } from '../../bench/options.js';
 import { others } from '../../bench/others.js';
+import { listRows } from '../../scripts/option-tables.js';
 import { explanationToLines } from '../../src/node/commands/explain-lines.js';
-import { configFields, configFileFields, flagFields } from '../../src/cli/config-fields.js';
-import { findSettings, type Flags } from '../../src/config/settings.js';
+import { configFileFields } from '../../src/cli/config-fields.js';
+import type { Flags } from '../../src/config/settings.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { addCommands, loadCommands } from '../../src/cli/add-commands.js';
-import { buildCommands, createProgram } from '../../src/cli/commands.js';
+import { buildCommands } from '../../src/cli/commands.js';
 import { errorText, readField } from '../../src/core/errors.js';
 import { simScenarios } from '../../src/testing/sim-scenarios.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
-import { findAllBlocks, findDocuments } from './snippets.js';
+import { findAllBlocks, findDocuments, readNamedBlock } from './snippets.js';
 
 const documents = findDocuments();
 const idleCommands = loadCommands().then((entries) => entries.map((entry) => ({ ...entry, run: () => undefined })));
-const cliGuide = readFileSync('docs/guide/cli.md', 'utf8');
+const reference = readFileSync('docs/reference/commands.md', 'utf8');
 const { scripts } = JSON.parse(readFileSync('package.json', 'utf8')) as { scripts: Record<string, string> };
 /** Parts of the shell's own language that begin a line of ours. */
 const shellWords: ReadonlySet<string> = new Set([
@@ -92,43 +94,53 @@ describe('commands of the documents', () => {
   });
 });
 
-/** `mqttAcl` is SCALEBUS_MQTT_ACL. */
+describe('the reference of commands', () => {
+  it('has a section for each command, with exactly the flags of its help', async () => {
+    const sections = new Map(
+      reference.split(/^#{2,3} /m).map((section) => [section.slice(0, section.indexOf('\n')), section]),
+    );
+    const commands = findCommands(
+      await buildCommands({ terminal: new KeptTerminal(), connect: () => assert.fail('a command has run') }),
+    );
+    assert.ok(commands.length > 50);
+    assert.deepEqual(
+      [...sections.keys()].filter((title) => title.startsWith('scalebus ')).toSorted(),
+      commands.map(([name]) => name).toSorted(),
+    );
+    for (const [name, command] of commands) {
+      const section = sections.get(name) ?? '';
+      const common = section.includes('(#common-flags)') ? (sections.get('Common flags') ?? '') : '';
+      const listed = Array.from((section + common).matchAll(/^\| `(-[^`]+)`/gm), ([, flag]) => flag);
+      const flags = command.options.map((option) => option.flags.replaceAll('|', String.raw`\|`));
+      assert.deepEqual(new Set(name === 'scalebus node' ? [...listed, '--json'] : listed), new Set(flags), name);
+    }
+  });
+
+  it('names each variable of the source, and no other', () => {
+    const source = readdirSync('src', { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.ts'))
+      .map((name) => readFileSync(`src/${name}`, 'utf8'));
+    assert.deepEqual(variablesOf(reference), variablesOf(source.join('\n')));
+  });
+
+  it('and that of options name each field of a config file', () => {
+    const pages = reference + readFileSync('docs/reference/options.md', 'utf8');
+    assert.deepEqual(
+      listRows(configFileFields, '').filter(({ name }) => !name.includes('.') && !pages.includes(`| \`${name}\` `)),
+      [],
+    );
+  });
+});
+
 describe('the guide to the command line', () => {
-  it('names every command and flag, and each flag beside the command that has it', async () => {
-    for (const command of await commandNames()) {
-      const help = await helpOf(command);
-      const flags = flagsOf(help).filter((flag) => flag !== '--help');
-      assert.ok(cliGuide.includes(`\`scalebus ${command}`), command);
-      for (const flag of flags) assert.ok(flagsOf(cliGuide).includes(flag), `${command} ${flag}`);
-      const rows = cliGuide.split('\n').filter((line) => line.startsWith(`| \`scalebus ${command}`));
-      for (const flag of rows.flatMap(flagsOf)) assert.ok(flags.includes(flag), `${command} has no ${flag}`);
-    }
-  });
-
-  it('lists what a node takes: flags, variables and keys of its file', async () => {
-    const rows = [...cliGuide.matchAll(/^\| `(--\S+)[^`]*` \| `(SCALEBUS_\w+)[^|]*\| (?:`(\w+)`)? *\|/gm)];
-    const flags = flagsOf(await helpOf('node')).filter((flag) => flag !== '--json' && flag !== '--help');
-    assert.deepEqual(new Set(rows.map(([, flag = '']) => flag)), new Set(flags));
-    const settings = findSettings({ ...flagFields.shape, ...configFields.shape });
-    for (const [, flag = '', variable = '', key] of rows) {
-      const declared = settings.find(({ field }) => field.traits.flag?.split(' ')[0] === flag);
-      assert.equal(declared?.field.traits.variable, variable, flag);
-      assert.ok(key === undefined || key in configFileFields.shape, `${flag} ${key ?? ''}`);
-    }
-  });
-
   it('shows a config file that is taken', () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-docs-'));
     try {
-      const files = findAllBlocks('docs/guide/cli.md').filter(({ info }) => info === 'yaml');
-      assert.equal(files.length, 1);
-      for (const { text } of files) {
-        const file = join(folder, 'node.yaml');
-        writeFileSync(file, text);
-        const config = resolveNodeConfig({ config: file }, {});
-        assert.deepEqual([config.node.name, config.rules], ['gateway', [join(folder, 'rules/climate.yaml')]]);
-        assert.deepEqual(config.node.seeds, ['10.0.0.2:7700', 'dns:nodes.example:7700']);
-      }
+      const file = join(folder, 'node.yaml');
+      writeFileSync(file, readNamedBlock('docs/guide/cli.md', 'node.yaml'));
+      const config = resolveNodeConfig({ config: file }, {});
+      assert.deepEqual([config.node.name, config.rules], ['gateway', [join(folder, 'rules/climate.yaml')]]);
+      assert.deepEqual(config.node.seeds, ['10.0.0.2:7700', 'dns:nodes.example:7700']);
     } finally {
       rmSync(folder, { recursive: true });
     }
@@ -154,7 +166,7 @@ describe('the guide to the command line', () => {
       responders: [{ node: 'rules', plain: 1, groups: [] }],
     });
     const text = shown.map(stripVTControlCharacters).join('\n');
-    assert.ok(cliGuide.includes(`\n${text}\n`), text);
+    assert.equal(readNamedBlock('docs/guide/cli.md', 'explain'), text);
   });
 });
 
@@ -256,19 +268,16 @@ function readNodeFlags(flags: Flags): void {
   assert.throws(() => resolveNodeConfig({ ...flags, config: '/no/such/file.yaml' }, {}), /ENOENT/);
 }
 
-async function commandNames(): Promise<string[]> {
-  const help = await helpOf();
-  return [...help.slice(help.indexOf('Commands:')).matchAll(/^ {2}(\w+) /gm)]
-    .map(([, name = '']) => name)
-    .filter((name) => name !== 'help');
+/** The commands below one, each with all its words. */
+function findCommands(parent: Command, words = 'scalebus'): (readonly [string, Command])[] {
+  return parent.commands.flatMap((command) => {
+    const name = `${words} ${command.name()}`;
+    return [[name, command] as const, ...findCommands(command, name)];
+  });
 }
 
-async function helpOf(...command: string[]): Promise<string> {
-  const terminal = new KeptTerminal();
-  await createProgram(terminal).run([...command, '--help']);
-  return terminal.lines.join('\n').split('\nExit codes')[0] ?? '';
-}
-
-function flagsOf(text: string): string[] {
-  return [...new Set([...text.matchAll(/(?<![\w-])--[a-z]+(?:-[a-z]+)*/g)].map(([flag]) => flag))];
+/** Leaves out the variables that one process of ours sets for another. */
+function variablesOf(text: string): readonly string[] {
+  const names = new Set(text.match(/SCALEBUS_[A-Z_]+/g));
+  return [...names].filter((name) => !/^SCALEBUS_(?:PROCESS(?:_|$)|DEV_CHILD)/.test(name)).toSorted();
 }

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { createOptionTables } from '../../scripts/option-tables.js';
-import { unitNameOf } from '../../src/config/field.js';
+import { join } from 'node:path';
+import { createOptionTables, listRows } from '../../scripts/option-tables.js';
+import { loadDocumentKinds } from '../../src/cli/file-schemas.js';
 import { nodeFields } from '../../src/node/options/node-fields.js';
 
 describe('the tables of options', function tables() {
@@ -13,13 +14,40 @@ describe('the tables of options', function tables() {
     for (const [path, text] of pages) assert.equal(readFileSync(path, 'utf8'), text, path);
   });
 
-  it('have every option of a node', () => {
-    const { shape } = nodeFields;
+  it('have every option of a node, on the page of options or on a page to which it links', () => {
     const page = readFileSync('docs/reference/options.md', 'utf8');
-    const names = Object.entries(shape).map(([name, field]) => unitNameOf(shape, name, field) ?? name);
-    assert.deepEqual(
-      names.filter((name) => !page.includes(`\n| \`${name}\` |`)),
-      [],
-    );
+    const [own, linked] = [namesIn(page), namesBehindLinks(page)];
+    // The hooks are explained by their interface, which `reference.test.ts` holds to its page.
+    const missing = listRows(nodeFields, '')
+      .filter(({ name }) => !name.startsWith('bus.hooks.'))
+      .map(({ name }) => name)
+      .filter((name) => !own.has(name) && !(name.includes('.') && linked.has(name.slice(name.indexOf('.') + 1))));
+    assert.deepEqual(missing, []);
+  });
+
+  it('have the fields of every kind of resource, on a page to which the row of that kind links', async () => {
+    const page = readFileSync('docs/reference/resources.md', 'utf8');
+    const table = page.split('\n## Kinds\n')[1]?.split('\n## ')[0] ?? '';
+    const rows = new Map(Array.from(table.matchAll(/^\| `(.+?)` \| (.+?) \|/gm), ([, kind, fields]) => [kind, fields]));
+    const kinds = await loadDocumentKinds();
+    assert.deepEqual(new Set(rows.keys()), new Set(kinds.keys()));
+    const missing = [...kinds].flatMap(([kind, { fields }]) => {
+      const listed = namesBehindLinks(rows.get(kind)?.replaceAll('](#', '](resources.md#') ?? '');
+      const names = listRows(fields, '').map(({ name }) => name);
+      return names.filter((name) => !name.includes('.') && !listed.has(name)).map((name) => `${kind}: ${name}`);
+    });
+    assert.deepEqual(missing, []);
   });
 });
+
+/** The options in the generated tables of a text. */
+function namesIn(text: string): ReadonlySet<string> {
+  const tables = text.match(/^<!-- options [^]*?^<!-- end -->/gm) ?? [];
+  return new Set(tables.join('\n').match(/(?<=^\| `)[^`]+/gm));
+}
+
+/** The options in the generated tables of the pages to which a text of the reference links. */
+function namesBehindLinks(text: string): ReadonlySet<string> {
+  const paths = text.match(/(?<=\]\()[\w-]+\.md/g) ?? [];
+  return namesIn(paths.map((path) => readFileSync(join('docs/reference', path), 'utf8')).join('\n'));
+}

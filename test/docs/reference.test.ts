@@ -1,18 +1,7 @@
 /** The tables of the reference against the code that they are about. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { dataDepthMax } from '../../src/core/data.js';
 import { isErrorCode, mayHaveRun } from '../../src/core/errors.js';
-import {
-  eventBytesMax,
-  headersBytesMax,
-  headersMax,
-  memberMetadataBytesMax,
-  payloadBytesMax,
-  spreadBytesMax,
-  topicLengthMax,
-  topicSegmentsMax,
-} from '../../src/core/limits.js';
 
 /** Options whose every name must stand in a document, in back quotes. */
 const documented: readonly (readonly [string, string, string])[] = [
@@ -50,15 +39,6 @@ const documented: readonly (readonly [string, string, string])[] = [
 ];
 
 describe('the reference', () => {
-  it('lists every error code, once, and what each says of having run', () => {
-    const rows = rowsOf('docs/reference/errors.md');
-    assert.deepEqual(rows.map(({ code }) => code).toSorted(), codesOfSource().toSorted());
-    for (const { code, ran } of rows) {
-      assert.ok(isErrorCode(code), code);
-      assert.equal(ran === 'yes', mayHaveRun(code), `${code} may have run: ${ran}`);
-    }
-  });
-
   it('says of the codes of calls nothing else', () => {
     const rows = rowsOf('docs/reference/rpc.md');
     assert.ok(rows.length > 10);
@@ -103,31 +83,6 @@ describe('the decisions', () => {
     }
   });
 });
-
-/** What a reader of the limits relies on. */
-describe('the limits', () => {
-  const text = readFileSync('docs/reference/limits.md', 'utf8');
-  const stated: readonly (readonly [string, number])[] = [
-    ['an event of the bus, encoded \\| (\\d+) MiB', eventBytesMax / 1_048_576],
-    ['an item of a stream, encoded \\| (\\d+) MiB', payloadBytesMax / 1_048_576],
-    ['headers of an event or call \\| (\\d+),', headersMax],
-    ['key of an event \\| (\\d+) KiB', headersBytesMax / 1024],
-    ['topic or pattern \\| (\\d+) characters', topicLengthMax],
-    ['characters, (\\d+) segments', topicSegmentsMax],
-    ['nesting of a value \\| (\\d+)', dataDepthMax],
-    ['metadata of a member \\| (\\d+) KiB', memberMetadataBytesMax / 1024],
-    ['`node.gossip` \\| (\\d+) bytes', spreadBytesMax],
-  ];
-  for (const [pattern, value] of stated) {
-    it(`are those of the code: ${pattern}`, () => assert.equal(Number(new RegExp(pattern).exec(text)?.[1]), value));
-  }
-});
-
-function codesOfSource(): string[] {
-  const text = readFileSync('src/core/errors.ts', 'utf8');
-  const union = /export type ErrorCode =([^;]+);/.exec(text)?.[1] ?? '';
-  return [...union.matchAll(/'([a-z-]+)'/g)].map(([, code = '']) => code);
-}
 
 function membersOf(source: string, name: string): string[] {
   const text = readFileSync(source, 'utf8');

@@ -1,0 +1,5 @@
+/** `npm run reference`: writes the commands, the codes of errors and the options that are limits into the reference. */
+import { writeFileSync } from 'node:fs';
+import { fillParts, pagesWithParts } from './reference/generated-parts.js';
+
+for (const path of pagesWithParts) writeFileSync(path, await fillParts(path));
