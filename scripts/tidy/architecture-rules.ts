@@ -4,7 +4,7 @@ import type { Source } from './source.js';
 
 /** The diagram of the page has all folders in their order, and each folder and file that the page names exists. */
 export function architectureRule(page: string, paths: readonly string[]): readonly string[] {
-  const [, diagram = '', text = ''] = page.split('```');
+  const [, diagram = '', text = ''] = / name=folders\n([^]*?)```([^]*)/.exec(page) ?? [];
   const names = diagram.split(/\s+/);
   let place = 0;
   const lacking = folders.filter((folder) => {
