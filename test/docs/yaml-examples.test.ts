@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, extname, join } from 'node:path';
+import { dirname, extname, join, relative } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { checkFile } from '../../src/cli/check-files.js';
 import { loadExtensions } from '../../src/cli/load-extensions.js';
@@ -56,11 +56,12 @@ async function findFaults({ info, text }: Block, ofPage: readonly Block[]): Prom
   if (info === 'yaml part' || info === 'yaml foreign') {
     return parseAllDocuments(text, { logLevel: 'silent' }).flatMap(({ errors }) => errors.map(errorText));
   }
-  if (info !== 'yaml' && info !== 'yaml registry')
-    return [`${info}: give part, foreign, registry or nothing after yaml`];
+  if (info !== 'yaml' && info !== 'yaml registry') return [`${info}: the marks are part, foreign and registry`];
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-docs-'));
   try {
-    const file = join(folder, 'example.yaml');
+    // An example may name a file in the folder above its own.
+    const file = join(folder, 'own', 'example.yaml');
+    mkdirSync(dirname(file));
     writeFileSync(file, `${text}\n`);
     if (info === 'yaml') return await checkWithFiles(file, ofPage);
     return await readRegistryConfig(file, {}).then(
@@ -75,11 +76,11 @@ async function findFaults({ info, text }: Block, ofPage: readonly Block[]): Prom
 /** Writes each file that the checker misses beside the example: the block of the page with that name, or else a stand-in. */
 async function checkWithFiles(file: string, ofPage: readonly Block[]): Promise<readonly string[]> {
   const { faults } = await checkFile(file, undefined, await loadExtensions([]));
-  const folder = join(dirname(file), '/');
+  const folder = join(dirname(file), '../');
   const [, absent, unread] = /there is no file (\S+)|ENOENT.*'(.+)'/.exec(faults.join('\n')) ?? [];
   const missing = absent ?? unread;
   if (missing === undefined || !missing.startsWith(folder) || existsSync(missing)) return faults;
-  const shown = ofPage.find(({ name }) => name === missing.slice(folder.length));
+  const shown = ofPage.find(({ name }) => name === relative(dirname(file), missing));
   mkdirSync(dirname(missing), { recursive: true });
   writeFileSync(missing, shown?.text ?? standIns[extname(missing)] ?? otherStandIn);
   return checkWithFiles(file, ofPage);
