@@ -12,8 +12,11 @@ export interface ResourceSource {
   readonly files?: Readonly<Record<string, ResourceFile>>;
   /** All its documents belong to this tenant, whatever they say, and select no nodes. */
   readonly tenant?: string | undefined;
-  /** The texts that resources must still have, by `kind/name`, as `get` and `diff` show them. An empty one must not exist. Else the error is `conflict`. */
-  readonly before?: Readonly<Record<string, string>> | undefined;
+  /**
+   * What resources must still have, by `kind/name`: the text as `get` and `diff` show it, or the `revision` of `get`, which also changes with a
+   * hidden secret. With an empty text the resource must not exist. Else the error is `conflict`.
+   */
+  readonly before?: Readonly<Record<string, string | number>> | undefined;
 }
 
 /** A mistake in a document. Lines and columns begin at 1. */

@@ -5,7 +5,7 @@ import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf, type ResourceSet, type StoredResource } from './stored-resource.js';
 
 /**
- * Rejects with `conflict` unless the resources have the texts in `before` of the sources. Showing a text takes time, so it resolves with the same
+ * Rejects with `conflict` unless the resources have the texts or revisions in `before` of the sources. Showing a text takes time, so it resolves with the same
  * check for the moment of the commit.
  */
 export async function compareBefore(
@@ -17,9 +17,9 @@ export async function compareBefore(
   if (wanted.length === 0) return () => undefined;
   const { resources } = (await mirror.current()).log;
   const revisions = new Map<string, number | undefined>();
-  for (const [id, text] of wanted) {
+  for (const [id, seen] of wanted) {
     const resource = resources.get(id);
-    if ((await show(resource)) !== text) throw toConflict(id);
+    if ((typeof seen === 'number' ? resource?.revision : await show(resource)) !== seen) throw toConflict(id);
     revisions.set(id, resource?.revision);
   }
   return (now) => {

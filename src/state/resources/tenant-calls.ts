@@ -35,8 +35,9 @@ export const deleteOfTenant: TenantCall<readonly string[], ResourceCommit> = {
 
 function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {
   checkTenantSources(sources);
+  // A tenant gets no revisions, so it must not guess them either.
   const toCluster = (before: NonNullable<ResourceSource['before']>): ResourceSource['before'] =>
-    Object.fromEntries(Object.entries(before).map(([id, text]) => [toOwnId(tenant, id), text]));
+    Object.fromEntries(Object.entries(before).map(([id, seen]) => [toOwnId(tenant, id), String(seen)]));
   return sources.map(({ file, text, before }) => ({
     file,
     text,

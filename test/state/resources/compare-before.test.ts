@@ -35,6 +35,11 @@ describe('an apply that names the texts before it', () => {
     assert.throws(() => given('account'), { code: 'not-found' });
   });
 
+  it('does not let a tenant guess a revision', () => {
+    const [source] = applyOfTenant.input([{ file: '', text: '', before: { 'account/anna': 3 } }], 'acme');
+    assert.deepEqual(Object.values(source?.before ?? {}), ['3']);
+  });
+
   it('goes to no node that would ignore them', async () => {
     const older = plant
       .node('a')

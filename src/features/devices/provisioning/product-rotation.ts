@@ -28,9 +28,11 @@ export async function writeProductSecret(node: HostNode, name: string, rotated: 
     oldSecretUntil: hasOverlap ? timeToText(rotated.oldUntilMs) : undefined,
   });
   if (text === undefined) throw new ClusterError('conflict', `${id} names a variable or a file: ${todo}`);
+  // The revision, because the text does not show that somebody has changed the secret.
+  const before = { [id]: resource.revision };
   await hostOf(node)
     .api(resources)
-    .apply([{ file: 'product rotate', text, tenant: findTenant(name) }]);
+    .apply([{ file: 'product rotate', text, tenant: findTenant(name), before }]);
 }
 
 /** Only the running product has the secret, and it must be that of this text. */

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
 import { holderContract } from '../../../../src/features/devices/directory/holders.js';
+import { hostOf } from '../../../../src/host/host-of.js';
+import type { ResourceSource } from '../../../../src/state/resources/api.js';
+import { resources } from '../../../../src/state/resources/feature.js';
 import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
 import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.js';
 
@@ -149,4 +153,23 @@ describe('the rotation of a secret', function suite() {
       ['away', 'connected'],
     );
   });
+
+  for (const [what, text] of [
+    ['text', `${product()} # changed`],
+    ['hidden secret', product().replace(productSecret, 'another-secret-of-product-p')],
+  ] as const) {
+    it(`of a product does not overwrite a change of its ${what} at the same moment`, async () => {
+      const site = await openSite('b');
+      await site.deploy(product());
+      const own = hostOf(site.node('a')).api(resources);
+      const apply = own.apply.bind(own);
+      const other = [{ file: 'p.yaml', text }];
+      mock.method(own, 'apply', async (sources: readonly ResourceSource[]) => {
+        await site.node('b').resources.apply(other);
+        return apply(sources);
+      });
+      await assert.rejects(site.load(site.node('a').devices.rotateProduct('p')), { code: 'conflict' });
+      assert.deepEqual(await site.load(site.resources.diff(other)), []);
+    });
+  }
 });
