@@ -10,7 +10,7 @@ import { aboveZero, flag, optional, required, unchecked } from '../../host/opera
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent, type WireInput } from '../../host/operations/wire.js';
-import type { ResourceDifference } from '../../state/resources/api.js';
+import type { ResourceDifference, ResourceSource } from '../../state/resources/api.js';
 import { apply, beforeInput, commit, diff, toSources } from '../../state/resources/api/resource-changes.js';
 import { type Alarm, type AlarmPage, type AlarmQuery, type AlarmRequest, alarmSeverities } from './api/rule-state.js';
 import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from './cluster/rule-answers.js';
@@ -299,11 +299,12 @@ function hideDetails(this: unknown, field: string, value: unknown): unknown {
 
 /** The right for rules must not open other resources, such as accounts. */
 async function diffRules(
-  input: { readonly text: string },
+  input: Pick<ResourceSource, 'text' | 'before'>,
   { ask, caller }: OperationRequest,
 ): Promise<readonly ResourceDifference[]> {
   const changes = await ask(diff, toSources(input, caller));
-  if (changes.some(({ id }) => !id.startsWith('rule/'))) caller.require('manage', 'resources');
+  const ids = [...changes.map(({ id }) => id), ...Object.keys(input.before ?? {})];
+  if (ids.some((id) => !id.startsWith('rule/'))) caller.require('manage', 'resources');
   return changes;
 }
 

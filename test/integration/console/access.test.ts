@@ -152,6 +152,9 @@ describe('accounts and roles in the console', function access() {
       ],
     );
     assert.deepEqual(heard, rows);
+    const applyAfter = (id: string): Promise<number> =>
+      rita.status('rules/apply', { text: 'kind: rule\nname: copy\nfrom: /a\nto: /c', before: { [id]: '' } });
+    assert.deepEqual([await applyAfter('account/more'), await applyAfter('rule/copy')], [403, 409]);
   });
 
   it('lets a function of the program find the user, and keeps its errors from the client', async () => {
