@@ -30,7 +30,7 @@ import { markerWaitMs } from './copies/recording-handover.js';
 /** What streams with copies take from their node. */
 export interface CopiesDeps extends Omit<
   CopyParts,
-  'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings'
+  'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings' | 'arrivingFiles'
 > {
   readonly rpc: RpcManager;
   readonly membership: Membership;
@@ -87,6 +87,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     dataNodes: () => parts.directory.dataNodes(),
     hostOf: (node) => findAddress(memberOf(node)?.address ?? '')?.host,
     fileWarnings: new KeyLimit(fileWarningMs, 10),
+    arrivingFiles: { bytes: 0 },
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
   });
   parts.local.useCopies(copies);

@@ -90,6 +90,21 @@ describe('the reserve that files leave on the disks', function suite() {
     await sim.until(() => hasFile(spare), 200_000);
   });
 
+  it('holds for many lost copies that are replaced at once @slow', async () => {
+    sim = new SimCluster(1, three);
+    const open = (name: string): Promise<unknown> =>
+      sim.start(name, { data: '/data', registry: { voters: voters.slice(0, 1) } });
+    await sim.settle(Promise.all(['a', 'b'].map(open)));
+    await sim.pass(3000);
+    const bytes = huge.subarray(0, 0.9 * mebibyte);
+    for (let index = 0; index < 16; index += 1) await sim.settle(sim.node('a').files.put(`f${index}`, bytes));
+    await sim.settle(open('c'));
+    sim.disk('c').faults.totalBytes = diskBytes;
+    sim.kill('b', 'reset');
+    assert.equal(await getsShort(sleep(sim.node('a').parts.clock, 60_000)), false);
+    assert.ok(sim.disk('c').names.usedBytes > diskBytes / 2, 'the copies have begun');
+  });
+
   it('lets an upload go on without a holder that does not answer @slow', async () => {
     await start(three);
     const source = inPieces(huge.subarray(0, 4 * mebibyte), (offset) => {

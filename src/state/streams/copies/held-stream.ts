@@ -9,7 +9,6 @@ import {
   type TermHistory,
 } from '../machine/term-history.js';
 import { toNextId } from '../machine/removal-history.js';
-import { roomForFiles } from '../../../io/storage/disk-watch.js';
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
@@ -20,6 +19,7 @@ import { isBefore, type StreamPlace } from '../stream-directory.js';
 import { StreamHome } from '../stream-home.js';
 import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate, HeldRecords, StatusRequest, StreamFacts } from './copy-peer.js';
+import { keepFileReserve } from './keep-file-reserve.js';
 import { createPlaceholder, type SequenceRange } from './damage.js';
 import { type Repair, Repairs } from './repairs.js';
 
@@ -296,12 +296,16 @@ export class HeldStream {
   }
 
   /** Stores an update of the home. With `isFirst`, its state replaces the one here. */
-  async apply({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
+  apply(update: CopyUpdate, isFirst: boolean): Promise<void> {
+    // First, because a full disk refuses the rest until it has deleted these records.
+    this.#homeFirst = update.first;
+    if (!isFileStream(this.#row.stream) || this.#isCopy()) return this.#store(update, isFirst);
+    return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));
+  }
+
+  async #store({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
     const { store, local } = this.#parts;
     const { stream, definition } = this.#row;
-    // First, because a full disk refuses the rest until it has deleted these records.
-    this.#homeFirst = first;
-    await this.#checkReserve(batches);
     // Terms are safe before their records come, or these would count as records of the term before.
     if (terms !== undefined && isFirst) {
       await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [
@@ -340,19 +344,6 @@ export class HeldStream {
   /** True if the last term counts on this node. */
   #isCopy(): boolean {
     return copiesOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
-  }
-
-  /** An upload asks its holders for room, but nobody has asked a node that gets the file later. A file deletes no records to make room. */
-  async #checkReserve(batches: CopyUpdate['batches']): Promise<void> {
-    if (!isFileStream(this.#row.stream) || this.#isCopy()) return;
-    const { readRoom, self } = this.#parts;
-    const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
-    const room = bytes === 0 ? undefined : await readRoom?.();
-    if (room === undefined || roomForFiles(room) >= bytes) return;
-    throw new ClusterError(
-      'disk-full',
-      `the disk of node ${self} has no room for a copy, because files leave a reserve`,
-    );
   }
 
   /** A copy deletes only what its home has deleted. With less, it would lose the rest for all readers when it takes over. */

@@ -1,0 +1,29 @@
+import { ClusterError } from '../../../core/errors.js';
+import { roomForFiles } from '../../../io/storage/disk-watch.js';
+import type { CopyParts } from './copy-context.js';
+import type { CopyUpdate } from './copy-peer.js';
+
+/**
+ * Calls `write` for a new copy of a file, or rejects with `disk-full`. An upload asks its holders for room, but nobody has asked a node that gets
+ * the file later. A file deletes no records to make room.
+ */
+export async function keepFileReserve(
+  { readRoom, self, arrivingFiles }: CopyParts,
+  batches: CopyUpdate['batches'],
+  write: () => Promise<void>,
+): Promise<void> {
+  const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
+  // After the loss of a node all its files come at once, and each would find the same room.
+  arrivingFiles.bytes += bytes;
+  const neededBytes = arrivingFiles.bytes;
+  try {
+    const room = bytes === 0 ? undefined : await readRoom?.();
+    if (room !== undefined && roomForFiles(room) < neededBytes) {
+      const text = `the disk of node ${self} has no room for a copy, because files leave a reserve`;
+      throw new ClusterError('disk-full', text);
+    }
+    await write();
+  } finally {
+    arrivingFiles.bytes -= bytes;
+  }
+}
