@@ -130,9 +130,8 @@ export class ProcessMetrics implements Metrics {
     return totals;
   }
 
-  /** The sum of those series of a counter or gauge whose labels count. */
+  /** The sum of those series of a counter or gauge whose labels count. The caller MUST run `updatesOf` first. */
   sum(name: string, counts: (labels: MetricLabels) => boolean): number {
-    this.#update();
     const series = [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)];
     return series.reduce((sum, { labels, store }) => sum + (counts(labels) ? store.value : 0), 0);
   }

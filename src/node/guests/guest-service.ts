@@ -45,7 +45,7 @@ export function serveGuests(
   const handlers = {
     ...guestHandlers(parts, meter, environment, new GuestAudit(log, parts.links)),
     schemas: () => readSchemas(parts),
-    figures: () => readFigures(environment.metrics, environment.clock.now() - startedAt),
+    figures: () => readFigures(environment, startedAt),
     audit: ({ search, limit }: AuditQuery) => log.read(search, limit),
   };
   parts.rpc.register(servedContract, handlers, { id: 'node' });

@@ -1,4 +1,7 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { visitInTurns } from '../../core/time/turns.js';
 import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
+import { updatesOf } from '../../io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
 /** The share of one node in the figures of the fleet. */
@@ -15,8 +18,8 @@ export interface NodeFigures {
   readonly alarms: number;
   /** Messages that wait in its bridges. A node of an earlier release cannot say it. */
   readonly bridges: number | undefined;
-  /** Events that consumers of its streams have not acknowledged. */
-  readonly consumers: number;
+  /** Events that consumers of its streams have not acknowledged. A node of an earlier release with a bridge cannot say it. */
+  readonly consumers: number | undefined;
   /** At an edge: records that the hub has not stored. */
   readonly edges: number;
 }
@@ -28,7 +31,7 @@ export const figureMetrics = {
   reports: 'scalebus_gateway_events_total',
   alarms: 'scalebus_rule_alarms',
   bridges: 'scalebus_bridge_messages',
-  consumers: 'scalebus_consumer_waiting',
+  consumers: 'scalebus_consumer_backlog',
   edges: 'scalebus_edge_waiting',
 } as const;
 
@@ -62,22 +65,23 @@ export function withFigures(given: Metrics): Metrics {
 }
 
 /** Reads the figures from counters. Its time does not depend on the number of devices. */
-export function readFigures(metrics: Metrics, upMs: number): NodeFigures {
+export async function readFigures(
+  { metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock },
+  startedAt: MonotonicMs,
+): Promise<NodeFigures> {
+  // Each bridge and each rule has an update of its own, so all of them are too much for one turn.
+  await visitInTurns(clock, updatesOf(metrics), (update) => update());
   const readable = metrics instanceof ProcessMetrics ? metrics : copies.get(metrics);
   const sum = (figure: keyof typeof figureMetrics, counts: (labels: MetricLabels) => boolean = () => true): number =>
     readable?.sum(figureMetrics[figure], counts) ?? 0;
   return {
-    upMs,
+    upMs: clock.now() - startedAt,
     devices: sum('devices'),
     connections: sum('connections'),
     reports: sum('reports', ({ event }) => event === 'published'),
     alarms: sum('alarms'),
     bridges: sum('bridges', ({ state }) => state === 'waiting' || state === 'inFlight'),
-    // The queue of a bridge is a stream too. A consumer with a dollar sign is our own, and only keeps records from deletion.
-    consumers: sum(
-      'consumers',
-      ({ stream = '', consumer = '' }) => !stream.startsWith('bridge.') && !consumer.startsWith('$'),
-    ),
+    consumers: sum('consumers'),
     edges: sum('edges'),
   };
 }

@@ -1,6 +1,6 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
 import { onGrid } from '../../core/time/grid.js';
-import type { Metrics } from '../../io/metrics/api.js';
+import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import type { HostedStream } from './hosted-stream.js';
 import { LimitedSeries } from './limited-series.js';
 
@@ -13,11 +13,13 @@ export class StreamMetrics {
   readonly #streams: () => Iterable<HostedStream>;
   readonly #ofStreams: LimitedSeries;
   readonly #ofConsumers: LimitedSeries;
+  readonly #backlog: Gauge;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<HostedStream>) {
     this.#clock = clock;
     this.#streams = streams;
+    this.#backlog = metrics.gauge('scalebus_consumer_backlog', 'events that wait for all consumers together');
     this.#ofStreams = new LimitedSeries(metrics, {
       events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
       values: {
@@ -43,7 +45,11 @@ export class StreamMetrics {
   update(): void {
     const streams = [...this.#streams()];
     this.#ofStreams.update(streams.map((stream) => stream.reading()));
-    this.#ofConsumers.update(streams.flatMap((stream) => stream.consumerReadings()));
+    const consumers = streams.flatMap((stream) => stream.consumerReadings());
+    this.#ofConsumers.update(consumers);
+    // The series of the consumers cannot be added up, because most may share one. A bridge shows its queue itself.
+    const counted = consumers.filter(({ labels }) => labels['stream']?.startsWith('bridge.') !== true);
+    this.#backlog.set(counted.reduce((sum, { values }) => sum + (values['waiting'] ?? 0), 0));
   }
 
   stop(): void {
