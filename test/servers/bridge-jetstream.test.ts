@@ -116,6 +116,22 @@ describe('a bridge to a real JetStream', () => {
     assert.deepEqual([orders, (await read('readings'))[0]?.key], [[{ item: 'boiler' }], 'readings/boiler/b1']);
   });
 
+  it('tests its login, and makes no message and no consumer for that', async () => {
+    const { server, manager, fields } = await start();
+    const test = async (own: object = {}): Promise<string> =>
+      (await rig.test({ ...fields, subscription: [{ remote_topic: 'orders.>', to: '/in' }], ...own })).join();
+    assert.equal(await test(), 'true,');
+    assert.match(await test({ password: 'expired' }), /^false,.*Authorization/);
+    assert.match(await test({ ssl: undefined }), /^false,.*certificate/);
+    assert.match(await test({ domain: 'away' }), /^false,no JetStream answers in the domain away/);
+    assert.match(await test({ subscription: [{ remote_topic: 'none.>', to: '/in' }] }), /^false,no stream/);
+    const states = (await manager.streams.list().next()).map(({ state }) => state.messages + state.consumer_count);
+    assert.deepEqual(states, [0, 0, 0]);
+    server.signal('SIGSTOP');
+    const silent = await test({ connectTimeoutMs: 200 }).finally(() => server.signal('SIGCONT'));
+    assert.equal(silent, 'false,no answer within 200 ms');
+  });
+
   it('reads and writes the streams of another domain, through a leaf node', async () => {
     const [hubPort, leafPort, linkPort] = [await freePort(), await freePort(), await freePort()];
     for (const [port, domain, leafnodes] of [

@@ -93,6 +93,21 @@ describe('a bridge to a real Redis', () => {
     );
   });
 
+  it('tests its login, and makes no key and leaves no connection for that', async () => {
+    const { server, client, fields } = await start();
+    const test = async (own: object = {}): Promise<string> =>
+      (await rig.test({ ...fields, forwards: [{ from: '/out/**', remote_topic: 'out' }], ...own })).join();
+    assert.equal(await test(), 'true,');
+    assert.match(await test({ password: 'expired' }), /^false,WRONGPASS/);
+    assert.match(await test({ password: undefined }), /^false,NOAUTH/);
+    assert.match(await test({ ssl: undefined }), /^false,.*certificate/);
+    assert.equal(await client.dbSize(), 0);
+    await eventually('only this client is left', async () => (await client.clientList()).length === 1);
+    server.signal('SIGSTOP');
+    const silent = await test({ connectTimeoutMs: 200 }).finally(() => server.signal('SIGCONT'));
+    assert.match(silent, /^false,.*(?:no answer|timeout)/);
+  });
+
   it('delivers entries that it or a dead consumer has not confirmed', async () => {
     const { client, fields } = await start();
     await client.xGroupCreate('in', 'scalebus-test', '0', { MKSTREAM: true });

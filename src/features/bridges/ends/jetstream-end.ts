@@ -3,6 +3,7 @@ import { connect, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type * as JetStream from '@nats-io/jetstream';
 import type * as Nats from '@nats-io/transport-node';
+import type { Resolved } from '../../../config/field.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { textToBytes, utf8Length } from '../../../core/text.js';
@@ -27,6 +28,12 @@ interface Session {
   readonly context: BridgeContext;
   /** Options of each use of JetStream's API. */
   readonly api: { readonly domain?: string };
+  readonly close: () => Promise<void>;
+}
+
+interface Setup extends Pick<Session, 'nats' | 'jetstream'> {
+  readonly name: string;
+  readonly given: Resolved<typeof jetstreamFields>;
 }
 
 interface Source {
@@ -48,7 +55,8 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 export const jetstreamEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const { credentials, start, domain, handshakeFirst } = take(plan.settings, jetstreamFields);
+    const given = take(plan.settings, jetstreamFields);
+    const { start, domain } = given;
     const sources = plan.subscriptions.map((item, route): Source => {
       const subject = requireText(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
@@ -61,54 +69,73 @@ export const jetstreamEnd: BridgeEnd = {
     if (new Set(sources.map(({ consumer }) => consumer)).size < sources.length) {
       throw plan.settings.fault('subscription', 'give each item its own consumer');
     }
-    const { nats, jetstream } = await loadPeer('nats', 'this bridge');
+    const libraries = await loadPeer('nats', 'this bridge');
+    const open = (server: BridgeServer, context: BridgeContext): Promise<Session> =>
+      openSession({ ...libraries, name: plan.name, given }, server, context);
     return {
       async connect(server, context) {
-        const login =
-          credentials === undefined
-            ? toLogin(server)
-            : { authenticator: nats.credsAuthenticator(textToBytes(`${await credentials()}\n`)) };
-        const tls = handshakeFirst ? { rejectUnauthorized: true, ...server.tls } : server.tls;
-        await waitForGreeting({ ...server, tls: handshakeFirst ? tls : undefined }, context);
-        const connection = await nats.connect({
-          servers: hostToText(firstHost(server, 4222)),
-          name: `scalebus-${plan.name}`,
-          reconnect: false,
-          noAsyncTraces: true,
-          timeout: context.connectTimeoutMs,
-          pingInterval: 5000,
-          ...login,
-          ...(tls === undefined ? {} : { tls: { ...tls, handshakeFirst } }),
-        });
-        let isClosed = false;
-        const close = (): Promise<void> => {
-          isClosed = true;
-          return connection.close();
-        };
-        const onLost = (error: unknown): void => {
-          if (!isClosed) context.onLost(error ?? new ClusterError('link-lost', 'NATS closed the connection'));
-        };
-        context.cancel.listen(() => void close().catch(onLost));
-        connection.closed().then(onLost, onLost);
-        const session = {
-          nats,
-          jetstream,
-          connection,
-          context: { ...context, onLost },
-          api: domain === undefined ? {} : { domain },
-        };
+        const session = await open(server, context);
         return {
           hasDeadlines: true,
           send: (batch) => publish(session, batch),
           async receive(deliver) {
             for (const source of sources) await consume(session, source, deliver).catch(explainDomain(domain));
           },
-          close: () => (connection.isClosed() ? close() : connection.flush().then(close)),
+          close: session.close,
         };
+      },
+      // It asks only what the bridge asks too. A login that only publishes may have no right to look for its streams.
+      async test(server, context) {
+        const session = await open(server, context);
+        for (const source of sources) await findConsumer(session, source).catch(explainDomain(domain));
+        await session.close();
+        return undefined;
       },
     };
   },
 };
+
+async function openSession(
+  { nats, jetstream, name, given }: Setup,
+  server: BridgeServer,
+  context: BridgeContext,
+): Promise<Session> {
+  const { credentials, domain, handshakeFirst } = given;
+  const login =
+    credentials === undefined
+      ? toLogin(server)
+      : { authenticator: nats.credsAuthenticator(textToBytes(`${await credentials()}\n`)) };
+  const tls = handshakeFirst ? { rejectUnauthorized: true, ...server.tls } : server.tls;
+  await waitForGreeting({ ...server, tls: handshakeFirst ? tls : undefined }, context);
+  const connection = await nats.connect({
+    servers: hostToText(firstHost(server, 4222)),
+    name: `scalebus-${name}`,
+    reconnect: false,
+    noAsyncTraces: true,
+    timeout: context.connectTimeoutMs,
+    pingInterval: 5000,
+    ...login,
+    ...(tls === undefined ? {} : { tls: { ...tls, handshakeFirst } }),
+  });
+  let isClosed = false;
+  const close = (): Promise<void> => {
+    isClosed = true;
+    return connection.close();
+  };
+  const onLost = (error: unknown): void => {
+    if (!isClosed) context.onLost(error ?? new ClusterError('link-lost', 'NATS closed the connection'));
+  };
+  context.cancel.listen(() => void close().catch(onLost));
+  connection.closed().then(onLost, onLost);
+  return {
+    nats,
+    jetstream,
+    connection,
+    context: { ...context, onLost },
+    api: domain === undefined ? {} : { domain },
+    close: () => (connection.isClosed() ? close() : connection.flush().then(close)),
+  };
+}
 
 /** The client says only that nobody has answered. */
 function explainDomain(domain: string | undefined): (cause: unknown) => never {
@@ -222,25 +249,37 @@ function trackWaiting(
   return waiting;
 }
 
+/** Rejects if the stream does not exist. It makes no consumer. */
+async function findConsumer(
+  { jetstream, connection, api }: Session,
+  source: Source,
+): Promise<{ manager: JetStream.JetStreamManager; stream: string; known: JetStream.ConsumerInfo | undefined }> {
+  const manager = await jetstream.jetstreamManager(connection, { ...api, checkAPI: false });
+  const stream = source.stream ?? (await manager.streams.find(source.subject));
+  const known = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
+    if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;
+    return undefined;
+  });
+  return { manager, stream, known };
+}
+
 async function consume(
   session: Session,
   source: Source,
   deliver: (batch: readonly ReceivedMessage[]) => Promise<void>,
 ): Promise<void> {
-  const { jetstream, connection, context, api } = session;
-  const manager = await jetstream.jetstreamManager(connection, { ...api, checkAPI: false });
-  const stream = source.stream ?? (await manager.streams.find(source.subject));
-  const info = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
-    if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;
-    return manager.consumers.add(stream, {
+  const { context } = session;
+  const { manager, stream, known } = await findConsumer(session, source);
+  const info =
+    known ??
+    (await manager.consumers.add(stream, {
       durable_name: source.consumer,
       filter_subject: source.subject,
       deliver_policy: source.start,
       ack_policy: 'explicit',
       ack_wait: ackWaitMs * 1e6,
       max_ack_pending: unconfirmedMax,
-    });
-  });
+    }));
   const messages = await manager
     .jetstream()
     .consumers.getConsumerFromInfo(info)
