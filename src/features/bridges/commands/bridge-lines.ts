@@ -44,5 +44,5 @@ function serverToLine({ url, state, error }: BridgeServerInfo): string {
 /** The test of one server. */
 export function testToLine({ id, node, server, isReached, note, tookMs }: ConnectionTest): string {
   const result = isReached ? `reached from ${node} in ${tookMs} ms` : `failed from ${node}`;
-  return `${id}  ${server}  ${result}${note === undefined ? '' : `: ${note}`}`;
+  return `${id}  ${server}  ${result}${note === undefined ? '' : `: ${escapeControls(note)}`}`;
 }
