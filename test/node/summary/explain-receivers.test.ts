@@ -27,4 +27,16 @@ describe('the receivers of a topic', () => {
       }
     });
   }
+
+  it('names no member of a group that chooses at random, also if another node publishes', async () => {
+    const cluster = new SimCluster(1, ['a', 'b']);
+    const group = { name: 'work', strategy: 'random' } as const;
+    for (const node of await cluster.startAll()) node.bus.subscribe('/job', () => undefined, { group });
+    await cluster.pass(2000);
+    const { receivers } = await cluster.settle(explainReceivers(cluster.node('a'), '/job', 'b', {}));
+    assert.deepEqual(
+      receivers.map(({ gets }) => gets),
+      ['maybe', 'maybe'],
+    );
+  });
 });
