@@ -73,7 +73,9 @@ function createKiller(): () => Promise<boolean> {
     if (next === undefined) return status.state === 'done';
     if (status.devices.done < next) return false;
     killsAt.shift();
-    nodes.get(status.node)?.signal('SIGKILL');
+    const leader = nodes.get(status.node);
+    assert.ok(leader !== undefined && status.devices.done < count, 'no leader was killed during the rollout');
+    leader.signal('SIGKILL');
     nodes.delete(status.node);
     await startNode(Number(status.node.slice(1)));
     return false;
