@@ -1,5 +1,6 @@
+import { simplify } from '../../src/config/similar-names.js';
 import { findInputKind, type FormSchema, hasParts, itemOf } from './form-schema.js';
-import type { Path } from './yaml-edit.js';
+import { type Path, valueAt } from './yaml-edit.js';
 
 /** Whether a value has named fields. */
 export function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -9,11 +10,6 @@ export function isFields(value: unknown): value is Readonly<Record<string, unkno
 /** Whether nothing is entered. */
 export function isBlank(value: unknown): boolean {
   return value === undefined || value === null || value === '';
-}
-
-/** A name without what spellings differ in. */
-export function simplify(name: string): string {
-  return name.toLowerCase().replaceAll(/[_-]/g, '');
 }
 
 /** The name under which a value has a field, in any spelling that a node reads. */
@@ -120,6 +116,24 @@ export function chooseForm(schema: FormSchema, value: unknown, wanted?: FormSche
   const needsFields = fitting.find(({ required = [] }) => required.length > 0);
   if (wanted !== undefined && fitting.includes(wanted) && findInputKind(wanted) !== 'map') return wanted;
   return needsFields ?? (fitting.includes(usual) ? usual : (fitting[0] ?? usual));
+}
+
+/** A value whose text fields are those of `typed`. A node reads `version: 2.10` as this text, and not as the number 2.1. */
+export function withTypedTexts(schema: FormSchema, value: unknown, typed: unknown): unknown {
+  const { anyOf, items, properties = {} } = schema;
+  if (anyOf !== undefined) return withTypedTexts(chooseForm(schema, value), value, typed);
+  if (items !== undefined) {
+    if (!Array.isArray(value)) return withTypedTexts(items, value, typed);
+    return value.map((item, index) => withTypedTexts(items, item, valueAt(typed, [index])));
+  }
+  if (!isFields(value)) return (properties[schema.short ?? ''] ?? schema).type === 'string' ? typed : value;
+  const known = new Map(Object.entries(properties).map(([name, field]) => [findKey(value, name, field), field]));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, inner]) => [
+      key,
+      withTypedTexts(known.get(key) ?? itemOf(schema), inner, valueAt(typed, [key])),
+    ]),
+  );
 }
 
 /** The value for a typed text. What is no number stays a text, so that the node says what is wrong with it. */

@@ -1,5 +1,5 @@
+import { simplify } from '../../src/config/similar-names.js';
 import { type FormSchema, itemOf } from './form-schema.js';
-import { simplify } from './form-values.js';
 
 /** What an editor offers at the cursor. */
 export interface Completion {

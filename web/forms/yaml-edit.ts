@@ -14,6 +14,7 @@ import {
   Parser,
   type ScalarTag,
   visit,
+  type visitor,
 } from 'yaml';
 
 /** The way to a value: names in maps, and indexes in lists. */
@@ -21,8 +22,30 @@ export type Path = readonly (string | number)[];
 
 /** The value of a text with one document. An empty text is an empty map. */
 export function readYaml(text: string): { value: unknown } | { error: string } {
+  return readWith(text, {});
+}
+
+/** The same, but a number that would lose its spelling, such as `007` or `2.10`, is that text. */
+export function readTypedYaml(text: string): ReturnType<typeof readYaml> {
+  return readWith(text, {
+    Scalar(key, node) {
+      if (key !== 'key' && typeof node.value === 'number' && String(node.value) !== node.source)
+        node.value = node.source;
+    },
+  });
+}
+
+function readWith(text: string, changes: visitor): ReturnType<typeof readYaml> {
   try {
-    return { value: parse(text).toJS() ?? {} };
+    const document = parse(text);
+    visit(document, changes);
+    visit(document, {
+      Alias(_key, alias, outer) {
+        const target = alias.resolve(document);
+        if (target !== undefined && outer.includes(target)) throw new Error('An alias stands inside its own anchor.');
+      },
+    });
+    return { value: document.toJS() ?? {} };
   } catch (error) {
     return { error: error instanceof Error ? error.message : String(error) };
   }

@@ -1,5 +1,5 @@
 import { isMap, isNode, isScalar, isSeq, parseDocument, stringify } from 'yaml';
-import { simplify } from './form-values.js';
+import { simplify } from '../../src/config/similar-names.js';
 import type { Path } from './yaml-edit.js';
 
 /** A mistake as a node reports it. */

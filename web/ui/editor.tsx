@@ -24,14 +24,16 @@ export function goToLine(line: number): void {
 const drafts = new Map<string, { readonly text: string; readonly began: string }>();
 
 /**
- * The text in an editor. Changes outlast a visit to another view or a new login, and the browser warns before they are lost. `began` is what
- * `origin` was at the first change.
+ * The text in an editor. Changes outlast a visit to another view or a new login, and the browser warns before they are lost. They may hold
+ * a password, so only their user gets them. `began` is what `origin` was at the first change.
  */
 export function useDraft(
-  id: string,
+  user: string,
+  subject: string,
   stored: string,
-  origin = stored,
+  origin: string,
 ): readonly [text: string, setText: (text: string | undefined) => void, began: string] {
+  const id = JSON.stringify([user, subject]);
   const [draft, setDraft] = useState(drafts.get(id));
   const setText = (text: string | undefined): void => {
     if (text === undefined || text === stored) drafts.delete(id);

@@ -267,6 +267,20 @@ describe('the composer of rules in Chromium', function inChromium() {
     tab.faults.splice(0, Infinity, ...tab.faults.filter((line) => !/404.*name=nested/.test(line)));
   });
 
+  inPage('leaves the rule of a tenant with that tenant when the operator edits it', async () => {
+    const text = 'kind: rule\nname: own\nfrom: /a\nto: /b\n';
+    await node.resources.wait((await node.resources.apply([{ file: 'own.yaml', text, tenant: 'acme' }])).revision);
+    await tab.open('rules?name=tenant--acme.own');
+    await page.getByRole('button', { name: /^Publish.*\/b/ }).click();
+    await field('Topic').fill('/c');
+    await review();
+    assert.deepEqual(await node.resources.get('rule/own'), []);
+    assert.match((await node.resources.get('rule/tenant--acme.own'))[0]?.text ?? '', /to: \/c/);
+    await tab.open('rules');
+    await tab.row('Rules', 'tenant--acme.own').waitFor();
+    await node.resources.delete(['rule/tenant--acme.own']);
+  });
+
   inPage('shows a viewer the drawing, and nothing that changes it', async () => {
     await logInAs('ben');
     await tab.open('rules?new=1');

@@ -202,6 +202,20 @@ describe('the forms of the console in Chromium', function inChromium() {
     assert.equal(await ask(), 401);
   });
 
+  inPage('keeps a draft through a new login, and shows it to no other user', async () => {
+    await put(`kind: account\nname: dora\npassword: ${password}\nmanage: ['*']\n`);
+    await tab.open('resources?new=account');
+    await input('Password').fill('only for anna');
+    for (const [name, typed] of Object.entries({ dora: '', anna: 'only for anna' })) {
+      await page.context().clearCookies();
+      await page.getByRole('heading', { name: 'Log in' }).waitFor();
+      await tab.logIn(name, password);
+      assert.equal(await input('Password').inputValue(), typed);
+    }
+    await tab.button('Discard changes').click();
+    tab.faults.splice(0, Infinity, ...tab.faults.filter((line) => !line.includes('status of 401')));
+  });
+
   inPage('edits an account without its password, and shows a viewer no way to change', async () => {
     await put(`kind: role\nname: reader\nview: ['*']\n---\nkind: account\nname: ben\npassword: ${password}\n`);
     await tab.open('accounts');

@@ -8,9 +8,11 @@ import {
   findSource,
   listFields,
   textToValue,
+  withTypedTexts,
   withValue,
 } from '../../../web/forms/form-values.js';
 import { completeYaml } from '../../../web/forms/yaml-completion.js';
+import { readTypedYaml, readYaml } from '../../../web/forms/yaml-edit.js';
 import { pathToKey, placeFaults, renameInYaml } from '../../../web/forms/yaml-places.js';
 import { listNames, withTenant } from '../../../web/views/resources/resource-form.js';
 
@@ -18,6 +20,21 @@ const parts = linkParts(declaredKinds.parts);
 const fieldOf = (part: string, name: string): FormSchema => parts[part]?.properties?.[name] ?? {};
 
 describe('the values of a form', () => {
+  it('keep the digits of a text that looks like a number', () => {
+    const shown = (kind: string, text: string): unknown => {
+      const [plain, typed] = [readYaml(text), readTypedYaml(text)];
+      assert.ok('value' in plain && 'value' in typed);
+      return withTypedTexts(parts[kind] ?? {}, plain.value, typed.value);
+    };
+    assert.deepEqual(shown('rollout', 'version: 2.10\ndevices: 007\nlabels: { floor: 01 }\natOnce: 05\n'), {
+      version: '2.10',
+      devices: '007',
+      labels: { floor: '01' },
+      atOnce: 5,
+    });
+    assert.deepEqual(shown('config', 'value: { price: 0.30 }\n'), { value: { price: 0.3 } });
+  });
+
   it('are found in every spelling', () => {
     assert.equal(findKey({ online_for_ms: 5 }, 'onlineFor', fieldOf('product', 'onlineFor')), 'online_for_ms');
     assert.equal(findKey({ ssl: true }, 'tls', fieldOf('bridge', 'tls')), 'ssl');

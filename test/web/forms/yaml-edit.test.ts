@@ -136,4 +136,9 @@ describe('edits of YAML', () => {
     assert.match(JSON.stringify(readYaml('a: [\nb: 1')), /"error":".* at line 2/);
     assert.deepEqual(readYaml('a: 1\n---\nb: 2'), { error: 'The text has several documents.' });
   });
+
+  it('refuses a value that contains itself, which no form could draw', () => {
+    assert.ok('error' in readYaml('a: &a [*a]\n'));
+    assert.deepEqual(read('a: &a [1]\nb: *a\n'), { a: [1], b: [1] });
+  });
 });

@@ -6,10 +6,10 @@ import { address } from '../../data/addresses.js';
 import { messageOf, post, useApi } from '../../data/api.js';
 import type { EditorProps } from '../../forms/code-editor.js';
 import type { FormSchema } from '../../forms/form-schema.js';
-import { fieldOf, isBlank, isFields, listFields, valueToText } from '../../forms/form-values.js';
+import { fieldOf, isBlank, isFields, listFields, valueToText, withTypedTexts } from '../../forms/form-values.js';
 import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
-import { type Path, readYaml, setInYaml } from '../../forms/yaml-edit.js';
+import { type Path, readTypedYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
 import { pathToKey, placeFaults, renameInYaml } from '../../forms/yaml-places.js';
 import { Card, Notice, Show, Text } from '../../ui/basics.js';
 import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
@@ -34,7 +34,7 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
   const mayChange = session.manage.includes('resources');
   const origin = id === '' || isGone === true ? '' : stored;
   const first = useMemo(() => withTenant(id, stored), [id, stored]);
-  const [text, setText, began] = useDraft(`resources ${id || stored}`, first, origin);
+  const [text, setText, began] = useDraft(session.user, `resources ${id || stored}`, first, origin);
   const read = useMemo(() => readYaml(text), [text]);
   const value = 'value' in read ? read.value : undefined;
   const typedKind = valueToText(fieldOf(value, 'kind')) || kind;
@@ -175,6 +175,7 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
       setRefusal(messageOf(error));
     }
   };
+  const typed = useMemo(() => readTypedYaml(text), [text]);
   if (isLoading) return <Show of={{}}>{() => undefined}</Show>;
   if ('error' in read) {
     return <Notice tone="info" text={`The form shows one document without mistakes. ${read.error}`} />;
@@ -191,7 +192,7 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
       <SchemaForm
         showsUnknown
         schema={schema}
-        value={read.value}
+        value={withTypedTexts(schema, read.value, 'value' in typed ? typed.value : undefined)}
         onChange={(path, next) => edit((old) => setInYaml(old, path, next, findLater(path)))}
         onRename={(path, name) => edit((old) => renameInYaml(old, path, name))}
         findFault={(path) => placed.get(pathToKey(path))}

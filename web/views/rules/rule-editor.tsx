@@ -9,6 +9,7 @@ import { useKindSchema } from '../../forms/kind-schemas.js';
 import { pathInYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
 import { Card, Code, Notice } from '../../ui/basics.js';
 import { Apply, Editor, useDraft } from '../../ui/editor.js';
+import { withTenant } from '../resources/resource-form.js';
 import { Composer } from './composer.js';
 import type { PlacedFault } from './composing.js';
 import { type LiveTally, useLiveTally } from './live-tally.js';
@@ -29,11 +30,12 @@ interface RuleEditorProps {
 /** The steps of a rule beside its text. Both edit the text, which a node checks meanwhile. */
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
-  const [text, setText, began] = useDraft(`rules ${name} ${product}`, stored);
+  const first = useMemo(() => withTenant(`rule/${name}`, stored), [name, stored]);
+  const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, first, stored);
   const schema = useKindSchema('rule');
   // Nodes check and try no text of a tenant. It learns its mistakes in the review.
   const mayTry = session.tenant === undefined;
-  const { faults, placed, error } = useCheck(mayTry && text !== stored ? text : undefined);
+  const { faults, placed, error } = useCheck(mayTry && text !== first ? text : undefined);
   const live = useLiveTally(name, stored);
   const from = useMemo(() => findPatterns(text), [text]);
   const finish = (id?: string): void => {
@@ -54,7 +56,7 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
             session={session}
           />
         </Card>
-        <Card title="Text" note={text === stored ? 'The steps follow as you type.' : 'Changed, and not applied yet.'}>
+        <Card title="Text" note={text === first ? 'The steps follow as you type.' : 'Changed, and not applied yet.'}>
           <Editor
             label="Text of the rule"
             text={text}

@@ -1,4 +1,6 @@
+import { simplify } from '../../../src/config/similar-names.js';
 import { moveInYaml, type Path, setInYaml, valueAt } from '../../forms/yaml-edit.js';
+import { renameInYaml } from '../../forms/yaml-places.js';
 
 /** Changes the newest text, so that several changes can follow one click. */
 export type ChangeText = (edit: (text: string) => string) => void;
@@ -54,7 +56,7 @@ export class Spot {
 
   /** A field of the language, in any spelling that a node accepts. */
   field(name: string): Spot {
-    return this.entry(this.names.find((given) => simplify(given) === simplify(name)) ?? name);
+    return this.entry(this.names.find((given) => toFieldName(given) === toFieldName(name)) ?? name);
   }
 
   /** An item, or a field whose name the author chooses. */
@@ -64,8 +66,8 @@ export class Spot {
 
   /** The names of the fields that are none of these. */
   namesBeside(known: readonly string[]): string[] {
-    const simple = new Set(known.map(simplify));
-    return this.names.filter((name) => !simple.has(simplify(name)));
+    const simple = new Set(known.map(toFieldName));
+    return this.names.filter((name) => !simple.has(toFieldName(name)));
   }
 
   set(value: unknown): void {
@@ -88,8 +90,7 @@ export class Spot {
   }
 
   rename(from: string, to: string): void {
-    this.#change((text) => setInYaml(text, [...this.path, to], this.entry(from).value, [from]));
-    this.entry(from).set(undefined);
+    this.#change((text) => renameInYaml(text, [...this.path, from], to));
   }
 }
 
@@ -105,6 +106,6 @@ export function valueToLine(value: unknown): string {
 }
 
 /** `on_failure` is `onFailure`, and `timeoutMs` is `timeout`. */
-function simplify(name: string): string {
-  return name.toLowerCase().replaceAll(/[_-]/g, '').replace(/ms$/, '');
+function toFieldName(name: string): string {
+  return simplify(name).replace(/ms$/, '');
 }

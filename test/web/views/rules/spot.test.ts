@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { pathInYaml, readYaml } from '../../../../web/forms/yaml-edit.js';
+import { pathInYaml, readTypedYaml } from '../../../../web/forms/yaml-edit.js';
 import { Spot } from '../../../../web/views/rules/spot.js';
 
 function changed(text: string, change: (rule: Spot) => void): string {
-  const read = readYaml(text);
+  const read = readTypedYaml(text);
   assert.ok('value' in read);
   let result = text;
   change(new Spot(read.value, (edit) => void (result = edit(result))));
@@ -34,6 +34,20 @@ describe('a place in a rule', () => {
     assert.equal(
       changed('m:\n  a: 1\n  b: 2\n', (rule) => rule.field('m').rename('a', 'z')),
       'm:\n  z: 1\n  b: 2\n',
+    );
+  });
+
+  it('renames an entry without writing its value again', () => {
+    assert.equal(
+      changed('m:\n  a: 007 # the id\n', (rule) => rule.field('m').rename('a', 'z')),
+      'm:\n  z: 007 # the id\n',
+    );
+  });
+
+  it('keeps the digits of an id when its step moves into a list', () => {
+    assert.equal(
+      changed('steps: { command: { device: 007 } }\n', (rule) => rule.field('steps').append({ to: '/b' })),
+      'steps:\n  - command:\n      device: "007"\n  - to: /b\n',
     );
   });
 
