@@ -219,6 +219,19 @@ describe('the pages of devices and products in Chromium', function inChromium() 
     assert.equal((await node.devices.list()).devices.filter(({ disabled }) => disabled).length, 57);
   });
 
+  inPage('export a selected device that has left the filter since', async () => {
+    for (const id of ['v1', 'v2']) await node.devices.put(`valve/${id}`, { labels: { room: 'a' } });
+    await tab.open('devices?label=room=a');
+    await tab.row('Devices', 'valve/v2').waitFor();
+    await page.getByLabel('Select all on this page').check();
+    await node.devices.put('valve/v2', { labels: { room: 'b' } });
+    await tab.button('Export these').click();
+    await tab.button('Save the file').click();
+    await tab.see('The file devices.csv has 2 devices');
+    await confirm('Close');
+    for (const id of ['v1', 'v2']) await node.devices.remove(`valve/${id}`);
+  });
+
   inPage('name each device for which an action has failed, and keep it selected', async () => {
     await tab.open('devices?label=site=north');
     await tab.row('Devices', 'b100').waitFor();

@@ -33,10 +33,12 @@ export function ExportDialog({
     const { DeviceTable, toJsonLine } = await import('../../../src/features/devices/commands/device-table.js');
     const devices: ExportedDevice[] = [];
     const last = only && [...only].toSorted().at(-1);
+    // A selected device may have another state or label by now. Its name stays.
+    const wanted = only === undefined ? filter : { search: filter.search, product: filter.product };
     for (let after: string | undefined = ''; after !== undefined;) {
       setNote(`${countToText(devices.length)} so far…`);
       const at: string = after;
-      const page = await get(address('devices/export', { ...filter, after: at, limit: 1000 }));
+      const page = await get(address('devices/export', { ...wanted, after: at, limit: 1000 }));
       if (signal.aborted) return;
       devices.push(...page.devices.filter(({ device }) => only?.has(device) ?? true));
       after = last !== undefined && (page.next ?? last) >= last ? undefined : page.next;
