@@ -11,6 +11,7 @@ import { formToDocument, readIds, readLabels, type RolloutForm } from './rollout
 
 /** What the user confirms. */
 interface Plan {
+  readonly id: string;
   readonly name: string;
   readonly text: string;
   readonly question: string;
@@ -77,11 +78,12 @@ async function makePlan(form: RolloutForm, mayCount: boolean): Promise<Plan> {
       ? ''
       : ` Now ${numberToText(sumOf(Object.values(counts), (count) => count))} match, and ${numberToText(counts.online)} of them are online.`;
   const which = `${ids.length === 0 ? 'all' : numberToText(ids.length)} devices of ${product}${label.length === 0 ? '' : ` with ${label.join(', ')}`}`;
-  return { name, text, question: `The rollout ${name} brings version ${form['version']} to ${which}.${known}` };
+  const question = `The rollout ${name} brings version ${form['version']} to ${which}.${known}`;
+  return { id: change.id, name, text, question };
 }
 
-async function apply({ name, text }: Plan): Promise<void> {
-  await post('resources/apply', { text });
+async function apply({ id, name, text }: Plan): Promise<void> {
+  await post('resources/apply', { text, before: { [id]: '' } });
   location.hash = linkTo('rollouts', { name });
 }
 
