@@ -29,8 +29,8 @@ export function readYaml(text: string): { value: unknown } | { error: string } {
 export function readTypedYaml(text: string): ReturnType<typeof readYaml> {
   return readWith(text, {
     Scalar(key, node) {
-      if (key !== 'key' && typeof node.value === 'number' && String(node.value) !== node.source)
-        node.value = node.source;
+      const isNumber = key !== 'key' && typeof node.value === 'number';
+      if (isNumber && String(node.value) !== node.source) node.value = node.source;
     },
   });
 }

@@ -6,6 +6,7 @@ import type { ViewProps } from '../data/cluster.js';
 import { numberToText, readValue, timeToText } from '../data/format.js';
 import { eventsToLines, useLiveEvents } from '../data/live-events.js';
 import { linkTo, parameter } from '../data/place.js';
+import { saveFile } from '../data/save-file.js';
 import { Badge, Card, Code, NextStep, Notice, Value } from '../ui/basics.js';
 import { Action, Filter } from '../ui/forms.js';
 import { Table } from '../ui/table.js';
@@ -34,11 +35,7 @@ export function Tap({ session }: ViewProps): VNode {
 function Events({ pattern, session }: { pattern: string; session: SessionInfo }): VNode {
   const [isPaused, setPaused] = useState(false);
   const { events: rows, leftOut, state, error } = useLiveEvents([pattern], !isPaused, parameter('search'));
-  const save = (): void => {
-    const href = URL.createObjectURL(new Blob([eventsToLines(rows.toReversed())]));
-    Object.assign(document.createElement('a'), { href, download: 'events.jsonl' }).click();
-    URL.revokeObjectURL(href);
-  };
+  const save = (): void => saveFile('events.jsonl', [eventsToLines(rows.toReversed())]);
   const tools = (
     <>
       <Badge of={state} />

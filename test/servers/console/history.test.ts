@@ -234,6 +234,24 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     assert.match(await download('Each reading, as it was reported'), /pump\/p1,[^,]+,'=<img src=x>,1,number/);
   });
 
+  inPage('adds the reports that a stream has from before the history began', async () => {
+    await apply('kind: history\nname: fans\nproducts: [fan]\n');
+    const stream = await node.streams.define('fans', { topics: ['/device/fan/*/message/property/report'] });
+    const nowMs = Date.now();
+    const older = { timeMs: nowMs - 40 * minuteMs, properties: { speed: 11, noise: 5 } };
+    const newer = { timeMs: nowMs - 10 * minuteMs, properties: { speed: 22 } };
+    const topic = '/device/fan/f1/message/property/report';
+    for (const report of [older, newer]) await stream.append(report, { topic });
+    await node.history.write([{ device: 'fan/f1', ...newer }]);
+    await tab.open('history?devices=fan/f1');
+    await chart('speed: last value 22').waitFor();
+    const valuesOf = async (content: string): Promise<unknown> =>
+      (await download(content)).match(/(?<=speed,(?:mean,)?)\d+/g)?.toSorted();
+    assert.deepEqual(await valuesOf('The values of the charts'), ['11', '22']);
+    assert.deepEqual(await valuesOf('Each reading, as it was reported'), ['11', '22']);
+    await chart('noise: last value 5').waitFor();
+  });
+
   inPage('filters, acknowledges, mutes and clears alarms, and then shows them as past', async () => {
     for (const id of ['b1', 'b2', 'b3']) await send(`boiler/${id}`, 'report', { temperature: 95, firmware: '1.0' });
     await tab.open('alarms');
@@ -319,6 +337,21 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await page.getByLabel('Version').fill('2.10');
     await page.keyboard.press('Enter');
     await tab.see('There is a rollout boiler-2.10 already');
+  });
+
+  inPage('does not overwrite a rollout that somebody starts after the review', async () => {
+    await node.files.put('late.bin', Buffer.from('a firmware'));
+    await tab.open('rollouts');
+    await tab.row('Files', 'late.bin').getByRole('link', { name: 'Roll out' }).click();
+    await page.getByLabel('Product').fill('lamp');
+    await page.getByLabel('Version').fill('3');
+    await page.keyboard.press('Enter');
+    await tab.button('Start').waitFor();
+    await apply('kind: rollout\nname: lamp-3\nproduct: lamp\nfile: late.bin\nversion: 3\ndevices: [l1]\n');
+    await tab.button('Start').click();
+    await tab.see('somebody has changed rollout/lamp-3 meanwhile');
+    assert.match(tab.faults.splice(0).join(), /status of 409/);
+    await tab.button('Cancel').click();
   });
 
   inPage('offers a viewer no change', async () => {

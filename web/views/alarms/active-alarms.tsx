@@ -1,13 +1,12 @@
 import type { VNode } from 'preact';
 import { alarmToDevice } from '../../../src/cluster/access/alarm-device.js';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
-import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
+import { type Alarm, alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { post } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
 import { Badge, Notice, Text } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
-import { severities } from './alarm-episodes.js';
 import { AlarmValue, RuleLink, Subject } from './alarm-parts.js';
 import { MuteAlarm } from './mutes.js';
 
@@ -35,7 +34,8 @@ export function ActiveAlarms({
         name="Active alarms"
         rows={alarms.toSorted(
           (left, right) =>
-            severities.indexOf(left.severity) - severities.indexOf(right.severity) || right.raisedMs - left.raisedMs,
+            alarmSeverities.indexOf(left.severity) - alarmSeverities.indexOf(right.severity) ||
+            right.raisedMs - left.raisedMs,
         )}
         keyOf={({ id }) => id}
         keepsOrder

@@ -1,5 +1,6 @@
 import { readField } from '../../../src/core/errors.js';
 import type { HistoryEntry } from '../../../src/features/history/api.js';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 
 /** One alarm from its raise to its end, as far as some entries of the timeline tell. */
 export interface Episode {
@@ -18,9 +19,6 @@ export interface Episode {
   /** What people did, and whether it was muted or escalated. */
   readonly handling: readonly string[];
 }
-
-/** The highest first. */
-export const severities: readonly string[] = ['critical', 'major', 'minor', 'warning', 'info'];
 
 /** Joins the changes of each alarm, which come by time. The newest alarm is the first. */
 export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Episode[] {
@@ -42,7 +40,7 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
     };
     episodes.set(id, {
       ...before,
-      severity: severities.find((one) => one === severity || one === before.severity) ?? severity,
+      severity: alarmSeverities.find((one) => one === severity || one === before.severity) ?? severity,
       handling: [...new Set([...before.handling, ...describeChange(entry, before)])],
       ...(textOf(entry, 'change') === 'cleared' && { endedMs: timeMs }),
     });

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
@@ -9,7 +10,6 @@ import { Card, NextStep, Show } from '../../ui/basics.js';
 import { type FieldProps, Filter } from '../../ui/forms.js';
 import { Pages } from '../../ui/table.js';
 import { ActiveAlarms } from './active-alarms.js';
-import { severities } from './alarm-episodes.js';
 import type { AlarmFilter } from './alarm-parts.js';
 import { Mutes } from './mutes.js';
 import { PastAlarms } from './past-alarms.js';
@@ -17,7 +17,7 @@ import { PastAlarms } from './past-alarms.js';
 const fields: readonly FieldProps[] = [
   { name: 'device', label: 'Device', hint: 'product/id' },
   { name: 'rule', label: 'Rule' },
-  { name: 'severity', label: 'Severity', hint: 'All', choices: ['', ...severities] },
+  { name: 'severity', label: 'Severity', hint: 'All', choices: ['', ...alarmSeverities] },
 ];
 const seenField: FieldProps = { name: 'acknowledged', label: 'Acknowledged', hint: 'All', choices: ['', 'no', 'yes'] };
 

@@ -2,10 +2,11 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { refresh } from '../../data/api.js';
 import { numberToText } from '../../data/format.js';
+import { saveFile } from '../../data/save-file.js';
 import { Notice, Text } from '../../ui/basics.js';
 import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
-import { countToText, Modal, saveFile } from './parts.js';
+import { countToText, Modal } from './parts.js';
 import { failuresInRowMax, type Progress, runOnEach } from './run-on-each.js';
 
 /** A signal that aborts when the component goes away, and a function that aborts it before. */
@@ -96,7 +97,7 @@ export function BulkWork<Item>(props: BulkWorkProps<Item>): VNode {
             onClick={() =>
               saveFile(
                 'failures.txt',
-                failures.map(({ item, why }) => `${nameOf(item)}: ${why}`),
+                failures.map(({ item, why }) => `${nameOf(item)}: ${why}\n`),
               )
             }
           >

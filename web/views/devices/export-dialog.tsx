@@ -3,10 +3,11 @@ import { useState } from 'preact/hooks';
 import type { ExportedDevice } from '../../../src/features/devices/api.js';
 import { address } from '../../data/addresses.js';
 import { get } from '../../data/api.js';
+import { saveFile } from '../../data/save-file.js';
 import { Notice } from '../../ui/basics.js';
 import { type FormValues, onSubmit, useWork } from '../../ui/forms.js';
 import { useStop } from './bulk-work.js';
-import { Choice, countToText, Modal, saveFile } from './parts.js';
+import { Choice, countToText, Modal } from './parts.js';
 
 /** The filter of the list, as the address has it. */
 export type ListFilter = Readonly<Record<'search' | 'product' | 'label' | 'state' | 'wanted', string>>;
@@ -51,7 +52,10 @@ export function ExportDialog({
       format === 'csv'
         ? [`\uFEFF${table.header()}`, ...devices.map((one) => table.line(one))]
         : devices.map(toJsonLine);
-    saveFile(`devices.${format}`, lines);
+    saveFile(
+      `devices.${format}`,
+      lines.map((line) => `${line}\n`),
+    );
     setNote(`The file devices.${format} has ${countToText(devices.length)}.`);
   };
   return (

@@ -229,19 +229,6 @@ export function Facts({ of }: { of: readonly (readonly [name: string, value: Com
   );
 }
 
-/** Lets the browser save a text as a file. */
-export function saveFile(name: string, lines: readonly string[]): void {
-  const href = URL.createObjectURL(
-    new Blob(
-      lines.map((line) => `${line}\n`),
-      { type: 'application/octet-stream' },
-    ),
-  );
-  Object.assign(document.createElement('a'), { href, download: name }).click();
-  // Some browsers begin to read only after the user has chosen a folder.
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}
-
 /** `1 device` or `1,200 devices`. */
 export function countToText(count: number, noun = 'device'): string {
   return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;

@@ -2,7 +2,7 @@
 export interface Progress<Item> {
   readonly done: number;
   readonly failures: readonly { readonly item: Item; readonly why: string }[];
-  /** `gave-up`: so many items in a row have failed that the rest would fail too. */
+  /** `gave-up`: too many items in a row have failed. */
   readonly state: 'running' | 'ended' | 'stopped' | 'gave-up';
 }
 

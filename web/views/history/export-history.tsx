@@ -6,6 +6,7 @@ import { csvHeader, pointsToCsv } from '../../../src/features/history/files/writ
 import { address } from '../../data/addresses.js';
 import { get } from '../../data/api.js';
 import { numberToText, sumOf } from '../../data/format.js';
+import { saveFile } from '../../data/save-file.js';
 import { Notice } from '../../ui/basics.js';
 import { Dialog } from '../../ui/forms.js';
 import { reportToPoint, seriesToCsv } from './history-csv.js';
@@ -50,7 +51,7 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
       }
       parts.push(pointsToCsv(points));
     }
-    save('readings.csv', parts);
+    saveFile('readings.csv', parts);
   };
   return (
     <Dialog
@@ -60,7 +61,7 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
       run={async ({ content }) =>
         content === ofReadings
           ? saveReadings()
-          : save('history.csv', [seriesToCsv(shown.series, products, shown.every)])
+          : saveFile('history.csv', [seriesToCsv(shown.series, products, shown.every)])
       }
       onClose={onClose}
     >
@@ -69,8 +70,12 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
   );
 }
 
-async function* readPoints({ wish, recorded, series }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
+async function* readPoints({ wish, recorded, streamed }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
   const { from, to, properties } = wish;
+  for (const part of streamed) {
+    const { points } = await get(address('devices/history', part));
+    yield points.map((report) => reportToPoint(part.device, report, properties));
+  }
   let after = recorded.length === 0 ? undefined : '';
   while (after !== undefined) {
     const page = await get(
@@ -79,15 +84,4 @@ async function* readPoints({ wish, recorded, series }: ShownHistory): AsyncGener
     yield page.items;
     after = page.next;
   }
-  for (const device of new Set(series.map((one) => one.device).filter((one) => !recorded.includes(one)))) {
-    const { points } = await get(address('devices/history', { device, from, to }));
-    yield points.map((report) => reportToPoint(device, report, properties));
-  }
-}
-
-function save(name: string, parts: string[]): void {
-  const href = URL.createObjectURL(new Blob(parts, { type: 'text/csv' }));
-  Object.assign(document.createElement('a'), { href, download: name }).click();
-  // Some browsers read the address only after the click has returned.
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }

@@ -105,6 +105,19 @@ export function reportsToSeries(
   return Array.from(byPath, ([property, points]) => ({ device, property, aggregate: 'mean', points }));
 }
 
+/** Adds what a stream has from before the series of the history. Its means join only a series of means. */
+export function addOlderSeries(stored: readonly Series[], streamed: readonly Series[]): readonly Series[] {
+  const all = [...stored];
+  for (const one of streamed) {
+    const at = stored.findIndex(({ device, property }) => device === one.device && property === one.property);
+    const later = stored[at];
+    const points = one.points.filter(([ms]) => ms < (later?.points[0]?.[0] ?? Infinity));
+    if (later?.aggregate === one.aggregate) all[at] = { ...later, points: [...points, ...later.points] };
+    else if (points.length > 0) all.push({ ...one, points });
+  }
+  return all;
+}
+
 /** The path of an object selects all that is in it. */
 export function isSelected(path: string, properties: readonly string[]): boolean {
   return properties.some((one) => path === one || path.startsWith(`${one}.`));

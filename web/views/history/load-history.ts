@@ -3,7 +3,15 @@ import { address } from '../../data/addresses.js';
 import { get, messageOf } from '../../data/api.js';
 import { compareNames } from '../../data/format.js';
 import type { Span } from '../../ui/chart-lines.js';
-import { answerToSeries, chartsMax, findHistory, isSelected, reportsToSeries, type Series } from './history-series.js';
+import {
+  addOlderSeries,
+  answerToSeries,
+  chartsMax,
+  findHistory,
+  isSelected,
+  reportsToSeries,
+  type Series,
+} from './history-series.js';
 import { choosePeriod, findLengthMs, findSpan, type TimeRange } from './time-range.js';
 
 /** What the address asks for. */
@@ -26,12 +34,25 @@ export interface ShownHistory {
   readonly known: readonly Pick<Series, 'device' | 'property'>[];
   /** The devices for which the history has readings in the range. */
   readonly recorded: readonly string[];
+  /** The devices of which a stream adds reports, with the range of those. */
+  readonly streamed: readonly StreamPart[];
   /** False if no history records any of the devices. */
   readonly hasHistory: boolean;
   readonly notes: readonly string[];
 }
 
-/** Asks the history. A device of which it has nothing may have its reports in a stream. */
+/** A range in which the history has no readings of a device. */
+interface StreamPart extends TimeRange {
+  readonly device: string;
+}
+
+interface StreamAnswer {
+  readonly part: StreamPart;
+  readonly series: readonly Series[];
+  readonly note?: string | undefined;
+}
+
+/** Asks the history. A stream may have the reports of a device that the history lacks, or those from before its first reading. */
 export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const { devices, from, to, aggregate } = wish;
   const histories = await get(address('readings/histories'));
@@ -46,7 +67,9 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const stored = whole === undefined ? [] : answerToSeries(whole, 'mean');
   const recorded = devices.filter((device) => whole?.series.some(({ group }) => group === device));
   const others = await Promise.all(
-    devices.filter((device) => !recorded.includes(device)).map((device) => readStream(device, wish, every)),
+    devices.map((device) =>
+      readStream({ device, from, to }, every, recorded.includes(device) ? whole?.timesMs[0] : undefined),
+    ),
   );
   const streamed = others.flatMap(({ series }) => series);
   const byPath = new Map([...streamed, ...stored].map(({ device, property }) => [property, { device, property }]));
@@ -63,26 +86,36 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const notes = [
     ...((answer ?? whole)?.notes ?? []),
     ...others.flatMap(({ note }) => note ?? []),
-    ...(isMixed ? ['A device whose reports are only in a stream shows its means.'] : []),
+    ...(isMixed ? ['Reports that are only in a stream are shown as means.'] : []),
   ];
-  const series = [
-    ...(answer === undefined ? [] : answerToSeries(answer, aggregate)),
-    ...streamed.filter((one) => drawn.includes(one.property)),
-  ];
-  return { wish, span, every, series, known, recorded, hasHistory: withHistory.length > 0, notes };
+  const series = addOlderSeries(
+    answer === undefined ? [] : answerToSeries(answer, aggregate),
+    streamed.filter((one) => drawn.includes(one.property)),
+  );
+  const parts = others.filter((one) => one.series.length > 0).map(({ part }) => part);
+  return { wish, span, every, series, known, recorded, streamed: parts, hasHistory: withHistory.length > 0, notes };
 }
 
-/** The failure of one device must not cost the charts of the others. */
-async function readStream(
-  device: string,
-  { from, to }: TimeRange,
-  period: string,
-): Promise<{ readonly series: readonly Series[]; readonly note?: string | undefined }> {
+/** `fromMs` is the start of the range at the node, if the history has readings in it. The failure of one device must not cost the other charts. */
+async function readStream(range: StreamPart, period: string, fromMs: number | undefined): Promise<StreamAnswer> {
+  const { device } = range;
+  const periodMs = findLengthMs(period) ?? 0;
   try {
-    const every = `${findLengthMs(period)}ms`;
-    const { points, hint } = await get(address('devices/history', { device, from, to, every }));
-    return { series: reportsToSeries(device, points), note: hint && `${device}: ${hint}` };
+    const part = fromMs === undefined ? range : await findOlderPart(range, fromMs, periodMs);
+    if (part === undefined) return { part: range, series: [] };
+    const { points, hint } = await get(address('devices/history', { ...part, every: `${periodMs}ms` }));
+    return { part, series: reportsToSeries(device, points), note: hint && `${device}: ${hint}` };
   } catch (error) {
-    return { series: [], note: `${device}: ${messageOf(error)}` };
+    return { part: range, series: [], note: `${device}: ${messageOf(error)}` };
   }
+}
+
+/** The time before the first reading of the history; `undefined` if that is less than a period. */
+async function findOlderPart(range: StreamPart, fromMs: number, periodMs: number): Promise<StreamPart | undefined> {
+  const { device, from, to } = range;
+  const [first] = (await get(address('readings', { device: [device], from, to, limit: 1 }))).items;
+  // The history has only summaries here. They replace what the stream has of their time.
+  if (first === undefined) return range;
+  if (first.timeMs - fromMs < periodMs) return undefined;
+  return { device, from: new Date(fromMs).toISOString(), to: new Date(first.timeMs).toISOString() };
 }

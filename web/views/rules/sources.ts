@@ -1,4 +1,5 @@
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { comparisons, findCondition, literalToTyped } from './conditions.js';
 import type { Spot } from './spot.js';
 
@@ -102,16 +103,13 @@ function findEventFields(from: Spot, products: readonly ProductModel[]): { base:
   return { base: 'value.data', own: data === undefined ? [] : modelToOffers('value.data', '', data) };
 }
 
-/** The severities of alarms, the highest first. */
-export const severities = ['critical', 'major', 'minor', 'warning', 'info'] as const;
-
 const alarmOffers = [
   toOffer('alarm.change', 'Change of the alarm', {
     type: 'text',
     oneOf: ['raised', 'cleared', 'repeated', 'escalated', 'severity', 'seen'],
   }),
   toOffer('alarm.active', 'Alarm active', { type: 'boolean' }),
-  toOffer('alarm.severity', 'Severity of the alarm', { type: 'text', oneOf: severities }),
+  toOffer('alarm.severity', 'Severity of the alarm', { type: 'text', oneOf: alarmSeverities }),
 ];
 
 function aggregatesOf(rule: Spot): Offer[] {

@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
+import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { useComposing } from './composing.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { isNumeric } from './conditions.js';
 import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
-import { type Offers, severities } from './sources.js';
+import type { Offers } from './sources.js';
 import type { Spot } from './spot.js';
 
 const times = ['30s', '1m', '5m', '15m', '1h', '1d'];
@@ -169,11 +170,11 @@ function SeverityInputs({ of }: { of: Spot }): VNode {
       <Select
         label="Severity"
         value={of.isMap ? 'depends' : of.text || 'warning'}
-        choices={[...toChoices(severities), ['depends', 'By conditions']]}
+        choices={[...toChoices(alarmSeverities), ['depends', 'By conditions']]}
         onInput={(one) => of.set(one === 'depends' ? { critical: firstCondition(offers.window) } : one)}
       />
       {of.isMap &&
-        severities.map((name) => (
+        alarmSeverities.map((name) => (
           <ConditionField
             key={name}
             label={`Severity ${name} when`}

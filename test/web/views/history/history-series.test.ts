@@ -3,6 +3,7 @@ import type { ProductModel } from '../../../../src/features/devices/api/product.
 import { flattenReadings } from '../../../../src/features/history/intake/flatten-readings.js';
 import { reportToPoint, seriesToCsv } from '../../../../web/views/history/history-csv.js';
 import {
+  addOlderSeries,
   answerToSeries,
   findHistory,
   joinNames,
@@ -22,6 +23,19 @@ const products: readonly ProductModel[] = [
 ];
 
 describe('the series of the history page', () => {
+  it('begin with the means of a stream, which replace no value and join no other aggregate', () => {
+    const stream = reportsToSeries(
+      'a/1',
+      [1, 2].map((timeMs) => ({ timeMs, properties: { x: 10 } })),
+    );
+    const pointsOf = (aggregate: 'mean' | 'max'): string[] =>
+      addOlderSeries([{ device: 'a/1', property: 'x', aggregate, points: [[2, 20]] }], stream).map(
+        (one) => `${one.aggregate} ${one.points.join(' ')}`,
+      );
+    assert.deepEqual(pointsOf('mean'), ['mean 1,10 2,20']);
+    assert.deepEqual(pointsOf('max'), ['max 2,20', 'mean 1,10']);
+  });
+
   it('keeps any names in the address', () => {
     const names = ['p/a,b', 'p/100%', 'p/%2C'];
     assert.deepEqual(splitNames(joinNames(names)), names);

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
 import { topicSegment } from '../../../../src/core/topic.js';
-import { alarmSeverities } from '../../../../src/features/rules/api/rule-state.js';
 import {
   conditionToWords,
   findDeviceSource,
   findOffers,
-  severities,
   sourceToPattern,
   usualKeyOf,
 } from '../../../../web/views/rules/sources.js';
@@ -42,6 +40,5 @@ describe('the sources of the composer', () => {
     assert.match(names(offersOf(rule, 'action')).join(), /^count,.*alarm\.change/);
     assert.deepEqual(names(offersOf({ from: '/device/boiler/*/message/event/leak' }, 'event')), ['value.data.liters']);
     assert.equal(conditionToWords('value.properties.t > 3', offersOf(rule, 'event')), 'Heat is above 3 °C');
-    assert.deepEqual(severities, alarmSeverities);
   });
 });
