@@ -10,6 +10,7 @@ import type {
   PlacementRole,
   RoleInfo,
   WriteReceipt,
+  RecordTest,
 } from '../state/placement/api.js';
 
 /** The placement of a cluster of one node, in memory: for tests of modules that keep records. It owns every slot of each role at the end of the turn. */
@@ -156,8 +157,9 @@ class SingleRole implements PlacedRole {
     else records.set(key, Uint8Array.from(value));
   }
 
-  records(slot: number): Iterable<readonly [key: string, value: Uint8Array]> {
-    return this.#recordsOf(slot).entries();
+  records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]> {
+    const all = this.#recordsOf(slot).entries();
+    return test === undefined ? all : listPassing(all, test);
   }
 
   erase(): Promise<void> {
@@ -187,4 +189,8 @@ class SingleRole implements PlacedRole {
     if (records !== undefined) return records;
     throw new ClusterError('unavailable', `this node does not own slot ${slot} of ${this.name}`);
   }
+}
+
+function* listPassing(all: Iterable<[string, Uint8Array]>, test: RecordTest): Iterable<[string, Uint8Array]> {
+  for (const [key, block] of all) if (test(key, { block, start: 0, length: block.length })) yield [key, block];
 }

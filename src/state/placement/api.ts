@@ -143,12 +143,25 @@ export interface PlacedRole {
    * because only the module can take its change back. Placement stores what it gets up to twice the limit; then growth waits.
    */
   findRoomFault?(slot: number): ClusterError | undefined;
-  /** The records of a slot that this node owns. Changes during the walk may be seen. Throws `unavailable` like `read`. */
-  records(slot: number): Iterable<readonly [key: string, value: Uint8Array]>;
+  /**
+   * The records of a slot that this node owns. Changes during the walk may be seen. Throws `unavailable` like `read`. With `test`, only those that
+   * pass it. The others cost no object, so that suits a search through many.
+   */
+  records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]>;
   /** Hands all slots over to other nodes, and resolves when they have them. Without another node of the role it resolves at once. Idempotent. */
   leave(): Promise<void>;
   /** Leaves at once, and deletes this node's records from memory and from its data folder. For a role that ends on every node. */
   erase(): Promise<void>;
+}
+
+/** It runs as the walk goes on, and MUST NOT keep or change `value`. */
+export type RecordTest = (key: string, value: ValuePlace) => boolean;
+
+/** Where the value of a record lies among other bytes. */
+export interface ValuePlace {
+  readonly block: Uint8Array;
+  readonly start: number;
+  readonly length: number;
 }
 
 /** What a confirmed change is worth. */

@@ -8,7 +8,7 @@ import type { Candidate } from './machine/ranking.js';
 import type { RoleSettings } from './machine/role-context.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { SlotState } from './machine/slot-state.js';
-import type { PlacedRole, RoleInfo, WriteReceipt } from './api.js';
+import type { PlacedRole, RecordTest, RoleInfo, WriteReceipt } from './api.js';
 import type { SlotContents } from './machine/slot-contents.js';
 import { checkKey } from './check-role.js';
 import type { RoleStance } from './placement-rows.js';
@@ -210,10 +210,10 @@ export class RoleHome implements PlacedRole {
     return node === undefined ? undefined : createFullError(node);
   }
 
-  records(slot: number): Iterable<readonly [key: string, value: Uint8Array]> {
+  records(slot: number, test?: RecordTest): Iterable<readonly [key: string, value: Uint8Array]> {
     const state = this.#owned(slot);
     this.#changes.flush(slot);
-    return recordsOf(state);
+    return recordsOf(state, test);
   }
 
   leave(): Promise<void> {

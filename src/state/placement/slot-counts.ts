@@ -1,5 +1,5 @@
 import { ownKeyMark } from './answer-memory.js';
-import type { RoleInfo } from './api.js';
+import type { RecordTest, RoleInfo } from './api.js';
 import { isComplete } from './machine/confirmations.js';
 import type { RoleContext } from './machine/role-context.js';
 import type { SlotState } from './machine/slot-state.js';
@@ -32,6 +32,11 @@ export function countRecords({ slots }: RoleContext): number {
 }
 
 /** The records of the module, without those of placement itself. */
-export function* recordsOf({ contents }: SlotState): Iterable<readonly [key: string, value: Uint8Array]> {
-  for (const [key, { value }] of contents.records) if (!key.startsWith(ownKeyMark)) yield [key, value];
+export function* recordsOf(
+  { contents }: SlotState,
+  test?: RecordTest,
+): Iterable<readonly [key: string, value: Uint8Array]> {
+  for (const [key, record] of contents.records) {
+    if (!key.startsWith(ownKeyMark) && test?.(key, record) !== false) yield [key, record.value];
+  }
 }

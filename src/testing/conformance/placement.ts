@@ -43,6 +43,11 @@ const checks: Readonly<Record<string, (joined: Joined) => Promise<void>>> = {
     const changes = ['one', 'two', 'zwölf'].map((key) => ({ key, value: textToBytes(key) }));
     await fixture.settle(owner.writeSlot(slot, changes));
     assert.deepEqual(new Map(owner.records(slot)), new Map(changes.map(({ key, value }) => [key, value])));
+    const selected = owner.records(
+      slot,
+      (_key, { block, start, length }) => length === 3 && block[start] === 't'.charCodeAt(0),
+    );
+    assert.deepEqual([...selected], [['two', textToBytes('two')]]);
   },
   'keeps the order of confirmed and unconfirmed writes': async ({ fixture, owner, call }) => {
     owner.writeUnconfirmed('k', textToBytes('a'));
