@@ -17,7 +17,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
   return new GatewayHost(
     {
       ...node,
-      products: { find: () => undefined },
+      products: { find: () => undefined, changes: 0 },
       random: new SeededRandom(1),
       pacer: new Pacer(clock),
       count: () => undefined,

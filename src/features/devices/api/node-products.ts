@@ -9,6 +9,12 @@ export const productsOf = perNode('products', () => new Products());
 export class Products {
   /** The newest of a name comes first. */
   readonly #versions = new Map<string, readonly Product[]>();
+  #changes = 0;
+
+  /** Grows whenever a product is added or removed. */
+  get changes(): number {
+    return this.#changes;
+  }
 
   /** One look-up in a map. A product may be replaced at any time, so do not keep the result. */
   find(name: string): Product | undefined {
@@ -23,7 +29,9 @@ export class Products {
   add(product: Product): Unlisten {
     const { name } = product.model;
     this.#versions.set(name, [product, ...(this.#versions.get(name) ?? [])]);
+    this.#changes += 1;
     return () => {
+      this.#changes += 1;
       const rest = this.#versions.get(name)?.filter((other) => other !== product) ?? [];
       if (rest.length === 0) this.#versions.delete(name);
       else this.#versions.set(name, rest);

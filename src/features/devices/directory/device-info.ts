@@ -66,9 +66,12 @@ export function matchesName(query: ScopedQuery, name: string): boolean {
   if (product !== undefined && nameToRef(name).product !== product) return false;
   if (devices?.includes(name) === false) return false;
   if (search === undefined) return true;
-  // Each selector of a tenant begins with its mark, which the tenant never sees.
-  const isOfTenant = scope?.every((selector) => findTenant(selector) !== undefined) === true;
-  return (isOfTenant ? toOwnName(name) : name).toLowerCase().includes(search.toLowerCase());
+  return (isOfTenant(scope) ? toOwnName(name) : name).toLowerCase().includes(search.toLowerCase());
+}
+
+/** Each selector of a tenant begins with its mark, which the tenant never sees. */
+export function isOfTenant(scope: ScopedFilter['scope']): boolean {
+  return scope?.every((selector) => findTenant(selector) !== undefined) === true;
 }
 
 /** Says whether a query selects a device. */

@@ -90,24 +90,28 @@ export function hashVersion(name: string, version: number): number {
   return hashText(name, version >>> 0) >>> 0;
 }
 
-/** Reads the head of a record. */
-export function readHead(bytes: Uint8Array): RecordHead {
-  const flags = bytes[1] ?? 0;
+/** Reads the head of a record that begins at `start`. */
+export function readHead(bytes: Uint8Array, start = 0): RecordHead {
+  const flags = bytes[start + 1] ?? 0;
   return {
     hasKept: (flags & 1) > 0,
     hasEntry: (flags & 2) > 0,
-    state: states[(flags >> 2) & 7],
-    holder: readWord(bytes, 2),
-    version: readWord(bytes, 6),
-    revision: readWord(bytes, 10),
-    changedS: readWord(bytes, 14),
+    state: readState(bytes, start),
+    holder: readWord(bytes, start + 2),
+    version: readWord(bytes, start + 6),
+    revision: readWord(bytes, start + 10),
+    changedS: readWord(bytes, start + 14),
   };
 }
 
+/** The `state` of the head of a record that begins at `start`. */
+export function readState(block: Uint8Array, start: number): RecordHead['state'] {
+  return states[((block[start + 1] ?? 0) >> 2) & 7];
+}
+
 function readWord(bytes: Uint8Array, at: number): number {
-  let word = 0;
-  for (let index = at; index < at + 4; index += 1) word = word * 256 + (bytes[index] ?? 0);
-  return word;
+  const low = ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0);
+  return (bytes[at] ?? 0) * 2 ** 24 + low;
 }
 
 /** Converts records and the messages between members. Members trust each other, so their shape is not checked. */

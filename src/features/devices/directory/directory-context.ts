@@ -14,7 +14,7 @@ export interface DirectoryContext {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  readonly products: Pick<Products, 'find'>;
+  readonly products: Pick<Products, 'find' | 'changes'>;
   readonly pacer: Pacer;
   readonly notes: HistoryNotes;
   readonly dataKeys: DataKeys;

@@ -1,9 +1,9 @@
 import { deviceTopic } from '../api/device-topic.js';
-import type { PlacedRole } from '../../../state/placement/api.js';
+import type { PlacedRole, ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceWanted } from '../api.js';
 import { toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
-import type { DeviceRecord, DirectoryWire } from './device-record.js';
+import { type DeviceRecord, type DirectoryWire, readHead, type RecordHead } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { bytesPerDevice } from './pacer.js';
 import { SortedNames } from './lists/sorted-names.js';
@@ -26,6 +26,8 @@ export interface RecordReviewer {
     name: string,
     record: DeviceRecord,
   ): { readonly wanted: DeviceWanted | undefined; readonly isStored: boolean };
+  /** True if each record of the slot has its present wanted state. */
+  isCurrent(slot: number): boolean;
   /** The slot has other records now. */
   onLoaded(slot: number): void;
 }
@@ -80,7 +82,11 @@ export class OwnedRecords {
   recount(slot: number): void {
     const { records } = this.#usage;
     records.release(slot);
-    for (const [name, { length }] of this.role.records(slot)) records.add(slot, findTenant(name), length);
+    const count = (name: string, { length }: ValuePlace): boolean => {
+      records.add(slot, findTenant(name), length);
+      return false;
+    };
+    Array.from(this.role.records(slot, count));
   }
 
   /** This node does not own the slot any more. */
@@ -89,14 +95,15 @@ export class OwnedRecords {
     this.#usage.records.release(slot);
   }
 
-  /** Visits the records of a slot, over several turns if they are many. */
-  async walk(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
+  /** Visits the heads of the records of a slot, over several turns if they are many. */
+  async walk(slot: number, visit: (name: string, head: RecordHead) => void): Promise<void> {
     let visited = 0;
-    for (const [name, bytes] of this.role.records(slot)) {
-      visit(name, bytes);
+    const needsPause = (name: string, { block, start }: ValuePlace): boolean => {
+      visit(name, readHead(block, start));
       visited += 1;
-      if (visited % headsPerDevice === 0) await this.#context.pacer.take(1);
-    }
+      return visited % headsPerDevice === 0;
+    };
+    for (const _ of this.role.records(slot, needsPause)) await this.#context.pacer.take(1);
   }
 
   /** Changes records of one slot at once. When that is confirmed, it tells the watchers and resolves. */

@@ -3,7 +3,6 @@ import type { DataKeys, SecretHolder } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
 import { changeSecrets, type SecretChange } from '../machine/secret-notes.js';
 import { changeEntry } from './device-entry.js';
-import { readHead } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
 import { forEachAtOnce } from './pacer.js';
@@ -94,8 +93,8 @@ export class OwnedSecrets implements SecretHolder {
   async #findOld(slot: number, key: string): Promise<string[]> {
     const names: string[] = [];
     await this.#context.pacer.take(0.5);
-    await this.#records.walk(slot, (name, bytes) => {
-      if (readHead(bytes).hasEntry && !isSealedWith(key, this.#records.wire.readRecord(bytes).entry)) names.push(name);
+    await this.#records.walk(slot, (name, { hasEntry }) => {
+      if (hasEntry && !isSealedWith(key, this.#records.read(name).entry)) names.push(name);
     });
     return names;
   }

@@ -68,8 +68,7 @@ export class RecordSweeper {
     const lost: string[] = [];
     const old: string[] = [];
     const oldS = clock.wallMs() / 1000 - forgetS;
-    await this.#records.walk(slot, (name, bytes) => {
-      const head = readHead(bytes);
+    await this.#records.walk(slot, (name, head) => {
       if (head.hasKept) this.#onKept(name);
       if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
       else if (isUnused(head, oldS)) old.push(name);

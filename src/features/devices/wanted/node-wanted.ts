@@ -6,7 +6,6 @@ import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { WantedValues, WantOptions } from '../api.js';
 import { type Products, productsOf } from '../api/node-products.js';
-import type { Product } from '../api/product.js';
 import type { WantedParts } from '../directory/node-devices.js';
 import { Rounds } from '../directory/rounds.js';
 import { KnownWishes } from './known-wishes.js';
@@ -45,14 +44,12 @@ class NodeWanted implements RunningWanted {
   /** A reading that has not begun yet. It serves all who ask until then. */
   #nextReading: Promise<void> | undefined;
   #digest: number | undefined;
-  #models: readonly Product[];
   #onKnown: () => void = () => undefined;
 
   constructor(host: FeatureHost, parts: WantedParts) {
     const { context, deps, owner } = parts;
     this.#parts = parts;
     this.#products = productsOf(host);
-    this.#models = this.#products.all();
     this.#table = new WishTable(context, deps);
     this.#wishes = new KnownWishes(context, deps.wire);
     this.#records = new WantedRecords(context, owner, deps.holders, this.#wishes);
@@ -155,10 +152,7 @@ class NodeWanted implements RunningWanted {
 
   async #check(): Promise<void> {
     await this.refresh();
-    const models = this.#products.all();
-    const earlier = new Set(this.#models);
-    if (models.length !== earlier.size || models.some((model) => !earlier.has(model))) this.#records.walkAll();
-    this.#models = models;
+    this.#records.followModels();
   }
 
   async #read(): Promise<void> {

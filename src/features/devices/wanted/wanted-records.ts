@@ -36,7 +36,12 @@ export class WantedRecords implements RecordReviewer {
   /** The number of the last change of each tenant's wishes. `undefined` stands for the operator. */
   readonly #lastChanges = new Map<string | undefined, number>();
   #changes = 0;
-  readonly #walking = new Set<number>();
+  /** Slots whose stored states may be behind, each with the first change that no walk has begun to store. */
+  readonly #stale = new Map<number, number>();
+  /** The count of changes of the products at the last walk that they have caused. */
+  #modelChanges: number;
+  /** True for a slot that was stale when its walk began. */
+  readonly #walking = new Map<number, boolean>();
   /** Slots with devices that `#due` had no room for, or whose walk has failed. */
   readonly #late = new Set<number>();
   readonly #alarm: Alarm;
@@ -47,10 +52,11 @@ export class WantedRecords implements RecordReviewer {
     this.#context = context;
     this.#records = owner.records;
     this.#wishes = wishes;
+    this.#modelChanges = context.products.changes;
     this.#writer = new WantedWriter(context, owner, holders, (name, record) => this.#review(name, record));
     this.#alarm = new Alarm(context.clock, () => this.#proceed());
     this.#lateAlarm = new Alarm(context.clock, () => {
-      for (const slot of this.#late) this.onLoaded(slot);
+      for (const slot of this.#late) this.#walkSoon(slot);
       this.#late.clear();
     });
   }
@@ -79,21 +85,36 @@ export class WantedRecords implements RecordReviewer {
     return { wanted: withoutUndefined({ version, values: goal.values, state, why: fault ?? refusal }), isStored };
   }
 
+  isCurrent(slot: number): boolean {
+    this.followModels();
+    return !this.#stale.has(slot) && this.#walking.get(slot) !== true;
+  }
+
   onLoaded(slot: number): void {
-    this.#toWalk.set(slot, 0);
-    this.#alarm.set(0);
+    this.#stale.set(slot, 0);
+    this.#walkSoon(slot);
+  }
+
+  /** Reviews all records if a product has changed, because its model has a part in each goal. */
+  followModels(): void {
+    const { changes } = this.#context.products;
+    if (changes !== this.#modelChanges) this.walkAll();
   }
 
   /** The wishes of these tenants have changed. The records of the others are not read, so that one tenant cannot keep the nodes busy with them. */
   walkTenants(tenants: ReadonlySet<string | undefined>): void {
     this.#changes += 1;
     for (const tenant of tenants) this.#lastChanges.set(tenant, this.#changes);
-    for (const slot of this.#records.role.owned()) if (!this.#toWalk.has(slot)) this.#toWalk.set(slot, this.#changes);
+    for (const slot of this.#records.role.owned()) {
+      if (!this.#toWalk.has(slot)) this.#toWalk.set(slot, this.#changes);
+      if (!this.#stale.has(slot)) this.#stale.set(slot, this.#changes);
+    }
     this.#alarm.set(0);
   }
 
   /** Any goal may have changed. */
   walkAll(): void {
+    this.#modelChanges = this.#context.products.changes;
     for (const slot of this.#records.role.owned()) this.onLoaded(slot);
   }
 
@@ -125,12 +146,17 @@ export class WantedRecords implements RecordReviewer {
     const nowMs = this.#context.clock.wallMs();
     if (this.#due.set(name, write.dueMs, nowMs)) return this.#wake(write.dueMs - nowMs);
     const slot = this.#records.role.slotOf(name);
-    if (write.dueMs <= nowMs) this.onLoaded(slot);
+    if (write.dueMs <= nowMs) this.#walkSoon(slot);
     else this.#walkLater(slot, wantedLimits.lateMs);
   }
 
   #wake(delayMs: number): void {
     if (this.#writing.size < wantedLimits.writesMax) this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
+  }
+
+  #walkSoon(slot: number): void {
+    this.#toWalk.set(slot, 0);
+    this.#alarm.set(0);
   }
 
   #walkLater(slot: number, delayMs: number): void {
@@ -170,10 +196,11 @@ export class WantedRecords implements RecordReviewer {
     this.#wake(0);
   }
 
-  async #walk(slot: number, firstChange: number): Promise<void> {
+  async #walk(slot: number, planned: number): Promise<void> {
     const { role } = this.#records;
+    const firstChange = Math.min(planned, this.#stale.get(slot) ?? planned);
     this.#toWalk.delete(slot);
-    this.#walking.add(slot);
+    this.#walking.set(slot, this.#stale.delete(slot));
     try {
       const names: string[] = [];
       await this.#records.walk(slot, (name) => {
@@ -182,6 +209,7 @@ export class WantedRecords implements RecordReviewer {
       while (names.length > 0 && !this.#isStopped) await this.#reviewSome(names);
     } catch (error) {
       reportRetry(this.#context, error);
+      this.#stale.set(slot, 0);
       if ([...role.owned()].includes(slot)) this.#walkLater(slot, retryMs);
     }
     this.#walking.delete(slot);

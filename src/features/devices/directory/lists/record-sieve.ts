@@ -1,14 +1,23 @@
-import { isLabelSelector, selects } from '../../../../cluster/access/scope.js';
+import { isLabelSelector } from '../../../../cluster/access/scope.js';
+import { findTenant, toClusterName, toOwnName } from '../../../../core/tenant-names.js';
 import { isWellFormed, textToBytes } from '../../../../core/text.js';
-import { matchesName, type ScopedQuery } from '../device-info.js';
-import { readHead } from '../device-record.js';
+import type { ValuePlace } from '../../../../state/placement/api.js';
+import { isOfTenant, type ScopedQuery } from '../device-info.js';
+import { refToName } from '../device-name.js';
+import { readState } from '../device-record.js';
+import { devicesPerTurn } from '../pacer.js';
 
 /** Names that cost as much as the work on one device. */
-const namesPerDevice = 128;
-/** The same for records that are looked up. */
-const recordsPerDevice = 192;
-/** Bytes whose search costs as much as the work on one device. */
-const bytesPerDevice = 65_536;
+const namesPerDevice = 384;
+/** The same for the beginnings with which a name is compared. */
+const prefixesPerDevice = 2048;
+/** The same for the bytes that a search compares. */
+const comparedPerDevice = 49_152;
+/** A search cannot pause, so a record passes if it needs a longer one. */
+const searchedBytesMax = 500_000;
+const patternBytesMax = 16;
+/** MessagePack begins a short text with this byte plus its length. */
+const shortTextByte = 0xa0;
 
 /** Bytes to find, and for each byte how far a search may go on when it stands at the end. */
 interface Pattern {
@@ -16,38 +25,84 @@ interface Pattern {
   readonly steps: Uint8Array;
 }
 
-/** Rules out most devices that a query does not select, without decoding their records. It never rules out a device that matches. */
+/**
+ * Rules out most devices that a query does not select, without decoding their records. It never rules out a device that matches. It also counts
+ * the work of its user, who must pause when it is tired.
+ */
 export class RecordSieve {
-  readonly #query: ScopedQuery;
-  readonly #read: (name: string) => Uint8Array | undefined;
-  /** A record has the value of each of its labels as plain UTF-8. */
-  readonly #labelValues: readonly Pattern[];
-  readonly #scopeNames: readonly string[];
+  readonly query: ScopedQuery;
+  /** Each name that matches begins with it. */
+  readonly prefix: string;
+  /** False if each record passes whose name has passed. */
+  readonly needsRecords: boolean;
+  readonly #search: string | undefined;
+  readonly #isOfTenant: boolean;
+  readonly #hasScope: boolean;
+  readonly #state: ScopedQuery['state'];
+  readonly #devices: ReadonlySet<string> | undefined;
+  /** Texts that a record must have: the values of labels, and the parent. */
+  readonly #values: readonly Pattern[];
+  readonly #wanted: Pattern | undefined;
+  readonly #scopeNames: ReadonlySet<string>;
+  readonly #scopePrefixes: readonly string[];
   readonly #scopeValues: readonly Pattern[];
-  #work = 0;
+  #work: number;
 
-  constructor(query: ScopedQuery, read: (name: string) => Uint8Array | undefined) {
-    const { labels = {}, scope = [] } = query;
-    this.#query = query;
-    this.#read = read;
-    this.#labelValues = Object.values(labels).map(toPattern);
-    this.#scopeNames = scope.filter((selector) => !isLabelSelector(selector));
+  constructor(query: ScopedQuery) {
+    const { labels = {}, scope = ['*'], parent, state, wanted, search } = query;
+    const { devices } = query.withWanted ?? query;
+    const names = scope.filter((selector) => !isLabelSelector(selector));
+    this.query = query;
+    this.prefix = findPrefix(query);
+    this.#search = search?.toLowerCase();
+    this.#isOfTenant = isOfTenant(query.scope);
+    this.#hasScope = query.scope !== undefined;
+    this.#state = state;
+    this.#devices = devices && new Set(devices);
+    this.#values = [...Object.values(labels), ...(parent === undefined ? [] : [parent])].map(toPattern);
+    this.#wanted = wanted && toPattern(wanted);
+    this.#scopeNames = new Set(names);
+    this.#scopePrefixes = names.filter((name) => name.endsWith('*')).map((name) => name.slice(0, -1));
     this.#scopeValues = scope.filter(isLabelSelector).map((one) => toPattern(one.slice(one.indexOf('=') + 1)));
+    const patterns = this.#values.length + this.#scopeValues.length;
+    this.needsRecords = patterns > 0 || (state ?? wanted) !== undefined;
+    this.#work = patterns / 16 + (scope.length + (devices?.length ?? 0)) / namesPerDevice;
   }
 
-  passes(name: string): boolean {
-    const { state, scope } = this.#query;
-    this.#work += (1 + 2 * this.#scopeNames.length) / namesPerDevice;
-    if (!matchesName(this.#query, name)) return false;
-    const isInScope = scope === undefined || this.#scopeNames.some((selector) => selects(selector, name, {}));
-    if (!isInScope && this.#scopeValues.length === 0) return false;
-    if (isInScope && state === undefined && this.#labelValues.length === 0) return true;
-    this.#work += 1 / recordsPerDevice;
-    const bytes = this.#read(name);
-    if (bytes === undefined) return false;
-    if (state !== undefined && (readHead(bytes).state ?? state) !== state) return false;
-    if (!this.#labelValues.every((value) => this.#has(bytes, value))) return false;
-    return isInScope || this.#scopeValues.some((value) => this.#has(bytes, value));
+  /** Says whether the work since `takeWork` is enough for one turn. */
+  get isTired(): boolean {
+    return this.#work >= devicesPerTurn;
+  }
+
+  passesName(name: string): boolean {
+    this.#work += 1 / namesPerDevice;
+    if (this.#devices?.has(name) === false || (this.prefix !== '' && !name.startsWith(this.prefix))) return false;
+    if (this.#search !== undefined) {
+      if (!(this.#isOfTenant ? toOwnName(name) : name).toLowerCase().includes(this.#search)) return false;
+    }
+    return this.#scopeValues.length > 0 || this.#isNamedByScope(name);
+  }
+
+  /** `isCurrent` says that the record has its present wanted state. */
+  passesRecord(name: string, bytes: ValuePlace, isCurrent: boolean): boolean {
+    if (!this.needsRecords) return true;
+    const state = this.#state;
+    if (state !== undefined && (readState(bytes.block, bytes.start) ?? state) !== state) return false;
+    if (bytes.length * (1 + this.#values.length + this.#scopeValues.length) > searchedBytesMax) return true;
+    if (isCurrent && this.#wanted !== undefined && !this.#has(bytes, this.#wanted)) return false;
+    for (const value of this.#values) if (!this.#has(bytes, value)) return false;
+    if (this.#scopeValues.length === 0 || this.#isNamedByScope(name)) return true;
+    for (const value of this.#scopeValues) if (this.#has(bytes, value)) return true;
+    return false;
+  }
+
+  /** Counts a name that its user has ruled out. */
+  skipName(): void {
+    this.#work += 1 / namesPerDevice;
+  }
+
+  addWork(devices: number): void {
+    this.#work += devices;
   }
 
   /** The work since the last call, in devices. */
@@ -57,28 +112,49 @@ export class RecordSieve {
     return work;
   }
 
-  /** Says whether the work since `takeWork` is enough for one turn. */
-  get isTired(): boolean {
-    return this.#work >= 8;
+  #isNamedByScope(name: string): boolean {
+    if (!this.#hasScope) return true;
+    this.#work += this.#scopePrefixes.length / prefixesPerDevice;
+    for (const prefix of this.#scopePrefixes) if (name.startsWith(prefix)) return true;
+    return this.#scopeNames.has(name);
   }
 
   /** The search of Horspool, which looks at few bytes of a record. */
-  #has(bytes: Uint8Array, { text, steps }: Pattern): boolean {
-    this.#work += bytes.length / bytesPerDevice;
+  #has({ block: bytes, start, length }: ValuePlace, { text, steps }: Pattern): boolean {
     const last = text.length - 1;
     if (last < 0) return true;
-    for (let end = last; end < bytes.length; end += steps[bytes[end] ?? 0] ?? 1) {
-      let same = 0;
-      while (same <= last && bytes[end - same] === text[last - same]) same += 1;
-      if (same > last) return true;
+    const lastByte = text[last];
+    const stop = start + length;
+    let compared = 0;
+    let same = 0;
+    for (let end = start + last; end < stop && same <= last; compared += 1) {
+      const byte = bytes[end] ?? 0;
+      if (byte === lastByte) {
+        same = 1;
+        while (same <= last && bytes[end - same] === text[last - same]) same += 1;
+        compared += same;
+      }
+      end += steps[byte] ?? 1;
     }
-    return false;
+    this.#work += compared / comparedPerDevice;
+    return same > last;
   }
 }
 
-/** The last bytes are enough to rule out most records, and bound the time of a search. Half a character has no certain bytes. */
+function findPrefix({ product, scope = [] }: ScopedQuery): string {
+  if (product !== undefined) return refToName({ product, id: '' });
+  const tenants = new Set(scope.map(findTenant));
+  return tenants.size === 1 ? toClusterName([...tenants][0], '') : '';
+}
+
+/**
+ * A record has each text as plain UTF-8. A short one in ASCII is found with its length, so that `1` is not found in every record. Of a long one, the last
+ * bytes rule out enough and bound the time of a search. Half a character has no certain bytes.
+ */
 function toPattern(value: string): Pattern {
-  const text = textToBytes(isWellFormed(value) ? value : '').subarray(-16);
+  const bytes = textToBytes(isWellFormed(value) ? value : '');
+  const isShort = bytes.length === value.length && bytes.length < patternBytesMax;
+  const text = isShort ? Uint8Array.of(shortTextByte + bytes.length, ...bytes) : bytes.subarray(-patternBytesMax);
   const steps = new Uint8Array(256).fill(text.length);
   for (const [at, byte] of text.subarray(0, -1).entries()) steps[byte] = text.length - 1 - at;
   return { text, steps };

@@ -1,6 +1,6 @@
 import type { PlacedRole } from '../../../../state/placement/api.js';
 
-/** The names in owned slots, in order, so that a page costs the same however many devices there are. A slot is sorted when a list first needs it. */
+/** The names in owned slots, in order, so that a page costs the same however many devices there are. Only lists sort a slot. */
 export class SortedNames {
   readonly #role: PlacedRole;
   readonly #bySlot = new Map<number, string[]>();
@@ -9,15 +9,16 @@ export class SortedNames {
     this.#role = role;
   }
 
-  /** Sorts a slot, unless it is sorted. Returns how many names that took. */
-  prepare(slot: number): number {
-    return this.#bySlot.has(slot) ? 0 : this.#namesOf(slot).length;
+  /** `undefined` unless the slot is sorted. The result changes with the slot. */
+  find(slot: number): readonly string[] | undefined {
+    return this.#bySlot.get(slot);
   }
 
-  after(slot: number, after: string, count: number): readonly string[] {
-    const names = this.#namesOf(slot);
-    const start = findPlaceAfter(names, after);
-    return names.slice(start, start + count);
+  /** Sorts a slot, and returns how many names it has. */
+  prepare(slot: number): number {
+    const names = Array.from(this.#role.records(slot), ([name]) => name).toSorted();
+    this.#bySlot.set(slot, names);
+    return names.length;
   }
 
   add(slot: number, name: string): void {
@@ -30,12 +31,6 @@ export class SortedNames {
   /** The slot has come, gone or lost a record. */
   forget(slot: number): void {
     this.#bySlot.delete(slot);
-  }
-
-  #namesOf(slot: number): readonly string[] {
-    const names = this.#bySlot.get(slot) ?? Array.from(this.#role.records(slot), ([name]) => name).toSorted();
-    this.#bySlot.set(slot, names);
-    return names;
   }
 }
 
