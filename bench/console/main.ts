@@ -14,7 +14,7 @@ const [devices, topics, rounds] = isSmoke ? [2000, 200, 1] : [100_000, 10_000, 7
 const listMsMax = 300;
 const table = 'api/devices/table?property=volts&property=amperes&property=watts&property=energy';
 
-/** The list as the page asks for it. The first request also sorts the names of all devices. */
+/** The list as the page asks for it. The first one meets a node that has never listed anything. */
 const lists = {
   'list of devices, first page': [table, '"volts":230'],
   'list of devices, a later page': [`${table}&after=meter/d9`, '"volts":230'],
@@ -22,6 +22,13 @@ const lists = {
   'list of devices, search without a match': [`${table}&search=nothing`, '"devices":[]'],
   'list of devices, a label of 10 devices': [`${table}&label=site%3Dsite-7-a`, '"site":"site-7-a"'],
   'list of devices, a state without a match': [`${table}&state=silent`, '"devices":[]'],
+} as const;
+
+/** These come last, because wanted values make each list and each write of a record cost more. */
+const wantedLists = {
+  'list of devices, a wanted state of 10 devices': [`${table}&wanted=pending`, '"site":"site-7-a"'],
+  'list of devices, a wanted state of nearly all': [`${table}&wanted=in-sync`, '"volts":230'],
+  'list of devices, a wanted state without a match': [`${table}&wanted=refused`, '"devices":[]'],
 } as const;
 
 /** Each address with what its answer must contain. */
@@ -35,11 +42,15 @@ const others = {
   'api/devices': '"state":"online"',
   'api/devices?limit=500': '"state":"online"',
   'api/devices/count': `"online":${devices}`,
+  'api/devices/count?label=site%3Dsite-7-a': '"online":10',
   [`api/devices?search=d${devices - 1}`]: `meter/d${devices - 1}`,
 };
 
-const cases: readonly (readonly [name: string, path: string, expected: string])[] = [
-  ...Object.entries(lists).map(([name, [path, expected]]) => [name, path, expected] as const),
+const toCases = (paths: Readonly<Record<string, readonly [string, string]>>): readonly Case[] =>
+  Object.entries(paths).map(([name, [path, expected]]) => [name, path, expected]);
+const wantedCases = toCases(wantedLists);
+const cases: readonly Case[] = [
+  ...toCases(lists),
   ...Object.entries(others).map(([path, expected]) => [path, path, expected] as const),
 ];
 
@@ -68,7 +79,11 @@ for (let round = 0; round < rounds; round += 1) {
   await pause(900);
   for (const [, path, expected] of cases) samples.push(await measure(path, expected));
 }
-const rows = cases.map(([name, path]) => {
+await wantValues();
+for (let round = 0; round < rounds; round += 1) {
+  for (const [, path, expected] of wantedCases) samples.push(await measure(path, expected));
+}
+const rows = [...cases, ...wantedCases].map(([name, path]) => {
   const sorted = (field: 'answerMs' | 'turnMs' | 'cpuMs' | 'bytes'): number[] =>
     samples
       .filter((one) => one.path === path)
@@ -87,7 +102,7 @@ const rows = cases.map(([name, path]) => {
   };
 });
 const goals = rows
-  .filter(({ name }) => name in lists)
+  .filter(({ name }) => name in lists || name in wantedLists)
   .map(({ name, answerMsMax = Number.NaN }): ProgramGoal => ({
     name,
     metric: 'answerMsMax',
@@ -114,6 +129,8 @@ interface Sample {
   /** The same without the time in which the thread waited for a core. */
   readonly cpuMs: number;
 }
+
+type Case = readonly [name: string, path: string, expected: string];
 
 type Turn = readonly [from: number, to: number, waitedMs: number];
 
@@ -162,6 +179,18 @@ async function ask(path: string): Promise<Buffer[]> {
     (resolve, reject) => void get(httpConsole.url + path, resolve).on('error', reject),
   );
   return response.toArray();
+}
+
+/** Wants of all devices what they have, and of ten what they never report. Resolves when each record has its state. */
+async function wantValues(): Promise<void> {
+  await node.devices.want('meter/*', { volts: 230 });
+  await node.devices.want('site=site-7-a', { volts: 240 });
+  const { queries } = await loadDevices(node);
+  const end = performance.now() + 120_000;
+  while (!queries.hasWantedStates) {
+    assert.ok(performance.now() < end, 'the devices did not get their wanted states');
+    await pause(200);
+  }
 }
 
 async function addDevices(): Promise<void> {
