@@ -30,7 +30,7 @@ export interface MqttBroker {
   allow(target: DenyTarget): Promise<DenyReport>;
   /** The deny list. */
   denied(): readonly DenyRule[];
-  /** Reads certificates, password files and the ACL file now. Without this call a change counts after about two seconds. */
+  /** Reads certificates, password files and the ACL file now. Without this call a change counts within a second. */
   reload(): Promise<void>;
 }
 
