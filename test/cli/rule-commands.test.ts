@@ -41,6 +41,16 @@ describe('scalebus rule', () => {
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-rule-'))));
   after(() => rmSync(folder, { recursive: true }));
 
+  it('takes the result of a step from --answer, and lets time pass for --wait', async () => {
+    const file = save(readNamedBlock('docs/guide/rule-steps.md', 'refill'));
+    const event = ['--event', '/device/tank/t1/message/property/report {"properties":{"level":5}}'];
+    assert.match(await run(0, 'try', file, ...event, '--answer', 'stock={"liters":500}'), /command \/device\/pump\/t1/);
+    assert.match(await run(0, 'try', file, ...event, '--answer', 'stock={"liters":5}'), /only 5 l are left/);
+    const late = 'name: late\nfrom: /in\nsteps: [{ delay: 1h }, { to: /out }]';
+    assert.match(await run(0, 'try', save(late), '--event', '/in 1', '--wait', '2h'), /publish \/out 1/);
+    assert.match(await run(2, 'try', save(late.replace('1h', '61m'))), /delay/);
+  });
+
   it('gives a trial the settings of a device', async () => {
     const file = save(readNamedBlock('docs/guide/alarms.md', 'over-its-limit'));
     const event = ['--event', '/device/boiler/b1/message/property/report {"properties":{"temperature":85}}'];

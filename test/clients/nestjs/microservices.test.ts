@@ -83,6 +83,13 @@ describe('the NestJS transport', () => {
     for (const app of apps) assert.deepEqual(app.get(Orders).seen, [{ link: 'https://example.com/' }, 'b1']);
   });
 
+  it('publishes an event whose pattern is no topic below /nest', async () => {
+    const topics: string[] = [];
+    cluster.node('client').bus.subscribe('/nest/*', ({ topic }) => void topics.push(topic));
+    await all(client.emit('paid', 1));
+    assert.deepEqual(topics, ['/nest/paid']);
+  });
+
   it('shares events in a group', async () => {
     const apps = [await serve('one', { group: 'billing' }), await serve('two', { group: 'billing' })];
     for (let order = 0; order < 40; order += 1) await all(client.emit('order created', order));

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { type INestApplicationContext, Injectable, type Provider, Scope } from '@nestjs/common';
+import { type INestApplicationContext, Injectable, type Provider, Scope, UseGuards } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { type BusEvent, call, type ClusterNode, defineService } from 'scalebus';
-import { InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
+import { clientToken, InjectClient, InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
 import { SimCluster } from 'scalebus/testing';
 
 const names = defineService('names', { version: '1.0.0', methods: { own: call<void, string>() } });
@@ -56,6 +56,42 @@ describe('the NestJS module', () => {
     await cluster.settle(app.close());
     assert.deepEqual(app.get(Handlers).topics, ['/device/b1/online', '/device/b1/offline']);
     assert.equal(node.state, 'stopped');
+  });
+
+  it('takes its node from another provider, and a replaced client from a test', async () => {
+    @Injectable()
+    class Caller {
+      readonly client: unknown;
+
+      constructor(@InjectClient(names) client: unknown) {
+        this.client = client;
+      }
+    }
+    const given = { provide: 'given', useValue: cluster.node('app') };
+    const module = ScalebusModule.forRootAsync({
+      imports: [{ module: Map, providers: [given], exports: [given] }],
+      inject: ['given'],
+      useFactory: (node: ClusterNode) => node,
+    });
+    const providers = [Handlers, Caller, { provide: clientToken(names), useValue: 'a stand-in' }];
+    const app = await NestFactory.createApplicationContext(
+      { module: Object, imports: [module], providers },
+      { logger: false, abortOnError: false },
+    );
+    assert.deepEqual([app.get(Handlers).own(), app.get(Caller).client], ['app', 'a stand-in']);
+  });
+
+  it('runs no guard for a handler', async () => {
+    @Injectable()
+    class Guarded {
+      @UseGuards({ canActivate: () => false })
+      @Respond('/open')
+      open(): string {
+        return 'open';
+      }
+    }
+    await start(Guarded);
+    assert.equal((await cluster.settle(cluster.node('app').bus.request('/open', {}))).value, 'open');
   });
 
   it('starts the handlers after all hooks onModuleInit', async () => {

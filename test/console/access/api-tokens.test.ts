@@ -33,6 +33,18 @@ describe('the API tokens of a cluster', function suite() {
   }
   const usersOf = (count: number, end: string): string[] => Array.from({ length: count }, (_, at) => `u${at}${end}`);
 
+  it('last 30 days unless their maker asks for up to 366', async () => {
+    const statuses = [
+      await create('root'),
+      await create('root', { life: '366d' }),
+      await create('root', { life: '367d' }),
+    ];
+    assert.deepEqual(statuses, [200, 200, 400]);
+    const tokens: { createdMs: number; expiresMs: number }[] = JSON.parse(await site.read('root', 'tokens'));
+    const days = tokens.map(({ createdMs, expiresMs }) => Math.round((expiresMs - createdMs) / 86_400_000));
+    assert.deepEqual(new Set(days), new Set([30, 366]));
+  });
+
   it('are limited for a tenant, and a long one counts several times', async () => {
     await store(usersOf(10, '@acme'));
     await store(usersOf(2, '@zeta'), { rights: { call: ['a'.repeat(2000)] } });

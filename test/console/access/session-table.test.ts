@@ -20,6 +20,14 @@ function setUp() {
 const account = (name: string): ConsoleUser => ({ name, account: name });
 
 describe('the sessions of a console', () => {
+  it('end after 12 hours, also if they are used all the time', () => {
+    const { clock, open, countOpen } = setUp();
+    const tokens = open(account('ann'));
+    let minutes = 0;
+    for (; minutes < 24 * 60 && countOpen(tokens) === 1; minutes += 7) clock.run(7 * 60_000);
+    assert.equal(minutes, 12 * 60 + 1);
+  });
+
   it('end first for the tenant that has the most', () => {
     const { open, countOpen } = setUp();
     const others = [...open(account('root'), 100), ...open(account('ann@beta'), 100), ...open({ name: 'carl' })];

@@ -245,6 +245,15 @@ describe('the store of files', function suite() {
     assert.equal((await findLeft()).length, 2);
   });
 
+  it('signs for an hour, or for up to 365 days', async () => {
+    await startOne();
+    await put('one', small);
+    const { expiresMs } = await sim.settle(at('a').sign('one'));
+    assert.equal(Math.round((expiresMs - sim.node('a').parts.clock.wallMs()) / 60_000), 60);
+    await sim.settle(at('a').sign('one', { expiresIn: '365d' }));
+    await assert.rejects(sim.settle(at('a').sign('one', { expiresIn: '366d' })), { code: 'invalid-options' });
+  });
+
   it('opens a file only for a whole ticket, and only until it expires', async () => {
     await startOne();
     await put('one', small);

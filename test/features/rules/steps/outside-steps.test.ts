@@ -162,6 +162,21 @@ describe('steps that reach other servers', () => {
     assert.deepEqual(JSON.parse(web.got[0]?.body ?? ''), { content: 'is "hot"' });
   });
 
+  it('give no password without TLS to a mail server that may be on another machine', async () => {
+    // This spelling reaches the same server, but is none of the names of this machine.
+    const server = `smtp://${mail.host.replace('127.0.0.1', '[::ffff:127.0.0.1]')}`;
+    const fields = `server: '${server}', user: u, password: p, from: a@x.test, to: b@x.test`;
+    assert.match(String(await run(`notify: { mail: { ${fields} }, text: hot }`)), /did not take the mail/);
+    assert.ok(mail.got.includes('STARTTLS'), mail.got.join());
+    assert.doesNotMatch(mail.got.join(), /AUTH|RCPT/);
+  });
+
+  it('repeat a request after the status 408', async () => {
+    statuses.push(408);
+    await run(`http: { url: 'http://${web.host}' }, retry: { attempts: 2, backoff: 1ms }`);
+    assert.equal(web.got.length, 2);
+  });
+
   it('send a mail in which the text of a device stays text', async () => {
     const step = (to: string): string =>
       `notify: { mail: { server: 'smtp://${mail.host}', user: u, password: p, from: a@x.test, to: '${to}' }, text: 'hot {value}' }`;

@@ -1,0 +1,101 @@
+/** Promises of the guides that belong to no other test. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { checkEncrypted } from '../../src/cli/login/console-client.js';
+import { resolveNodeConfig } from '../../src/cli/node-config.js';
+import { sessionMs } from '../../src/console/access/session-table.js';
+import { spreadBytesMax } from '../../src/core/limits.js';
+import { moduleStopMsMax } from '../../src/host/node-modules.js';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
+import { createNode } from '../../src/node/create-node.js';
+import { idsMax } from '../../src/state/streams/stream-index.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
+
+describe('the numbers of the guides', () => {
+  const stated: readonly (readonly [string, RegExp, number])[] = [
+    ['console', /It lasts (\d+) hours/, sessionMs / 3_600_000],
+    ['extending', /up to (\d+) seconds for each function/, moduleStopMsMax / 1000],
+    ['membership', /messages of up to (\d+) bytes/, spreadBytesMax],
+    ['streams', /ids of its last ([\d,]+) records/, idsMax],
+  ];
+  for (const [page, pattern, value] of stated) {
+    it(`are those of the code: ${page}, ${pattern.source}`, () => {
+      const text = readFileSync(`docs/guide/${page}.md`, 'utf8').replaceAll('\n', ' ');
+      assert.equal(Number(pattern.exec(text)?.[1]?.replaceAll(',', '')), value);
+    });
+  }
+});
+
+describe('the flags and variables of the guides', () => {
+  it('allow plain HTTP to another machine only with SCALEBUS_PLAIN_HTTP=true', () => {
+    const url = 'http://console.example';
+    checkEncrypted(url, { SCALEBUS_PLAIN_HTTP: 'true' });
+    assert.throws(() => checkEncrypted(url, { SCALEBUS_PLAIN_HTTP: 'false' }), { code: 'insecure-address' });
+  });
+
+  it('give a node its earlier data key, the account of its edge, and traces', () => {
+    const [key, earlier] = ['the new key that has all 32 characters', 'the old key that has all 32 characters'];
+    const env = {
+      SCALEBUS_DATA_KEY: key,
+      SCALEBUS_EARLIER_DATA_KEYS: earlier,
+      SCALEBUS_HUB_KEY: 'the secret of hall 1',
+    };
+    const flags = { data: 'data', edge: true, hub: ['127.0.0.1:7700'], hubAccount: 'hall', trace: true };
+    const { node } = resolveNodeConfig(flags, env);
+    assert.deepEqual([node.earlierDataKeys, node.edge?.name, node.telemetry?.sdk], [[earlier], 'hall', true]);
+  });
+});
+
+describe('a node of the guides', () => {
+  let cluster: SimCluster;
+  beforeEach(() => void (cluster = new SimCluster(1, ['a'])));
+
+  it('completes members$ and partition$ when it stops', async () => {
+    const node = await cluster.settle(cluster.start('a'));
+    const completed: string[] = [];
+    node.members$.subscribe({ complete: () => completed.push('members') });
+    node.partition$.subscribe({ complete: () => completed.push('partition') });
+    await cluster.settle(node.stop());
+    assert.deepEqual(completed.toSorted(), ['members', 'partition']);
+  });
+
+  it('has no text of metrics if the program collects them', async () => {
+    const series = { add: () => undefined, set: () => undefined, observe: () => undefined };
+    const metrics = { counter: () => series, gauge: () => series, histogram: () => series };
+    // A simulated node has no metrics of its own.
+    const node = createNode({ port: 0, seeds: [], metrics });
+    await node.start();
+    const text = node.metricsText();
+    await node.stop();
+    assert.equal(text, '');
+  });
+
+  it('gives a part of its start 60 seconds', async () => {
+    const { startup } = await cluster.settle(cluster.start('a'));
+    startup.add('database', new Promise(() => undefined));
+    const stateOf = (): unknown => startup.parts().find(({ name }) => name === 'database')?.state;
+    await cluster.pass(59_000);
+    assert.equal(stateOf(), 'starting');
+    await cluster.pass(2000);
+    assert.equal(stateOf(), 'failed');
+  });
+
+  it('does not get a lock again that it holds', async () => {
+    const { registry } = await cluster.settle(cluster.start('a', { registry: true }));
+    const lock = await cluster.settle(registry.lock('job'));
+    let isGranted = false;
+    const again = registry.lock('job').then(() => (isGranted = true));
+    await cluster.pass(5000);
+    assert.equal(isGranted, false);
+    await cluster.settle(Promise.all([lock.release(), again]));
+  });
+
+  it('shows in a metric when its secrets are encrypted, which is 30 seconds after its start', async () => {
+    const options = { data: 'data', registry: true, dataKey: 'the data key, which has 32 characters' };
+    const node = await cluster.settle(cluster.start('a', { ...options, metrics: new ProcessMetrics() }));
+    const read = (): unknown => /^scalebus_secrets_encrypted\S* (\d)$/m.exec(node.metricsText())?.[1];
+    await cluster.pass(25_000);
+    assert.equal(read(), '0');
+    await cluster.until(() => read() === '1', 20_000);
+  });
+});
