@@ -1,5 +1,6 @@
 import { isFileStream } from '../../../cluster/access/system-names.js';
 import { ClusterError } from '../../../core/errors.js';
+import type { LogFields } from '../../../core/logger.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import { checkHome } from './check-home.js';
@@ -34,6 +35,9 @@ export interface CopySetHome {
   readonly onChange: () => void;
 }
 
+/** A node refuses a new stream until it has heard of its home. So a copy that was not complete yet has this time to succeed without a warning. */
+const quietMs = 10_000;
+
 /**
  * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
  * list. A copy that fails is taken out of both, and a new one is filled while the others go on.
@@ -56,6 +60,8 @@ export class CopySet {
   /** What has failed waits for the next tick. */
   readonly #resting = new Set<'adding' | 'agreeing'>();
   #hasWarned = false;
+  /** The last copy that has failed since the stream was full, and the time from which that is worth a warning. */
+  #lack: { readonly copy: string; readonly error: ClusterError; readonly warnAtMs: number } | undefined;
 
   constructor(home: CopySetHome, parts: CopyParts) {
     this.#home = home;
@@ -108,8 +114,11 @@ export class CopySet {
     this.#wishes.look(this.#isLeaving);
     for (const copy of this.#copies.values()) {
       const node = this.#findNode(copy);
-      if (node === undefined || (node.isLeaving && copy.stage !== 'complete')) this.#lose(copy, undefined);
+      if (node !== undefined && (!node.isLeaving || copy.stage === 'complete')) continue;
+      this.#lose(copy, new ClusterError('unavailable', `node ${copy.name} has stopped or failed`));
     }
+    if (this.isFull) this.#lack = undefined;
+    this.#warnOfLack();
     this.#review();
     this.wake();
   }
@@ -282,16 +291,26 @@ export class CopySet {
     await checkHome(held.row, { copies, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
   }
 
-  #lose(copy: Copy, error: unknown): void {
-    this.#warn('a stream lacks a copy and looks for a node that keeps it', error);
+  #lose(copy: Copy, error: ClusterError): void {
+    const nowMs = this.#parts.clock.now();
+    const mayPass = copy.stage !== 'complete' && !isDiskError(error);
+    this.#lack = { copy: copy.name, error, warnAtMs: mayPass ? (this.#lack?.warnAtMs ?? nowMs + quietMs) : nowMs };
+    this.#warnOfLack();
     copy.sender.close();
     this.#copies.delete(copy.name);
     if (copy.stage === 'complete') this.#agreed = undefined;
     this.#confirm();
   }
 
-  #warn(text: string, error: unknown): void {
-    if (!this.#hasWarned) this.#parts.logger.warn(text, { stream: this.#home.held.row.stream, error });
+  #warnOfLack(): void {
+    if (this.#lack === undefined || this.#parts.clock.now() < this.#lack.warnAtMs) return;
+    const { copy, error } = this.#lack;
+    this.#lack = undefined;
+    this.#warn('a stream lacks a copy and looks for a node that keeps it', { copy, error });
+  }
+
+  #warn(text: string, fields: LogFields): void {
+    if (!this.#hasWarned) this.#parts.logger.warn(text, { stream: this.#home.held.row.stream, ...fields });
     this.#hasWarned = true;
   }
 
@@ -302,7 +321,7 @@ export class CopySet {
       await change();
     } catch (error) {
       this.#resting.add('agreeing');
-      if (!this.#isOver) this.#warn('a stream cannot store which nodes keep it, and tries again', error);
+      if (!this.#isOver) this.#warn('a stream cannot store which nodes keep it, and tries again', { error });
     }
     this.#isAgreeing = false;
     this.#review();

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { type LogFields, silentLogger } from '../../../src/core/logger.js';
+import { runSimHistory } from '../../../src/features/history/sim/sim-history.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+
+async function start(seed: number) {
+  const warnings: (LogFields & { readonly text: string })[] = [];
+  const note = (text: string, fields?: LogFields): void => void warnings.push({ ...fields, text });
+  const cluster = new SimCluster(seed, names);
+  const options = { ...withCopies(names), logger: { ...silentLogger, warn: note, error: note } };
+  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
+  await cluster.settle(cluster.node('a').registry.get('/any'));
+  const lacks = (): unknown[] =>
+    warnings.filter(({ text }) => text.includes('lacks a copy')).map(({ stream, copy }) => ({ stream, copy }));
+  return { cluster, warnings, lacks };
+}
+
+describe('the warning that a stream lacks a copy', () => {
+  it('does not come when the other nodes hear of a new stream a moment late @slow', async () => {
+    const { cluster, warnings } = await start(1);
+    await cluster.settle(Promise.all(names.map((name) => runSimHistory(cluster.node(name)))));
+    await cluster.pass(12_000);
+    assert.deepEqual(warnings, []);
+  });
+
+  it('comes at once for a complete copy, with its node and the reason', async () => {
+    const { cluster, warnings, lacks } = await start(1);
+    await cluster.settle(cluster.node('a').streams.define('jobs', {}));
+    await cluster.pass(1000);
+    cluster.kill('c', 'reset');
+    await cluster.until(() => cluster.node('a').members().length === 2);
+    await cluster.pass(500);
+    assert.deepEqual(lacks(), [{ stream: 'jobs', copy: 'c' }]);
+    assert.match(String(warnings.find(({ copy }) => copy === 'c')?.['error']), /node c/);
+  });
+
+  it('comes later for a copy that has failed before it was complete, if the stream still lacks it @slow', async () => {
+    const { cluster, lacks } = await start(1);
+    await cluster.pass(1000);
+    cluster.kill('c', 'silent');
+    await cluster.settle(cluster.node('a').streams.define('jobs', {}));
+    await cluster.pass(20_000);
+    assert.deepEqual(lacks(), [{ stream: 'jobs', copy: 'c' }]);
+  });
+});
