@@ -11,9 +11,9 @@ export function terminalLogger(terminal: Terminal, json: boolean): Logger {
   return new RepeatLimitLogger(terminal.clock, (notice) => {
     if (!json) return terminal.note(noticeToLine(notice));
     const { level, text, fields, repeats } = notice;
-    const shown = Object.entries(fields).map(
-      ([name, value]) => [name, isError(value) ? errorText(value) : toLoggable(value)] as const,
-    );
+    const shown = Object.entries(fields)
+      .filter(([, value]) => value !== undefined)
+      .map(([name, value]) => [name, isError(value) ? errorText(value) : toLoggable(value)] as const);
     const more = repeats === 0 ? {} : { repeats };
     return terminal.note(
       escapeControls(

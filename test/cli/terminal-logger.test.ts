@@ -21,9 +21,9 @@ describe('the log of a node on the command line', () => {
     ]);
   });
 
-  it('is JSON with --json', () => {
+  it('is JSON with --json, without the fields that have no value', () => {
     const terminal = new KeptTerminal();
-    terminalLogger(terminal, true).error('a rule failed', { rule: 'hot', error });
+    terminalLogger(terminal, true).error('a rule failed', { rule: 'hot', error, key: undefined });
     assert.deepEqual(JSON.parse(terminal.notes[0] ?? ''), {
       kind: 'error',
       text: 'a rule failed',
