@@ -4,6 +4,8 @@ listen: 127.0.0.1:7701
 data: ../data/b
 # For three machines, replace each 127.0.0.1 by the address of the machine.
 seeds: [127.0.0.1:7700, 127.0.0.1:7701, 127.0.0.1:7702]
+# The first node waits this long for a second one, before it warns that it is alone.
+joinTimeout: 30s
 # These nodes keep the resources. Two of them must run.
 registry: [127.0.0.1:7700, 127.0.0.1:7701, 127.0.0.1:7702]
 # All data is on three nodes, so nothing that was acknowledged is lost with one of them.

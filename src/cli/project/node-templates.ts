@@ -16,6 +16,8 @@ registry: true`;
 
 const together = `# For three machines, replace each 127.0.0.1 by the address of the machine.
 seeds: ${addresses}
+# The first node waits this long for a second one, before it warns that it is alone.
+joinTimeout: 30s
 # These nodes keep the resources. Two of them must run.
 registry: ${addresses}
 # All data is on three nodes, so nothing that was acknowledged is lost with one of them.
