@@ -3,25 +3,23 @@ import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
 import { escapeForTerminal } from '../core/log-text.js';
-import { after } from '../core/clock.js';
-import { devStopMaxMs, followDev, isDevChild } from './project/dev-child.js';
+import { devStopMaxMs, endAfterDev, followDev, isDevChild } from './project/dev-child.js';
 
 /** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(): Terminal {
   const abort = new AbortController();
+  let hasSignal = false;
   const stop = (): void => {
     // The second signal ends the process at once. A supervised process gets one from the terminal and one from its supervisor.
-    if (abort.signal.aborted && !isSupervised()) process.exit(exitCodes.interrupted);
+    if (hasSignal && !isSupervised()) process.exit(exitCodes.interrupted);
+    hasSignal = true;
     abort.abort();
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
-  const clock = new NodeClock();
   if (isDevChild()) {
-    followDev(() => {
-      abort.abort();
-      clock.setTimer(after(clock.now(), devStopMaxMs), () => process.exit(exitCodes.interrupted));
-    });
+    followDev(() => abort.abort());
+    endAfterDev(devStopMaxMs);
   }
   let hasScreen = false;
   // Node would end the process as in a crash. The listener that restores the cursor of a screen ends nothing.
@@ -55,6 +53,6 @@ export function createProcessTerminal(): Terminal {
     signal: abort.signal,
     onReload: isWatched ? undefined : (reload) => void process.on('SIGHUP', reload),
     env: process.env,
-    clock,
+    clock: new NodeClock(),
   };
 }

@@ -112,7 +112,7 @@ export async function checkInProcess({ file, config }: NodePlan, terminal: Termi
 
 function startCommand(words: readonly string[], { env }: Terminal): ChildProcess {
   return fork(must(process.argv[1], 'the path of this program'), words, {
-    env: { ...env, [devChildVariable]: 'true' },
+    env: { ...env, [devChildVariable]: String(process.pid) },
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   });
 }
@@ -157,6 +157,7 @@ function logToText(line: string): string {
   if (typeof kind !== 'string' || typeof text !== 'string') {
     return typeof rest['message'] === 'string' && 'error' in rest ? rest['message'] : line;
   }
-  const fields = Object.entries(rest).map(([name, value]) => ` ${name}=${toJson(value)}`);
+  // The line begins with the name of the node.
+  const fields = Object.entries(rest).map(([name, value]) => (name === 'nodeName' ? '' : ` ${name}=${toJson(value)}`));
   return `${kind}: ${text}${fields.join('')}`;
 }

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { devChildVariable } from '../../../src/cli/project/dev-child.js';
+import { typescriptFlags } from '../process-fixture.js';
+
+describe('a process that scalebus dev has started', () => {
+  let child: ChildProcess;
+  const start = (way: string, devPid: number): void => {
+    child = fork(new URL('dev-child-program.ts', import.meta.url), [way], {
+      execArgv: [...typescriptFlags],
+      env: { ...process.env, [devChildVariable]: String(devPid) },
+    });
+  };
+  afterEach(() => void child.kill('SIGKILL'));
+
+  it('stops in order at Ctrl-C, also if dev has closed the channel before the signal is handled', async () => {
+    start('signalled', process.pid);
+    await once(child, 'message');
+    child.disconnect();
+    assert.deepEqual(await once(child, 'exit'), [0, null]);
+  });
+
+  it('ends without dev, also if its event loop is blocked', async () => {
+    // Its parent is another process than the variable says, as after the end of dev.
+    start('blocked', process.ppid);
+    assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
+  });
+});
