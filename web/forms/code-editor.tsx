@@ -70,6 +70,14 @@ function complete(
   return { from: pos - found.typedLength, options: found.options };
 }
 
+/** The browser would keep the colour of the replaced text by an inline style, which the policy of the page forbids. */
+function replaceSelection({ inputType, data }: InputEvent, view: EditorView): boolean {
+  const { state } = view;
+  if (inputType !== 'insertText' || data === null || state.readOnly || state.selection.main.empty) return false;
+  view.dispatch(state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
+  return true;
+}
+
 function createView(root: ShadowRoot, newest: () => EditorProps): EditorView {
   return new EditorView({
     root,
@@ -79,6 +87,7 @@ function createView(root: ShadowRoot, newest: () => EditorProps): EditorView {
       access.of(toAccess(newest())),
       [lineNumbers(), lintGutter(), highlightSpecialChars(), history(), yaml(), syntaxHighlighting(colours), theme],
       EditorView.lineWrapping,
+      EditorView.domEventHandlers({ beforeinput: replaceSelection }),
       autocompletion({ override: [(context) => complete(newest(), context)], icons: false }),
       keymap.of([...defaultKeymap, ...historyKeymap, ...lintKeymap]),
       EditorView.updateListener.of(({ docChanged, state, transactions }) => {

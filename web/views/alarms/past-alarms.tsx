@@ -7,6 +7,7 @@ import { linkTo, parameter } from '../../data/place.js';
 import { Badge, NextStep, Notice, Show } from '../../ui/basics.js';
 import { Pages, Table } from '../../ui/table.js';
 import { findHistory, joinNames } from '../history/history-series.js';
+import { NoHistory } from '../history/no-history.js';
 import { RangeBar, readRange } from '../history/range-bar.js';
 import { spanToRange } from '../history/time-range.js';
 import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
@@ -27,14 +28,11 @@ export function PastAlarms(props: PastProps): VNode {
     <Show of={useApi(address('readings/histories'), 30_000)}>
       {(histories) =>
         (device === '' ? histories[0] : findHistory(histories, device)) === undefined ? (
-          <NextStep
-            text={
-              device === ''
-                ? 'Past alarms are kept in the history, and none is switched on.'
-                : 'No history records this device. Give its name as product/id.'
-            }
-            command={device === '' ? 'scalebus node --data data --history' : undefined}
-          />
+          histories.length === 0 ? (
+            <NoHistory text="Past alarms are kept in the history, and none is switched on." />
+          ) : (
+            <NextStep text="No history records this device. Give its name as product/id." />
+          )
         ) : (
           <Timeline {...props} />
         )

@@ -12,6 +12,7 @@ import { LinesChart } from '../../ui/chart.js';
 import { ExportHistory } from './export-history.js';
 import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
 import { type HistoryWish, loadHistory, type ShownHistory } from './load-history.js';
+import { NoHistory } from './no-history.js';
 import { goBy, goToRange, RangeBar, readRange } from './range-bar.js';
 import { findLengthMs, type Move, spanToRange } from './time-range.js';
 
@@ -226,10 +227,7 @@ function Charts({ shown, products }: { shown: ShownHistory; products: readonly P
               }
             />
           ) : (
-            <NextStep
-              text="No history records these reports. Start the nodes with a history, and charts appear here."
-              command="scalebus node --data data --history"
-            />
+            <NoHistory text="No history records these reports. With a history, charts appear here." />
           )}
         </div>
       ) : (

@@ -1,4 +1,5 @@
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { withQuery } from '../../data/addresses.js';
 import { canRead } from '../../data/session.js';
 
 /** What the cluster has. `undefined` while the page does not know it. */
@@ -14,7 +15,7 @@ export interface Step {
 }
 
 /** The steps from an empty cluster to a fleet that reports. A session that cannot change devices has none. */
-export function listSteps(session: SessionInfo, has: Progress, product = 'PRODUCT'): readonly Step[] {
+export function listSteps(session: SessionInfo, has: Progress, product?: string): readonly Step[] {
   const { manage, modules, tenant, hasAllDevices } = session;
   if (!manage.includes('devices') || (tenant === undefined && !hasAllDevices)) return [];
   const offer = (area: 'resources' | 'devices' | 'rules', label: string, href: string): Step['action'] =>
@@ -44,13 +45,13 @@ export function listSteps(session: SessionInfo, has: Progress, product = 'PRODUC
       text: 'The page of the device has the line that sends its first report.',
       isDone: has.report,
       action: offer('devices', 'Choose a device', '#/devices'),
-      command: isOperator ? `scalebus device simulate ${product}` : undefined,
+      command: isOperator ? `scalebus simulate ${product ?? 'PRODUCT'}` : undefined,
     },
     session.view.includes('rules') && {
       title: 'Add a rule',
       text: 'A rule raises an alarm, sends a command, or calls another system.',
       isDone: has.rule,
-      action: offer('rules', 'New rule', '#/rules?new=1'),
+      action: offer('rules', 'New rule', withQuery('#/rules', { new: 1, product })),
     },
     isOperator && {
       title: 'Keep the readings',

@@ -27,7 +27,14 @@ const kindTexts: ReadonlyMap<string, KindText> = new Map<string, KindText>([
       next: ['Show the bridges', 'bridges'],
     },
   ],
-  ['history', { title: 'History', about: 'Keeps the reports of devices, for charts and exports.' }],
+  [
+    'history',
+    {
+      title: 'History',
+      about: 'Keeps the reports of devices, for charts and exports.',
+      next: ['Show the charts', 'history'],
+    },
+  ],
   ['stream', { title: 'Stream', about: 'Records the events of some topics.', next: ['Show the streams', 'streams'] }],
   ['rollout', { title: 'Rollout', about: 'Brings a firmware to devices, in waves.' }],
   ['mqtt-broker', { title: 'MQTT broker', about: 'A full broker for devices and other clients.' }],

@@ -107,7 +107,9 @@ function Applied({ id, kind, session }: { id: string; kind: string; session: Ses
   return (
     <p class="notice good" role="status">
       <Text of={`Applied: ${id}.`} />{' '}
-      {view !== undefined && areas.some((area) => area === view) && <a href={linkTo(view, query)}>{label}</a>}
+      {view !== undefined && areas.some((area) => area === (view === 'history' ? 'devices' : view)) && (
+        <a href={linkTo(view, query)}>{label}</a>
+      )}
     </p>
   );
 }
