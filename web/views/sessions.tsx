@@ -16,7 +16,7 @@ export function Sessions({ session }: ViewProps): VNode {
     <>
       <Clients mayChange={mayChange} />
       <Retained mayChange={mayChange} />
-      {session.modules.includes('mqtt-deny') && <Denied mayChange={mayChange} />}
+      {session.tenant === undefined && session.modules.includes('mqtt-deny') && <Denied mayChange={mayChange} />}
     </>
   );
 }

@@ -49,7 +49,10 @@ export function Streams({ session }: ViewProps): VNode {
               />
             </Card>
             <Consumers streams={streams} mayChange={session.manage.includes('streams')} />
-            {name !== '' && streams.map((one) => <Records key={name} info={one} />)}
+            {name !== '' && session.mayFollow && streams.map((one) => <Records key={name} info={one} />)}
+            {name !== '' && !session.mayFollow && (
+              <p class="muted">The records are shown to an account with the right follow.</p>
+            )}
           </>
         );
       }}

@@ -97,7 +97,7 @@ function Drawing({ nodes, lanes }: { nodes: readonly SampledNode[]; lanes: reado
     return [1.8 * radius * Math.sin(angle), -radius * Math.cos(angle)];
   };
   const heights = names.map((name) => positionOf(name)[1]);
-  const [top, width] = [Math.min(...heights) - 70, Math.max(1000, 4.4 * radius)];
+  const [top, width] = [Math.min(...heights) - 70, Math.max(Math.min(1000, innerWidth), 4.4 * radius)];
   return (
     <svg
       class="map"

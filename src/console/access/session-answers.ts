@@ -18,6 +18,8 @@ export interface SessionInfo {
   readonly manage: readonly AdminArea[];
   readonly maySubscribe: boolean;
   readonly mayPublish: boolean;
+  /** It may read the records of some stream. */
+  readonly mayFollow: boolean;
   /** The user is an account that can change its password. */
   readonly isAccount: boolean;
   /** The tenant of its account. Only operations that keep tenants apart answer it. */
@@ -58,6 +60,7 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
     manage: caller.areas('manage'),
     maySubscribe: caller.principal.hasAny('subscribe'),
     mayPublish: caller.principal.hasAny('publish'),
+    mayFollow: caller.principal.hasAny('follow'),
     isAccount: caller.account === caller.name && caller.principal.hasAny('view'),
     ...(caller.tenant !== undefined && { tenant: caller.tenant }),
     hasAllDevices: caller.tenant === undefined && caller.deviceScope === undefined,

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import axe from 'axe-core';
-import { chromium, type Locator, type Page } from 'playwright-core';
+import { chromium, type Locator, type Page, type Request } from 'playwright-core';
+import { eventually } from '../../integration/process-fixture.js';
 
 const wide = { width: 1360, height: 860 };
 
@@ -13,6 +14,7 @@ export class ConsoleTab {
   /** What went wrong since the last test. A test that expects a refusal takes its line out. */
   readonly faults: string[] = [];
   readonly #url: string;
+  readonly #unanswered = new Set<Request>();
 
   constructor(page: Page, url: string) {
     this.page = page;
@@ -24,6 +26,10 @@ export class ConsoleTab {
     });
     page.on('pageerror', (error) => this.faults.push(error.message));
     page.on('request', (request) => request.url().startsWith(url) || this.faults.push(`request to ${request.url()}`));
+    page.on('request', (request) => this.#unanswered.add(request));
+    page.on('response', (response) => this.#unanswered.delete(response.request()));
+    page.on('requestfailed', (request) => this.#unanswered.delete(request));
+    page.on('domcontentloaded', () => this.#unanswered.clear());
   }
 
   /** Runs the steps of a test, and fails on a fault that was noted meanwhile. */
@@ -45,6 +51,17 @@ export class ConsoleTab {
   /** Waits until the view shows a text. */
   see(text: string | RegExp): Promise<void> {
     return this.page.locator('main').getByText(text).filter({ visible: true }).first().waitFor();
+  }
+
+  /** Waits until the view has drawn the answers to all its requests. */
+  settle(): Promise<void> {
+    const isSettled = async (): Promise<boolean> => {
+      const wasQuiet = this.#unanswered.size === 0;
+      // A view sends its requests after the frame that has drawn it.
+      await this.page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
+      return (await this.page.locator('[aria-busy]').count()) === 0 && wasQuiet && this.#unanswered.size === 0;
+    };
+    return eventually('the view has loaded', isSettled, 60_000);
   }
 
   button(name: string, within: Page | Locator = this.page): Locator {

@@ -50,7 +50,7 @@ export function RuleTrial({
           Record live events
         </button>
       )}
-      {session.view.includes('streams') && <FromStream setLines={setLines} />}
+      {session.view.includes('streams') && session.mayFollow && <FromStream setLines={setLines} />}
     </>
   );
   return (
