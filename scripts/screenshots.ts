@@ -14,10 +14,12 @@ const windows = { wide: { width: 1280, height: 800 }, phone: { width: 390, heigh
 
 /** The pictures of the documentation, each with its page and with a text that shows when the page is complete. */
 const pictures = {
-  overview: ['overview', /\d\/s$/],
-  device: ['devices?device=boiler/b7', 'Mean of each'],
+  overview: ['overview', /\d\/s/],
+  device: ['devices?device=boiler/b7&from=24h&properties=temperature,pressure', 'Mean of each'],
   rule: ['rules?name=too-hot', /\d{3} received/],
 } as const;
+
+const showCharts = `document.querySelector('[aria-label=Charts] .card').scrollIntoView(false); scrollBy(0, 16)`;
 
 /** The pages that are no entry of the navigation. */
 const forms = ['resources?new=1', 'resources?new=product', 'resources?new=bridge', 'rules?new=1', 'rollouts?new=1'];
@@ -55,11 +57,7 @@ async function savePictures(tab: ConsoleTab): Promise<void> {
     await tab.see(text);
     await tab.settle();
     // The charts of a device are below its values.
-    if (name === 'device')
-      await tab.page.evaluate(
-        `document.querySelector('[aria-label="Charts"] .card').scrollIntoView(false); scrollBy(0, 16)`,
-      );
-    else await tab.page.evaluate('scrollTo(0, 0)');
+    await tab.page.evaluate(name === 'device' ? showCharts : 'scrollTo(0, 0)');
     const picture = await tab.page.screenshot({ caret: 'initial' });
     assert.ok(picture.length < pictureBytesMax, `the picture ${name} has ${picture.length} bytes`);
     writeFileSync(join(import.meta.dirname, `../docs/pictures/console-${name}.png`), picture);
@@ -71,7 +69,7 @@ async function saveAll(tab: ConsoleTab, folder: string): Promise<void> {
   mkdirSync(folder, { recursive: true });
   const links = await page.locator('nav a').all();
   const entries = await Promise.all(links.map(async (link) => (await link.getAttribute('href'))?.slice(2) ?? ''));
-  for (const place of [...entries, ...forms, ...(devices === 0 ? [] : details)]) {
+  for (const place of [...(devices === 0 ? [] : details), ...entries, ...forms]) {
     await tab.open(place);
     for (const [size, window] of Object.entries(windows)) {
       await page.setViewportSize(window);

@@ -5,6 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { freePort } from '../../bench/harness/ports.js';
 import { FleetDay, minuteMs } from '../../src/console/fleet/fleet-day.js';
 import { must } from '../../src/core/assert.js';
@@ -19,7 +20,7 @@ export const password = 'a password for the pictures';
 
 type Stops = (() => unknown)[];
 
-/** Further devices have no sockets, because of the limit of open files. They report once. */
+/** Further devices have no sockets, because of the limit of open files. They report once, before rules and history begin. */
 const socketsMax = 120;
 const reportEveryMs = 5000;
 const dayMinutes = 1440;
@@ -35,8 +36,8 @@ export async function startCluster(devices: number, stops: Stops): Promise<strin
   const served = createConsole(node, { listen: '127.0.0.1:0' });
   await Promise.all([...brokers.map((one) => one.start()), served.start()]);
   if (devices === 0) return served.url;
-  await apply(node, describePlant(await startHook(stops), password));
   await addDevices(node, devices);
+  await apply(node, describePlant(await startHook(stops), password));
   await writeReadings(node);
   const simulation = await simulateDevices({
     product: { name: 'boiler', properties: { target: { type: 'integer', write: true } } },
@@ -50,7 +51,7 @@ export async function startCluster(devices: number, stops: Stops): Promise<strin
   stops.push(() => simulation.stop());
   await simulation.online();
   await node.files.put('boiler-2.0.bin', new Uint8Array(20_000));
-  const waves = 'waves: [1, 20, all], wavePause: 1s, atOnce: 5';
+  const waves = 'labels: { site: north }, waves: [1, 20, all], wavePause: 1s, atOnce: 5';
   await apply(
     node,
     `{ kind: rollout, name: boiler-2.0, product: boiler, file: boiler-2.0.bin, version: '2.0', ${waves} }`,
@@ -91,17 +92,16 @@ async function startHook(stops: Stops): Promise<string> {
 async function addDevices(node: ClusterNode, count: number): Promise<void> {
   const { host } = await loadDevices(node);
   const sites = ['north', 'south', 'harbour'];
-  const puts: Promise<unknown>[] = [];
   for (let number = 1; number <= count; number += 1) {
     const id = `b${number}`;
-    puts.push(node.devices.put(`boiler/${id}`, { labels: { site: sites[number % sites.length] ?? '' } }));
-    if (number > socketsMax) {
+    if (number <= socketsMax) {
+      await node.devices.put(`boiler/${id}`, { labels: { site: sites[number % sites.length] ?? '' } });
+    } else {
       const link = { clientId: id, remote: 'simulated', command: () => Promise.resolve(), drop: () => undefined };
       host.attach({ product: 'boiler', id }, link).report(measure(number, Date.now(), troubleMs), Date.now());
+      if (number % 500 === 0) await nextTurn();
     }
-    if (puts.length === 500) await Promise.all(puts.splice(0));
   }
-  await Promise.all(puts);
 }
 
 async function writeReadings(node: ClusterNode): Promise<void> {

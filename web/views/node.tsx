@@ -41,7 +41,7 @@ export function NodeChecks({ node, session }: { node: string; session: SessionIn
               columns={[
                 ['Result', ({ result }) => <Badge of={result} />],
                 ['Check', ({ check }) => check],
-                ['Found', ({ text }) => text],
+                ['Found', ({ text }) => text, 'wide'],
                 ['What to do', ({ advice }) => advice, 'wide'],
               ]}
             />

@@ -21,8 +21,9 @@ export class ConsoleTab {
     this.#url = url;
     page.setDefaultTimeout(Number(process.env['PAGE_TIMEOUT_MS'] ?? 60_000));
     page.on('console', (message) => {
-      if (['error', 'warning'].includes(message.type()))
+      if (['error', 'warning'].includes(message.type())) {
         this.faults.push(`${message.text()} ${message.location().url}`);
+      }
     });
     page.on('pageerror', (error) => this.faults.push(error.message));
     page.on('request', (request) => request.url().startsWith(url) || this.faults.push(`request to ${request.url()}`));
@@ -56,10 +57,10 @@ export class ConsoleTab {
   /** Waits until the view has drawn the answers to all its requests. */
   settle(): Promise<void> {
     const isSettled = async (): Promise<boolean> => {
-      const wasQuiet = this.#unanswered.size === 0;
+      const before = this.#unanswered.size;
       // A view sends its requests after the frame that has drawn it.
       await this.page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
-      return (await this.page.locator('[aria-busy]').count()) === 0 && wasQuiet && this.#unanswered.size === 0;
+      return (await this.page.locator('[aria-busy]').count()) + before + this.#unanswered.size === 0;
     };
     return eventually('the view has loaded', isSettled, 60_000);
   }

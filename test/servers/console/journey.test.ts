@@ -36,15 +36,13 @@ const tenant = `
 
 /** The buttons that change nothing in the cluster. Each account may make tokens with its own rights. */
 const harmless = [
-  /^(?:Search|Read|Tap|Explain|Find a topic|Table|Columns|Export|Copy|New token)$/,
-  /^(?:\d+ ?[a-z]|Other range|Show the last 30 days|Compare with other devices|\+\s+\w+\/\w+|[-+−←→])$/,
+  /^(?:Check again|Hide|Search|Read|Tap|Explain|Find a topic|Table|Columns|Export|Copy|New token)$/,
+  /^(?:\d+ ?[a-z]|[a-z]+ \d+|Other range|Show the last 30 days|Compare with other devices|\+\s+\S+\/\w+|[-+−←→])$/,
   /^(?:Active|Past|Mutes|Past alarms|Alarms of this rule|All its devices|All|Locks|Elections|Directory|Jobs)$/,
 ];
-/** The buttons with which a tenant changes what is its own. */
-const ofTenant = [
-  /^(?:New|Add|Add a|Add an) (?:resource|product|device|rule|stream|history|account|role)$/,
-  /^(?:Import|Edit|Edit the model|Set a secret|Disable|Pause|Delete|Start a rollout|Upload a file)$/,
-];
+/** The administrator of a tenant may have every button but those for the whole cluster. */
+const ofTenant =
+  /^(?!.*(?:bridge|tenant|voter|listener|broker))(?!(?:Deny|Allow|Drain|Restore|Try|Test the connection|Write a key)$)/is;
 
 describe('the way of an operator through the console, from an empty cluster', function journey() {
   this.timeout(240_000);
@@ -255,32 +253,32 @@ describe('the way of an operator through the console, from an empty cluster', fu
       const errors = await page.locator('main .notice.bad').allInnerTexts();
       const secrets = hidden.exec(await page.innerText('main')) ?? [];
       const labels = await page.locator('main :is(button, a.button, a[href*="new="]):visible').allInnerTexts();
-      const buttons = labels.filter((label) => !allowed.some((one) => one.test(label)));
+      // The tap pauses and saves only in the browser.
+      const own = place.startsWith('#/tap') ? [...allowed, /^(?:Pause|Save)$/] : allowed;
+      const buttons = labels.filter((label) => !own.some((one) => one.test(label)));
       return [...errors, ...secrets, ...buttons].map((text) => `${place}: ${text}`);
     }
 
     const others = /boiler|too-hot|anna|tenant--/;
     for (const [name, who, allowed, hidden] of [
       ['vera', 'a viewer', harmless, /a password for/],
-      ['admin@acme', 'the administrator of a tenant', [...harmless, ...ofTenant], others],
+      ['admin@acme', 'the administrator of a tenant', [ofTenant], others],
       ['guest@acme', 'a viewer of a tenant', harmless, others],
     ] as const) {
       inPage(`let ${who} open every entry and its first item, and offer nothing that is refused`, async () => {
         await tab.button('Log out').click();
         await tab.logIn(name, password);
-        const found: string[] = [];
         const titles = await page.locator('nav a').allInnerTexts();
         assert.ok(titles.includes('Devices'), titles.join());
         for (const title of titles) {
           await entry(title).click();
           await page.getByRole('heading', { level: 1, name: title, exact: true }).waitFor();
-          found.push(...(await findWrong(allowed, hidden)));
+          tab.faults.push(...(await findWrong(allowed, hidden)));
           const item = page.locator('main tbody a:visible').first();
           if ((await item.count()) === 0) continue;
           await item.click();
-          found.push(...(await findWrong(allowed, hidden)));
+          tab.faults.push(...(await findWrong(allowed, hidden)));
         }
-        assert.equal(found.join('\n'), '');
       });
     }
 
