@@ -71,10 +71,15 @@ function complete(
 }
 
 /** The browser would keep the colour of the replaced text by an inline style, which the policy of the page forbids. */
-function replaceSelection({ inputType, data }: InputEvent, view: EditorView): boolean {
-  const { state } = view;
-  if (inputType !== 'insertText' || data === null || state.readOnly || state.selection.main.empty) return false;
-  view.dispatch(state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
+function replaceSelection(event: InputEvent, view: EditorView): boolean {
+  const [{ inputType, data }, [range]] = [event, event.getTargetRanges()];
+  if (inputType !== 'insertText' || data === null || view.state.readOnly || range?.collapsed !== false) return false;
+  // Right after the focus has come, the editor does not know the selection yet.
+  if (view.state.selection.main.empty) {
+    const anchor = view.posAtDOM(range.startContainer, range.startOffset);
+    view.dispatch({ selection: { anchor, head: view.posAtDOM(range.endContainer, range.endOffset) } });
+  }
+  view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
   return true;
 }
 
