@@ -71,14 +71,11 @@ function complete(
 }
 
 /** The browser would keep the colour of the replaced text by an inline style, which the policy of the page forbids. */
-function replaceSelection(event: InputEvent, view: EditorView): boolean {
-  const [{ inputType, data }, [range]] = [event, event.getTargetRanges()];
-  if (inputType !== 'insertText' || data === null || view.state.readOnly || range?.collapsed !== false) return false;
-  // Right after the focus has come, the editor does not know the selection yet.
-  if (view.state.selection.main.empty) {
-    const anchor = view.posAtDOM(range.startContainer, range.startOffset);
-    view.dispatch({ selection: { anchor, head: view.posAtDOM(range.endContainer, range.endOffset) } });
-  }
+function replaceSelection({ inputType, data }: InputEvent, view: EditorView): boolean {
+  if (inputType !== 'insertText' || data === null || view.state.readOnly) return false;
+  // The browser announces a new selection later, so the editor may not know it yet.
+  document.dispatchEvent(new Event('selectionchange'));
+  if (view.state.selection.main.empty) return false;
   view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true });
   return true;
 }
