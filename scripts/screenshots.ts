@@ -9,12 +9,12 @@ import { parseArgs } from 'node:util';
 import { type ConsoleTab, openConsoleTab } from '../test/servers/console/console-tab.js';
 import { password, startCluster } from './screenshots/start-cluster.js';
 
-const pictureBytesMax = 150_000;
+/** The package has the pictures too, and its size is limited. */
+const pictureBytesMax = 60_000;
 const windows = { wide: { width: 1280, height: 800 }, phone: { width: 390, height: 800 } };
 
 /** The pictures of the documentation, each with its page and with a text that shows when the page is complete. */
 const pictures = {
-  overview: ['overview', /\d\/s/],
   device: ['devices?device=boiler/b7&from=24h&properties=temperature,pressure', 'Mean of each'],
   rule: ['rules?name=too-hot', /\d{3} received/],
 } as const;
@@ -52,15 +52,17 @@ try {
 }
 
 async function savePictures(tab: ConsoleTab): Promise<void> {
+  const browser = await tab.page.context().newCDPSession(tab.page);
   for (const [name, [place, text]] of Object.entries(pictures)) {
     await tab.open(place);
     await tab.see(text);
     await tab.settle();
     // The charts of a device are below its values.
     await tab.page.evaluate(name === 'device' ? showCharts : 'scrollTo(0, 0)');
-    const picture = await tab.page.screenshot({ caret: 'initial' });
+    const { data } = await browser.send('Page.captureScreenshot', { format: 'webp', quality: 60 });
+    const picture = Buffer.from(data, 'base64');
     assert.ok(picture.length < pictureBytesMax, `the picture ${name} has ${picture.length} bytes`);
-    writeFileSync(join(import.meta.dirname, `../docs/pictures/console-${name}.png`), picture);
+    writeFileSync(join(import.meta.dirname, `../docs/pictures/console-${name}.webp`), picture);
   }
 }
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { freePort } from '../../bench/harness/ports.js';
-import { FleetDay, minuteMs } from '../../src/console/fleet/fleet-day.js';
+import { minuteMs } from '../../src/console/fleet/fleet-day.js';
 import { must } from '../../src/core/assert.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode, simulateDevices } from '../../src/index.js';
@@ -31,7 +31,6 @@ const troubleMs = Date.now() - 150 * minuteMs;
 export async function startCluster(devices: number, stops: Stops): Promise<string> {
   const nodes = await startNodes(devices > 0 && devices <= socketsMax ? 3 : 1, stops);
   const node = must(nodes[0], 'the first node');
-  if (devices > 0) writeFleetDay(node, devices);
   const brokers = nodes.map((one) => createMqttBroker(one, { listen: '127.0.0.1:0', devices: true }));
   const served = createConsole(node, { listen: '127.0.0.1:0' });
   await Promise.all([...brokers.map((one) => one.start()), served.start()]);
@@ -112,20 +111,4 @@ async function writeReadings(node: ClusterNode): Promise<void> {
       times.map((timeMs) => ({ device: `boiler/b${number}`, timeMs, properties: measure(number, timeMs, troubleMs) })),
     );
   }
-}
-
-/** The console reads this record of the last day from the data folder when it starts. */
-function writeFleetDay({ parts }: ClusterNode, count: number): void {
-  const day = new FleetDay(parts.storage?.state, parts.logger);
-  const endMs = Math.floor(Date.now() / minuteMs) * minuteMs;
-  for (let ago = 0; ago < dayMinutes; ago += 1) {
-    const outage = ago > 520 && ago < 555 ? 0.3 : 0;
-    const devices = Math.round(count * (1 - outage - 0.04 * Math.sin(ago / 130) ** 2));
-    const connections = Math.min(devices, Math.round((devices * socketsMax) / count));
-    const alarms = ago < 45 ? 3 : Number(ago % 400 > 330);
-    const bridges = Math.max(0, 60 - 4 * Math.abs(ago - 515));
-    const reports = (1000 * connections) / reportEveryMs;
-    day.add({ atMs: endMs - ago * minuteMs, devices, connections, reports, alarms, bridges, consumers: 0, edges: 0 });
-  }
-  day.store();
 }
