@@ -1,11 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 
 const checkout = resolve(import.meta.dirname, '..');
 
-/** Builds the page of the console from `web/`. Returns each file by name, as gzip in Base64. */
+/** Builds the page of the console from `web/`. Returns the text of each file by name. */
 export async function buildPage(): Promise<Record<string, string>> {
   const { outputFiles, metafile } = await build({
     absWorkingDir: join(checkout, 'web'),
@@ -32,7 +31,7 @@ export async function buildPage(): Promise<Record<string, string>> {
   for (const name of files.keys()) html = html.replace(`"${name.replace(/-\w+\./, '.')}"`, `"${name}"`);
   files.set('index.html', html);
   files.set('licences.txt', readLicences(Object.keys(metafile.inputs)));
-  return Object.fromEntries([...files].map(([name, text]) => [name, gzipSync(text, { level: 9 }).toString('base64')]));
+  return Object.fromEntries(files);
 }
 
 /** The licence of each package that one of these files belongs to. */

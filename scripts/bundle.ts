@@ -7,11 +7,13 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, relative, resolve } from 'node:path';
+import { brotliCompressSync } from 'node:zlib';
 import { build, type BuildOptions, type Plugin, type PluginBuild, transform } from 'esbuild';
 import { buildPage } from './build-page.js';
 import { buildSchemas } from './described-fields.js';
 import { cutPrefix, planCoreChunks } from './package/core-chunks.js';
 import { findModuleOnly, isModuleOnly, readLicences, takeOwnParts } from './package/dependencies.js';
+import { dropSpaces } from './package/drop-spaces.js';
 import { loaderCode, toCommonJs } from './package/to-commonjs.js';
 
 const checkout = resolve(import.meta.dirname, '..');
@@ -23,7 +25,7 @@ const program = 'src/cli/main.ts';
 
 /** The page of the console is a module beside the other chunks. So it works in a program that is bundled again. */
 const pageFile = './page.cjs';
-const pageCode = `import page from '${pageFile}'; export const readPackedPage = async () => page;`;
+const pageCode = `import readPage from '${pageFile}'; export const readPackedPage = readPage;`;
 const builtPage: Plugin = {
   name: 'page',
   setup(bundler) {
@@ -77,7 +79,7 @@ const { metafile } = await build({
 
 const loaderFile = join(outdir, 'chunks/loader.cjs');
 writeFileSync(loaderFile, loaderCode);
-writeFileSync(join(outdir, 'chunks', pageFile), `module.exports = ${JSON.stringify(await buildPage())};\n`);
+writeFileSync(join(outdir, 'chunks', pageFile), packPage(await buildPage()));
 writeFileSync(join(outdir, 'chunks/LICENSES.txt'), toAscii(readLicences()));
 
 for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
@@ -88,7 +90,7 @@ for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
   }
   const findAwaited = (path?: string): string[] =>
     findModuleOnly(metafile.outputs, path === undefined ? output : posix.join(output, '..', path));
-  const { code, names } = toCommonJs(await dropComments(readFileSync(file, 'utf8')), {
+  const { code, names } = toCommonJs(dropSpaces(await dropComments(readFileSync(file, 'utf8'))), {
     file: output,
     loader: `./${relative(dirname(file), loaderFile).replaceAll('\\', '/')}`,
     isProgram: entryPoint === program,
@@ -106,6 +108,13 @@ for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
     writeFileSync(file, 'Object.defineProperty(module.exports, "__esModule", { value: true });\n', { flag: 'a' });
     writeFileSync(moduleFile, `export {\n${names.map((name) => `  ${name},\n`).join('')}} from './index.cjs';\n`);
   }
+}
+
+/** A module that gives the files of the page. Brotli over all of them is a fifth smaller than the gzip of the tarball. */
+function packPage(files: Readonly<Record<string, string>>): string {
+  const packed = brotliCompressSync(JSON.stringify(files)).toString('base64');
+  const unpack = "require('node:util').promisify(require('node:zlib').brotliDecompress)";
+  return `module.exports = async () => JSON.parse(await ${unpack}(Buffer.from('${packed}', 'base64')));\n`;
 }
 
 /** esbuild keeps the comments inside classes and objects, which only take room here. Licenses and the names of the source files stay. */

@@ -1,6 +1,7 @@
 /** Writes the declaration files of the package: only those that the entries refer to, and each once where that is possible. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
+import { pruneDeclarations } from './package/prune-declarations.js';
 
 /** A relative path in `from './x.js'`, `import('./x.js')` or `import './x.js'`. */
 const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.js\2/g;
@@ -13,10 +14,7 @@ const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.j
  */
 export function copyDeclarations(entries: readonly string[], from: string, to: string): void {
   const hasBothForms = (path: string): boolean => entries.includes(path) || path.startsWith('clients/nestjs/');
-  const found = new Set(entries);
-  for (const path of found) {
-    const text = readFileSync(join(from, `${path}.d.ts`), 'utf8');
-    for (const [, , , target = ''] of text.matchAll(relativeImport)) found.add(join(dirname(path), target));
+  for (const [path, text] of pruneDeclarations(entries, (one) => readFileSync(join(from, `${one}.d.ts`), 'utf8'))) {
     mkdirSync(join(to, dirname(path)), { recursive: true });
     writeFileSync(join(to, `${path}.d.cts`), text.replaceAll(relativeImport, '$1$2$3.cjs$2'));
     if (!hasBothForms(path)) continue;

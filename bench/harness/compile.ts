@@ -13,7 +13,7 @@ const pageOfPackage: Plugin = {
   name: 'page of the package',
   setup: (compiler) =>
     compiler.onLoad({ filter: /packed-page\.ts$/ }, () => ({
-      contents: `export const readPackedPage = async () => (await import('../../package/chunks/page.cjs')).default;`,
+      contents: `export const readPackedPage = async () => (await import('../../package/chunks/page.cjs')).default();`,
     })),
 };
 

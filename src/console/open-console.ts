@@ -1,6 +1,7 @@
 import { createServer as createHttpServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
-import { gunzipSync } from 'node:zlib';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
 import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.js';
 import { ConsoleApp } from './console-app.js';
 import { openLogins } from './open-logins.js';
@@ -9,7 +10,7 @@ import { pacePage, type PageFile } from './page-answer.js';
 import { operations } from './operations.js';
 import { toRoutes } from './route.js';
 import { loadOperations } from '../node/all-operations.js';
-import { base64ToBytes } from '../core/base64.js';
+import { textToBytes } from '../core/text.js';
 import { ClusterError } from '../core/errors.js';
 import type { Clock } from '../core/clock.js';
 import { FaultLog } from '../core/fault-log.js';
@@ -135,11 +136,13 @@ function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: 
 }
 
 async function loadPage(): Promise<ReadonlyMap<string, PageFile>> {
-  const files = Object.entries(await readPackedPage()).map(([name, text]) => {
-    const gzip = base64ToBytes(text);
-    return [name, { gzip, body: gunzipSync(gzip) }] as const;
-  });
-  return new Map(files);
+  const files = new Map<string, PageFile>();
+  // One after the other, so that the other threads of the pool stay free for the disk.
+  for (const [name, text] of Object.entries(await readPackedPage())) {
+    const body = textToBytes(text);
+    files.set(name, { body, gzip: await promisify(gzip)(body) });
+  }
+  return files;
 }
 
 async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): Promise<Server> {

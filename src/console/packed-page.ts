@@ -1,4 +1,4 @@
-/** The files of the page by name, as gzip in Base64. */
+/** The texts of the files of the page, by name. */
 type PackedPage = Readonly<Record<string, string>>;
 
 /** In a clone this builds the page. In the package, scripts/bundle.ts has replaced this file by the result. */

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { pruneDeclarations } from '../../scripts/package/prune-declarations.js';
+
+describe('the pruning of declarations', () => {
+  it('keeps what a public name reaches, with its comments, and nothing else', () => {
+    const files: Record<string, string> = {
+      index: "export { open as start } from './a/open.js';",
+      'a/open': [
+        "import type { Other, Port as Door } from '../port.js';",
+        "import type { Inner } from './inner.js';",
+        'declare const mark: unique symbol;',
+        '/** Opens. */',
+        "export declare function open(Inner: Door): { [mark]: import('../port.js').Kinds.Tcp };",
+        'export declare function open(): void;',
+        'export declare function close(inner: Inner, other: Other): void;',
+      ].join('\n'),
+      port: 'export type Port = number;\nexport type Other = string;\nexport declare enum Kinds { Tcp }',
+    };
+    const pruned = pruneDeclarations(['index'], (path) => files[path] ?? assert.fail(`${path} is not needed`));
+    assert.deepEqual(Object.fromEntries(pruned), {
+      index: `${files['index']}\nexport {};\n`,
+      'a/open': [
+        "import type { Port as Door } from '../port.js';",
+        ...(files['a/open']?.split('\n').slice(2, -1) ?? []),
+        'export {};\n',
+      ].join('\n'),
+      port: 'export type Port = number;\nexport declare enum Kinds { Tcp }\nexport {};\n',
+    });
+  });
+
+  it('refuses an import whose names it cannot follow', () => {
+    assert.throws(() => pruneDeclarations(['index'], () => "export * from './a.js';"), /give names in braces/);
+  });
+});
