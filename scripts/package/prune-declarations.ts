@@ -70,9 +70,7 @@ function usesOf(part: ts.Statement | Specifier, path: string): readonly Use[] {
     // The name of a field or of a parameter refers to nothing.
     if (ts.isIdentifier(node) && !('name' in node.parent && node.parent.name === node)) uses.push([path, node.text]);
     if (ts.isImportTypeNode(node))
-      uses.push(
-        ...inModule(node.argument, node.qualifier?.getFirstToken()?.getText() ?? node.qualifier?.getText() ?? all),
-      );
+      uses.push(...inModule(node.argument, node.qualifier?.getText().split('.')[0] ?? all));
     node.forEachChild(visit);
   };
   visit(part);

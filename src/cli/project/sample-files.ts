@@ -97,7 +97,7 @@ import { SimCluster } from 'scalebus/testing';
 import service, { boilers } from './boilers.mjs';
 
 // The nodes are real, but their network and time are simulated. So the test opens no port.
-test('another node sets the limit of a boiler', async () => {
+await test('another node sets the limit of a boiler', async () => {
   const cluster = new SimCluster(1, ['server', 'caller']);
   await cluster.startAll();
   const [server, caller] = [cluster.node('server'), cluster.node('caller')];

@@ -5,7 +5,7 @@ import { acme, join, put, request, startBrokers } from '../network/listeners/fle
 import { isAdmitted, knock, openSite, product, secretIn } from './provisioning-site.js';
 
 const logins = [{ kind: 'devices' }, { kind: 'device-tokens' }] as const;
-const broker = defineService('scalebus.mqtt', { version: '1.0.0', methods: { clients: stream<string, unknown>() } });
+const broker = defineService('scalebus.mqtt', { version: '1.0.0', methods: { clients: stream<string>() } });
 const device = 'tenant--acme.q/d';
 
 describe('the token of a tenant’s device', function suite() {
