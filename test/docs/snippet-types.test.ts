@@ -9,7 +9,7 @@ const snippets = blocks.filter(({ info }) => /^ts\b/.test(info));
 
 describe('the blocks of the documents', () => {
   it('are of a kind that a test looks at', () => {
-    const kinds = /^(ts run(=\S+)?|ts check|js load|text( of=\S+)?|sh|yaml|java|)$/;
+    const kinds = /^(ts run(=\S+)?|ts check|js load|text( of=\S+)?|sh|yaml( part| foreign| registry)?|java|)$/;
     // A test among those with servers runs the Python device of this page.
     const others = blocks.filter(({ place, info }) => info !== 'python' || !place.includes('/write-a-device.md:'));
     assert.deepEqual(

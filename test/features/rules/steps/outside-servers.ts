@@ -38,6 +38,8 @@ export function startMailServer(): Promise<KeepingServer<string>> {
   const answers: Record<string, string> = { EHLO: '250-test\r\n250 AUTH PLAIN', AUTH: '235 ok', DATA: '354 go on' };
   const server = createServer((socket) => {
     let isData = false;
+    // The lines have closed, and with them their handler, when an answer meets a client that has gone.
+    socket.on('error', () => socket.destroy());
     socket.write('220 test\r\n');
     createInterface({ input: socket })
       .on('error', () => socket.destroy())
