@@ -5,7 +5,7 @@ import { ClusterError } from '../core/errors.js';
 import { waitMaxMs } from '../core/limits.js';
 import { names, optional, required, whole } from '../host/operations/inputs.js';
 import { Live, liveItems } from '../host/operations/live.js';
-import { defineOperation } from '../host/operations/operation.js';
+import { defineOperation, type RightHolder } from '../host/operations/operation.js';
 import { describeEvents } from './clients/async-api.js';
 import { allowCall } from './clients/service-calls.js';
 import { toColumns } from './fleet/fleet-day.js';
@@ -14,6 +14,11 @@ import type { OwnRequest } from './own-request.js';
 import { relayCall } from './relay-call.js';
 import { tokenOperations } from './access/token-operations.js';
 import { LiveFeed } from './live-feed.js';
+
+/** Devices have logins too, and each answer asks the nodes. */
+function requireSomeView(_input: unknown, caller: RightHolder): void {
+  if (!caller.principal.hasAny('view')) caller.require('view', 'cluster');
+}
 
 /** The addresses that need what only a console has. */
 export const operations = [
@@ -26,13 +31,13 @@ export const operations = [
   defineOperation({
     summary: 'sum up devices, connections, reports a second, alarms and backlogs, for the areas that you may view',
     http: 'GET /api/fleet',
-    right: 'every-login',
+    right: requireSomeView,
     answer: async (_input, { fleet, caller }: OwnRequest) => pickFigures(await fleet.readPresent(), figuresOf(caller)),
   }),
   defineOperation({
     summary: 'give the same sums for each minute of the last 24 hours',
     http: 'GET /api/fleet/day',
-    right: 'every-login',
+    right: requireSomeView,
     answer: async (_input, { fleet, caller, clock }: OwnRequest) =>
       toColumns(await fleet.readDay(), figuresOf(caller), clock.wallMs()),
   }),

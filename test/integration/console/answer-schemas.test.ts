@@ -65,7 +65,8 @@ describe('the OpenAPI document', function document() {
     for (const path of ['check', 'diff', 'apply']) await check(`rules/${path}`, { text: rule }, /warm/);
     await check('rules/check', { text: 'name: a' }, /expected/);
     await check('rules/try', { text: rule, events: [{ topic: '/heat/a', value: 50 }] }, /"event"/);
-    for (const path of ['diff', 'apply']) await check(`resources/${path}`, { text: bridge }, /hook/);
+    await check('resources/check', { text: `${bridge}\nnmae: 1` }, /nmae/);
+    for (const path of ['test', 'diff', 'apply']) await check(`resources/${path}`, { text: bridge }, /hook/);
     await until('rules', 'warm');
     await check('rules/live?name=warm', undefined, /warm/, () => node.bus.publish('/heat/a', 50));
     await until('alarms', 'warm');
