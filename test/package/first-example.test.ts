@@ -49,8 +49,9 @@ describe('the first steps of the README, in an empty folder', function example()
     });
     assert.match(await chart.text(), /"mean":\d/);
 
-    folder.write('plant/hello.mjs', withLabel(block('hello.mjs'), drawLabel()));
-    const hello = folder.start('cd plant && node hello.mjs');
+    folder.write('plant/hello.mts', withLabel(block('hello.mts'), drawLabel()));
+    await folder.type('cd plant && npm install tsx');
+    const hello = folder.start('cd plant && npx tsx hello.mts');
     assert.equal(await hello.exit(waitMs), 0, hello.errors);
     assert.match(hello.out, lineToPattern(block('hello.out')));
     assert.equal(hello.errors, '');
