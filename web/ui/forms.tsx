@@ -68,10 +68,17 @@ function applyFilter(values: FormValues): void {
   refresh();
 }
 
-/** A form whose values are parameters of the address. */
+/** A form whose values are parameters of the address. On a phone, a search with many fields is folded. */
 export function Filter({ fields, button = 'Search' }: { fields: readonly FieldProps[]; button?: string }): VNode {
+  const [isOpen, setOpen] = useState(false);
+  const used = fields.filter(({ name }) => parameter(name) !== '').length;
   return (
     <form class="filter" onSubmit={onSubmit(applyFilter)}>
+      {button === 'Search' && fields.length > 2 && (
+        <button type="button" class="fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+          {used === 0 ? 'Filters' : `Filters: ${used} in use`}
+        </button>
+      )}
       {fields.map((field) => (
         <Field key={field.name} {...field} initial={parameter(field.name) || (field.initial ?? '')} />
       ))}

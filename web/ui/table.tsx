@@ -45,18 +45,21 @@ export function Table<T>({
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   const keyed = withKeys(columns.filter((column) => column !== false));
   const keys = selection === undefined ? [] : rows.map((row) => String(keyOf?.(row)));
+  // On a phone, rows with controls wrap. Some browsers then forget the roles of a table, unless it names them.
+  const stacks = selection !== undefined || keyed.some(([, [title]]) => title === 'Actions');
+  const role = <Role,>(own: Role): Role | undefined => (stacks ? own : undefined);
   return (
-    <div ref={box} class="table" tabIndex={0} role="group" aria-label={name}>
-      <table aria-label={name}>
+    <div ref={box} class={stacks ? 'table stacks' : 'table'} tabIndex={0} role="group" aria-label={name}>
+      <table aria-label={name} role={role('table')}>
         <thead>
-          <tr>
+          <tr role={role('row')}>
             {selection !== undefined && (
-              <td class="select all">
+              <td class="select all" role={role('cell')}>
                 <Checkbox label="Select all on this page" keys={keys} selection={selection} />
               </td>
             )}
             {keyed.map(([key, [title, , kind]]) => (
-              <th key={key} scope="col" class={kind}>
+              <th key={key} scope="col" class={kind} role={role('columnheader')}>
                 {toVisible(title, 60)}
               </th>
             ))}
@@ -64,14 +67,14 @@ export function Table<T>({
         </thead>
         <tbody>
           {rows.map((row, index) => (
-            <tr key={keyOf?.(row) ?? index}>
+            <tr key={keyOf?.(row) ?? index} role={role('row')}>
               {selection !== undefined && (
-                <td class="select">
+                <td class="select" role={role('cell')}>
                   <Checkbox label={`Select ${keys[index]}`} keys={keys.slice(index, index + 1)} selection={selection} />
                 </td>
               )}
-              {keyed.map(([key, [, read, kind]]) => (
-                <td key={key} class={kind}>
+              {keyed.map(([key, [title, read, kind]]) => (
+                <td key={key} class={kind} role={role('cell')} data-title={toVisible(title, 60)}>
                   <div>{toCell(read(row))}</div>
                 </td>
               ))}

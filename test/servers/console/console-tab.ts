@@ -109,6 +109,8 @@ export class ConsoleTab {
     await this.page.setViewportSize({ width: 390, height: 800 });
     try {
       await this.look(`${name}-phone`);
+      const isCut = '[...document.querySelectorAll(".stacks")].some((one) => one.scrollWidth > one.clientWidth)';
+      assert.equal(await this.page.evaluate(isCut), false, `a table of ${name} hides its controls`);
     } finally {
       await this.page.setViewportSize(wide);
     }
