@@ -3,13 +3,16 @@ import type { HistoryPoint, HistoryValue } from '../../../src/features/history/a
 import { toCell } from '../../../src/features/history/files/write-csv.js';
 import { describeProperty, isSelected, type Series, toPaths } from './history-series.js';
 
-/** One line for each value that the charts show. A period without readings has no line. */
+/** A unit such as `°C` or `%` begins with no letter, but no spreadsheet takes it for a formula or a number. */
+const signUnit = /^[°%‰℃℉\p{Sc}][\p{L}/]*$/u;
+
+/** One line for each value that the charts show. A period without readings has no line. `period` is one of ours, such as `1s`. */
 export function seriesToCsv(series: readonly Series[], products: readonly ProductModel[], period: string): string {
   const lines = series.flatMap((one) => {
     const { device, property, aggregate, points } = one;
-    const unit = aggregate === 'count' ? undefined : describeProperty(products, one).unit;
-    const end = unit === undefined ? '' : toCell(unit);
-    const middle = `${toCell(period)},${toCell(property)},${aggregate}`;
+    const unit = aggregate === 'count' ? '' : (describeProperty(products, one).unit ?? '');
+    const end = unit === '' || signUnit.test(unit) ? unit : toCell(unit);
+    const middle = `${period},${toCell(property)},${aggregate}`;
     return points.map(([ms, value]) => `${toCell(device)},${new Date(ms).toISOString()},${middle},${value},${end}\r\n`);
   });
   return `\uFEFFdevice,time,period,property,aggregate,value,unit\r\n${lines.join('')}`;

@@ -93,6 +93,15 @@ describe('the series of the history page', () => {
     );
   });
 
+  it('exports periods and units without an apostrophe, unless a spreadsheet would misread them', () => {
+    const series = reportsToSeries('a/x', [{ timeMs: 0, properties: { t: 1 } }]);
+    const ends = ['°C', '%', 'kWh', '=1', '%;=1', '1/2'].map((unit) => {
+      const csv = seriesToCsv(series, [{ name: 'a', properties: { t: { type: 'number', unit } } }], '1s');
+      return csv.trimEnd().split('Z,1s,t,mean,1,')[1];
+    });
+    assert.deepEqual(ends, ['°C', '%', 'kWh', "'=1", `"'%;'=1"`, "'1/2"]);
+  });
+
   it('exports the texts of a device so that a spreadsheet runs none', () => {
     const series = reportsToSeries('a/x;=1', [{ timeMs: 0, properties: { '=SUM(1,2)': -1 } }]);
     assert.equal(
