@@ -5,7 +5,7 @@ import type { NodeSummary } from '../../src/node/summary/api.js';
 import { address } from './addresses.js';
 import { type Loaded, useApi } from './api.js';
 import { bytesToText, sumOf } from './format.js';
-import type { Problem } from './module-problems.js';
+import type { Problem } from './list-problems.js';
 
 /** A value at a time. */
 export type Point = readonly [atMs: number, value: number];

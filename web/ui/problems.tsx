@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import type { Problem } from '../data/module-problems.js';
+import type { Problem } from '../data/list-problems.js';
 import { linkTo, viewName } from '../data/place.js';
 import { Text } from './basics.js';
 

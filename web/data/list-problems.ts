@@ -1,0 +1,63 @@
+import type { BridgeInfo } from '../../src/features/bridges/api.js';
+import type { Concern } from '../../src/host/concerns.js';
+
+/** Something that needs a look, and the view that shows more. */
+export interface Problem {
+  readonly tone: 'bad' | 'warn';
+  readonly text: string;
+  readonly view?: string;
+}
+
+interface Report {
+  readonly node: string;
+  readonly resources: readonly {
+    readonly id: string;
+    readonly state: string;
+    readonly running?: boolean;
+    readonly reason?: string;
+  }[];
+  readonly concerns?: readonly Concern[];
+}
+
+/** `bridge` is set if the problem is that this bridge cannot write. */
+type Found = readonly [problem: Problem, bridge: string | undefined];
+
+/** Resources that have failed, concerns about stored data, and bridges without a server. A bridge that cannot write is one problem. */
+export function listProblems(
+  reports: readonly Report[],
+  bridges: readonly Pick<BridgeInfo, 'name' | 'state' | 'parts'>[],
+): readonly Problem[] {
+  const found = [
+    ...reports.flatMap(({ node, resources }) =>
+      resources
+        .filter(({ state }) => state === 'failed')
+        .map(({ id, running, reason = '' }): Found => {
+          if (running !== true) {
+            return [{ tone: 'bad', text: `${id} has failed on ${node}.`, view: 'resources' }, undefined];
+          }
+          const text = `${id} is not ready on ${node}: ${reason}`;
+          return [{ tone: 'bad', text, view: 'resources' }, /^bridge\/(.+)/.exec(id)?.[1]];
+        }),
+    ),
+    ...reports.flatMap(({ node, concerns = [] }) =>
+      concerns.map(({ kind, subject, message, remedy }): Found => [
+        { tone: kind === 'at-risk' ? 'warn' : 'bad', text: `${node}, ${subject}: ${message} (${remedy})` },
+        kind === 'stopped' ? /^bridge (.+), part /.exec(subject)?.[1] : undefined,
+      ]),
+    ),
+    ...bridges
+      // A bridge that makes its first attempt has no problem yet.
+      .filter(
+        ({ state, parts }) =>
+          state === 'away' ||
+          (state === 'connecting' && parts.some(({ servers }) => servers.some(({ failures }) => failures > 0))),
+      )
+      .map(({ name }): Found => [
+        { tone: 'warn', text: `The bridge ${name} is not connected.`, view: 'bridges' },
+        name,
+      ]),
+  ];
+  return found
+    .filter(([, bridge], at) => bridge === undefined || found.findIndex(([, other]) => other === bridge) === at)
+    .map(([problem]) => problem);
+}
