@@ -1,4 +1,5 @@
 import { ClusterError, readField } from '../../core/errors.js';
+import { findTenant } from '../../core/tenant-names.js';
 import { ask, follow, requireService } from '../../host/operations/ask-nodes.js';
 import { type Live, liveItems } from '../../host/operations/live.js';
 import type { Asker, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
@@ -17,6 +18,16 @@ export function inScope<Input>(input: Input, { deviceScope }: Asker): Scoped<Inp
 /** The `relay` of a method that takes a scope. */
 export function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
   return request.call(inScope(input, request.caller));
+}
+
+/** Leaves out the products of tenants of which the caller can have no device. */
+export function productsInScope<Model extends { readonly name: string }>(
+  models: readonly Model[],
+  { deviceScope }: Asker,
+): readonly Model[] {
+  if (deviceScope === undefined || deviceScope.includes('*')) return models;
+  const tenants = new Set([undefined, ...deviceScope.map(findTenant)]);
+  return models.filter(({ name }) => tenants.has(findTenant(name)));
 }
 
 /** Reads labels given as `name=value`, and adds the scope. */

@@ -33,7 +33,15 @@ import { infoToLines, outcomeToText, productToLine, statusToLine } from './comma
 import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { createTransferOperations } from './commands/transfer-operations.js';
-import { askForCommand, callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
+import {
+  askForCommand,
+  callInScope,
+  followInScope,
+  inScope,
+  productsInScope,
+  type Scoped,
+  toFilter,
+} from './caller-scope.js';
 import { createFleetOperations } from './fleet-operations.js';
 import { secretOperations } from './provisioning/secret-operations.js';
 import { commandFields, count, filter, findForFilter, labels, product, service, wanted } from './operation-inputs.js';
@@ -379,11 +387,9 @@ export const operations = [
     wire: productsWire,
     http: 'GET /api/products',
     tenants: productsOfTenant,
-    cli: {
-      usage: 'product ls',
-      empty: 'the node has no product; add one with scalebus apply',
-      lines: productToLine,
-    },
+    answer: async (_input, { ask, caller }) => productsInScope(await ask(productsWire, undefined), caller),
+    relay: async (input, request) => productsInScope(await request.call(input), request.caller),
+    cli: { usage: 'product ls', empty: 'the node has no product; add one with scalebus apply', lines: productToLine },
   }),
 ];
 
