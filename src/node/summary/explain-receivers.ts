@@ -84,7 +84,8 @@ function judgeNode(view: NodeView, publisher: NodeView): readonly Receiver[] {
   const rows = subscriptions.map((match): Receiver => {
     const { gets, reason } = judgeMatch(match, view, publisher);
     const counters = similar.find(({ id }) => id === match.id);
-    return { node, subscription: match.id, patterns: match.patterns, gets, reason: reason + describeLosses(counters) };
+    const remarks = describeLimits(match, node === publisher.node) + describeLosses(counters);
+    return { node, subscription: match.id, patterns: match.patterns, gets, reason: reason + remarks };
   });
   for (const { id, patterns, difference } of similar) {
     if (difference !== undefined) rows.push({ node, subscription: id, patterns, gets: 'no', reason: difference });
@@ -146,6 +147,15 @@ function unknownTo({ node }: NodeView): Verdict {
     gets: 'no',
     reason: `The pattern matches, but ${node} has not learned of the subscription. Check the link between both nodes.`,
   };
+}
+
+/** What the command `explain` remarks, unless the verdict says it already. */
+function describeLimits({ priority, local, broker }: Match, isLocal: boolean): string {
+  return (
+    (priority === 0 ? '' : ` It has the priority ${priority}.`) +
+    (isLocal && !broker ? ' It is not for events of other nodes.' : '') +
+    (!isLocal && !local ? ' It is not for events of its own node.' : '')
+  );
 }
 
 function describeLosses(counters: SimilarSubscription | undefined): string {

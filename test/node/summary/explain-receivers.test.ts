@@ -28,6 +28,13 @@ describe('the receivers of a topic', () => {
     });
   }
 
+  it('remarks that a subscription which gets the event is not for events of other nodes', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    for (const node of await cluster.startAll()) node.bus.subscribe('/job', () => undefined, { broker: false });
+    const { receivers } = await cluster.settle(explainReceivers(cluster.node('a'), '/job', 'a', {}));
+    assert.equal(receivers[0]?.reason, 'The pattern matches. It is not for events of other nodes.');
+  });
+
   it('names no member of a group that chooses at random, also if another node publishes', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const group = { name: 'work', strategy: 'random' } as const;
