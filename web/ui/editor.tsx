@@ -57,6 +57,8 @@ interface ApplyProps {
   readonly onDone: (id?: string) => void;
   /** The resource that is edited, and its text when the user began. Both are empty for a new one. */
   readonly began?: { readonly id: string; readonly text: string };
+  /** Gives a danger that the review must name, or an empty text. */
+  readonly findWarning?: (changes: readonly ResourceDifference[]) => Promise<string>;
   /** Further buttons. */
   readonly children?: ComponentChildren;
 }
@@ -70,11 +72,12 @@ function findLoss({ id, before }: ResourceDifference, began: ApplyProps['began']
 }
 
 /** Shows what a text would change, and applies it after that. The cluster refuses it if a resource is no longer as it was shown. */
-export function Apply({ area, text, onDone, began, children }: ApplyProps): VNode {
+export function Apply({ area, text, onDone, began, findWarning, children }: ApplyProps): VNode {
   const [reviewed, setReviewed] = useState<{
     text: string;
     changes: readonly ResourceDifference[];
     losses: string[];
+    warning: string;
   }>();
   const [result, setResult] = useState('');
   const { isBusy, error, start } = useWork();
@@ -83,8 +86,9 @@ export function Apply({ area, text, onDone, began, children }: ApplyProps): VNod
     setResult('');
     setAsked(text);
     const changes = await post(`${area}/diff`, { text });
+    const warning = (await findWarning?.(changes)) ?? '';
     if (changes.length === 0) setResult('The cluster has this text already.');
-    else setReviewed({ text, changes, losses: changes.flatMap((change) => findLoss(change, began)) });
+    else setReviewed({ text, changes, warning, losses: changes.flatMap((change) => findLoss(change, began)) });
   };
   const { changes = [], losses = [] } = reviewed ?? {};
   const isCopy = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
@@ -108,11 +112,12 @@ export function Apply({ area, text, onDone, began, children }: ApplyProps): VNod
       {reviewed !== undefined && (
         <Dialog
           label={losses.length === 0 ? 'Apply' : 'Overwrite'}
-          isDangerous={losses.length > 0}
+          isDangerous={losses.length > 0 || reviewed.warning !== ''}
           question="The running cluster takes over these changes at once."
           run={apply}
           onClose={() => setReviewed(undefined)}
         >
+          <Notice text={reviewed.warning} />
           <Notice tone="warn" text={losses.join('\n')} />
           <Notice
             tone="info"

@@ -1,9 +1,11 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { readLoginName } from '../../../src/core/tenant-names.js';
+import type { ResourceDifference } from '../../../src/state/resources/api.js';
 import type { DocumentFault } from '../../../src/state/resources/api/open-document.js';
 import { address } from '../../data/addresses.js';
-import { messageOf, post, useApi } from '../../data/api.js';
+import { get, messageOf, post, useApi } from '../../data/api.js';
 import type { EditorProps } from '../../forms/code-editor.js';
 import type { FormSchema } from '../../forms/form-schema.js';
 import { fieldOf, isBlank, isFields, listFields, valueToText, withTypedTexts } from '../../forms/form-values.js';
@@ -15,6 +17,7 @@ import { Card, Notice, Show, Text } from '../../ui/basics.js';
 import { Apply, Difference, Editor, goToLine, useDraft } from '../../ui/editor.js';
 import { ConnectionTest } from '../bridges/connection-test.js';
 import { textOfKind } from './kind-texts.js';
+import { losesOwnRight } from './own-right.js';
 import { tailorSchema, withTenant } from './resource-form.js';
 
 interface ResourceEditorProps {
@@ -56,9 +59,28 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
         <TextPane {...{ text, schema, check }} onInput={mayChange ? setText : undefined} />
       </div>
       {mayChange && typedKind === 'bridge' && session.tenant === undefined && <ConnectionTest text={text} />}
-      {mayChange && <Apply area="resources" text={text} began={{ id, text: began }} onDone={finish} />}
+      {mayChange && (
+        <Apply
+          area="resources"
+          text={text}
+          began={{ id, text: began }}
+          onDone={finish}
+          findWarning={(changes) => warnOfOwnRight(session, changes)}
+        />
+      )}
     </Card>
   );
+}
+
+async function warnOfOwnRight({ user }: SessionInfo, changes: readonly ResourceDifference[]): Promise<string> {
+  const { account } = readLoginName(user);
+  const own = `account/${account}`;
+  if (!changes.some(({ id }) => id === own || id.startsWith('role/'))) return '';
+  const pages = await Promise.all([own, 'role'].map((filter) => get(address('resources', { filter, limit: 1000 }))));
+  const stored = new Map(pages.flatMap(({ rows }) => rows.map(({ id, text }) => [id, text] as const)));
+  return losesOwnRight(account, stored, changes)
+    ? 'This takes the right to manage resources from your own account. You cannot undo it yourself.'
+    : '';
 }
 
 function TextPane({ check, ...props }: Pick<EditorProps, 'text' | 'schema' | 'onInput'> & { check: Check }): VNode {

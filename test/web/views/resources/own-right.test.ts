@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import { losesOwnRight } from '../../../../web/views/resources/own-right.js';
+
+function loses(account: string, id: string, after: string): boolean {
+  const stored = new Map([
+    ['account/ann', account],
+    ['role/admin', "manage: ['*']"],
+  ]);
+  return losesOwnRight('ann', stored, [{ id, after }]);
+}
+
+describe('the own right to manage resources', () => {
+  it('is lost with the right, with the role, or by a change of the role', () => {
+    assert.ok(loses('manage: resources', 'account/ann', 'password: !hidden\nmanage: [rules]'));
+    assert.ok(loses('roles: [admin]', 'account/ann', 'roles: []'));
+    assert.ok(loses('roles: [admin]', 'role/admin', "view: ['*']"));
+  });
+
+  it('stays while the account or one of its roles gives it', () => {
+    assert.ok(!loses('manage: [resources]', 'account/ann', 'roles: [admin]'));
+    assert.ok(!loses('{ manage: [resources], roles: [admin] }', 'role/admin', 'manage: []'));
+    assert.ok(!loses('roles: [admin]', 'account/bob', 'roles: []'));
+  });
+});

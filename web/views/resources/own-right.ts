@@ -1,0 +1,21 @@
+import { fieldOf, toItems } from '../../forms/form-values.js';
+import { findValue } from './resource-form.js';
+
+/** Says whether changes take from an account the right to manage resources. `stored` has the texts of the account and of the roles, by id. */
+export function losesOwnRight(
+  account: string,
+  stored: ReadonlyMap<string, string>,
+  changes: readonly { readonly id: string; readonly after: string }[],
+): boolean {
+  const changed = new Map([...stored, ...changes.map(({ id, after }) => [id, after] as const)]);
+  return mayManage(account, stored) && !mayManage(account, changed);
+}
+
+function mayManage(account: string, texts: ReadonlyMap<string, string>): boolean {
+  const read = (id: string, field: string): readonly unknown[] =>
+    toItems(fieldOf(findValue(texts.get(id) ?? ''), field));
+  const own = `account/${account}`;
+  return [own, ...read(own, 'roles').map((role) => `role/${String(role)}`)].some((id) =>
+    read(id, 'manage').some((area) => area === '*' || area === 'resources'),
+  );
+}
