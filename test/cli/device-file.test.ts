@@ -99,6 +99,7 @@ describe('a file of devices', () => {
       ['p/a', 4, 5, 6, 7, 8, 'p/d', 10],
     );
     assert.throws(() => readDeviceFile(Buffer.from('p,a\n')), /no header/);
+    assert.throws(() => readDeviceFile(Buffer.from('id\nsüd\n', 'latin1')), /line 2.*CSV UTF-8/);
     assert.throws(() => readDeviceFile(Buffer.from('id,password,token\n')), /mean the same/);
   });
 });

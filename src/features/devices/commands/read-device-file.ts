@@ -52,7 +52,9 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
     throw invalid('this is a workbook or an archive: save it as CSV');
   }
   const file = decodeTextFile(bytes);
-  if (file.kind !== 'text') throw invalid(`line ${file.line}: found ${file.found}; expected ${file.expected}`);
+  if (file.kind !== 'text') {
+    throw invalid(`line ${file.line}: found ${file.found}; expected ${file.expected} (in Excel: "CSV UTF-8")`);
+  }
   const text = file.text.replaceAll(/\r\n?/g, '\n');
   if (/^\s*\[\s*\{/.test(text)) {
     throw invalid("this is a JSON list: put each device on a line of its own, as jq -c '.[]' does");

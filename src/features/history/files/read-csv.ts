@@ -51,7 +51,9 @@ async function* decode(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string
     } catch {
       // The error of the decoder does not say where it is.
       const [before = ''] = new TextDecoder().decode(chunk).slice(3).split('\uFFFD');
-      throw invalid(`line ${lines + before.split('\n').length - 1} is not UTF-8: save the file in that encoding`);
+      throw invalid(
+        `line ${lines + before.split('\n').length - 1} is not UTF-8: save the file in that encoding (in Excel: "CSV UTF-8")`,
+      );
     }
   };
   for await (const chunk of chunks) {

@@ -167,7 +167,10 @@ describe('CSV files of readings', () => {
     await assert.rejects(fromCsv('device,when,t\n'), /no header with a column time/);
     await assert.rejects(fromCsv('time,t\n'), /give --device/);
     await assert.rejects(fromCsv('device,time,t,t\n'), /mean the same/);
-    await assert.rejects(fromCsv(Buffer.from('device,time,t\np/a,0,1\np/ä,0,1\n', 'latin1')), /line 3 is not UTF-8/);
+    await assert.rejects(
+      fromCsv(Buffer.from('device,time,t\np/a,0,1\np/ä,0,1\n', 'latin1')),
+      /line 3 is not UTF-8.*CSV UTF-8/,
+    );
   });
 
   it('give rows or a refusal for any damage', () =>
