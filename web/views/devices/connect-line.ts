@@ -1,3 +1,4 @@
+import { findTenant, toLoginName } from '../../../src/core/tenant-names.js';
 import type { ListenerLogin } from '../../../src/features/devices/api/device-listeners.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import type { FleetListeners } from '../../../src/features/devices/fleet-operations.js';
@@ -10,6 +11,7 @@ export interface Sender {
   readonly device: string;
   readonly userPrefix: string;
   readonly hasPassword: boolean;
+  readonly hasToken: boolean;
   /** Known only right after it was set. */
   readonly password?: string | undefined;
   readonly report: unknown;
@@ -39,9 +41,16 @@ export function hostOf(
 /** How a device logs in at a listener. Without a login a client belongs to no tenant, so a tenant's device may find none. */
 export function findLogin(
   { logins }: Listener,
-  { hasPassword, userPrefix }: Pick<Sender, 'hasPassword' | 'userPrefix'>,
+  { hasPassword, hasToken, userPrefix }: Pick<Sender, 'hasPassword' | 'hasToken' | 'userPrefix'>,
 ): ListenerLogin | undefined {
-  const order: readonly ListenerLogin[] = hasPassword ? ['device', 'none', 'other'] : ['none', 'device', 'other'];
+  const order: readonly ListenerLogin[] = [
+    ...(hasPassword ? (['device'] as const) : []),
+    ...(hasToken ? (['token'] as const) : []),
+    'none',
+    'device',
+    'token',
+    'other',
+  ];
   return order.find((login) => logins.includes(login) && (login !== 'none' || userPrefix === ''));
 }
 
@@ -58,6 +67,7 @@ export function toConnectLine(listener: Listener, host: string, sender: Sender):
   const logins = {
     none: [],
     device: ['-u', sender.userPrefix + sender.device, '-P', sender.password ?? 'PASSWORD'],
+    token: ['-u', toLoginName(findTenant(sender.userPrefix), 'TOKEN')],
     other: listener.needsCertificate ? [] : ['-u', 'USER', '-P', 'PASSWORD'],
   };
   const words = [

@@ -36,14 +36,16 @@ function Ways({ info, product, session, fleet }: ConnectProps & { fleet: FleetLi
     device,
     userPrefix: fleet.userPrefix,
     hasPassword: secretNames.includes('password'),
+    hasToken: secretNames.includes('accessToken'),
     password: freshPassword.get(device),
     report: sampleReport(product, nowMs),
   };
   const hostFor = (listener: Listener): string => hostOf(listener, { node: session.node, host: location.hostname });
   const nameOf = (listener: Listener): string =>
     `${listener.scheme}://${hostFor(listener)}:${listener.port} at ${listener.node}`;
+  const ranks = { none: 0, device: sender.hasPassword ? 0 : 2, token: sender.hasToken ? 0 : 2, other: 4 };
   const rank = (listener: Listener): number =>
-    2 * Number(findLogin(listener, sender) === 'other') + Number(listener.node !== session.node);
+    ranks[findLogin(listener, sender) ?? 'other'] + Number(listener.node !== session.node);
   const usable = fleet.listeners
     .filter((one) => one.protocols.includes('json') && findLogin(one, sender) !== undefined)
     .toSorted((one, other) => rank(one) - rank(other));
@@ -89,14 +91,11 @@ function whyNone({ listeners, missing, userPrefix }: FleetListeners): string {
 function explain(listener: Listener, sender: Sender): string {
   const login = findLogin(listener, sender);
   const hints = [
-    login === 'device' && !sender.hasPassword && 'The device has no password yet. Set a secret first.',
-    login === 'device' &&
-      sender.hasPassword &&
-      sender.password === undefined &&
-      'Put the password of the device in place of PASSWORD.',
-    login === 'device' &&
-      sender.password !== undefined &&
-      'The line has the new password. It is not shown again after you leave this page.',
+    login === 'device' && explainPassword(sender),
+    login === 'token' &&
+      (sender.hasToken
+        ? 'Put the accessToken of the device in place of TOKEN.'
+        : 'The device has no accessToken yet. Set a secret with that name first.'),
     login === 'other' && !listener.needsCertificate && 'Put a login of this listener in place of USER and PASSWORD.',
     listener.scheme === 'mqtts' && 'CA.pem is the authority that has signed the certificate of the listener.',
     listener.needsCertificate && 'CERT.pem and KEY.pem are the certificate and the key of the device.',
@@ -104,6 +103,14 @@ function explain(listener: Listener, sender: Sender): string {
       `This listener accepts only clients on the machine of ${listener.node}.`,
   ];
   return hints.filter(Boolean).join(' ');
+}
+
+function explainPassword({ password, hasPassword, hasToken }: Sender): string {
+  if (password !== undefined) return 'The line has the new password. It is not shown again after you leave this page.';
+  if (hasPassword) return 'Put the password of the device in place of PASSWORD.';
+  return hasToken
+    ? 'This listener takes no accessToken for these topics. Give it the login device-tokens, or set a password.'
+    : 'The device has no password yet. Set a secret first.';
 }
 
 function Line({ text }: { text: string }): VNode {

@@ -12,6 +12,7 @@ import type { ResolvedLogin } from '../logins/login-options.js';
 export function toListenerLogin(node: HostNode, login: ResolvedLogin | Authenticate): ListenerLogin {
   if (typeof login === 'function') return isHook(node, login) ? 'other' : 'device';
   if (login.kind === 'anonymous') return 'none';
+  if (login.kind === 'device-tokens') return 'token';
   return login.kind === 'devices' ? 'device' : 'other';
 }
 

@@ -2,8 +2,8 @@ import type { Unlisten } from '../../../core/listeners.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 
-/** `none`: without a user name. `device`: with its name and its secret `password`. `other`: with an account, a token or a certificate. */
-export type ListenerLogin = 'none' | 'device' | 'other';
+/** `none`: without a user name. `device`: with its name and its secret `password`. `token`: with its secret `accessToken` as the user name. `other`: such as with an account or a certificate. */
+export type ListenerLogin = 'none' | 'device' | 'token' | 'other';
 
 /** An address at which a node accepts MQTT devices. */
 export interface MqttDeviceListener {

@@ -17,7 +17,7 @@ const open: Listener = {
   logins: ['none'],
   needsCertificate: false,
 };
-const sender = { device: 'boiler/b1', userPrefix: '', hasPassword: false, report: { on: true } };
+const sender = { device: 'boiler/b1', userPrefix: '', hasPassword: false, hasToken: false, report: { on: true } };
 const end = `-q 1 -t boiler/b1/report -m '{"on":true}'`;
 
 describe('the line that connects a device', () => {
@@ -55,6 +55,8 @@ describe('the line that connects a device', () => {
       login({ logins: ['none', 'device'] }, { userPrefix: 'tenant--a.', password: 'x y' }),
       "-u tenant--a.boiler/b1 -P 'x y' ",
     );
+    assert.equal(login({ logins: ['device', 'token'] }, { hasToken: true }), '-u TOKEN ');
+    assert.equal(login({ logins: ['token'] }, { hasToken: true, userPrefix: 'tenant--a.' }), '-u TOKEN@a ');
     assert.equal(login({ logins: ['other'] }), '-u USER -P PASSWORD ');
     assert.equal(
       login({ scheme: 'mqtts', logins: ['other'], needsCertificate: true }),
