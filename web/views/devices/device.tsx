@@ -12,6 +12,7 @@ import { Badge, Card, Link, Notice, Show } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
+import { changeDevice, isKnownDevice } from './change-device.js';
 import { Commands } from './device-commands.js';
 import { Connect } from './device-connect.js';
 import { Values } from './device-values.js';
@@ -40,7 +41,7 @@ export function Device({
       <a href={linkToList()}>← All devices</a>
       <Show of={loaded}>
         {(info) => {
-          const isKnown = info.registered || info.node !== undefined || info.kept !== undefined;
+          const isKnown = isKnownDevice(info);
           const mayChange = isKnown && session.manage.includes('devices');
           // A device that has never connected needs the line first.
           const isNew = info.node === undefined || freshPassword.has(device);
@@ -123,7 +124,7 @@ function Tools({ info }: { info: DeviceInfo }): VNode {
         question={
           disabled ? `${device} may log in again.` : `This disconnects ${device}, and refuses it until it is enabled.`
         }
-        run={() => post('devices/put', { device, entry: { disabled: !disabled } })}
+        run={() => changeDevice(device, { disabled: !disabled })}
       />
       <Action
         key="delete"

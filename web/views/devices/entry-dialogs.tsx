@@ -6,6 +6,7 @@ import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
 import { linkTo } from '../../data/place.js';
 import { Dialog, type FormValues } from '../../ui/forms.js';
+import { changeDevice } from './change-device.js';
 import { checkInScope, type DeviceScope } from './device-scope.js';
 import { drawSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.js';
 import { Choice, Labelled, Suggesting } from './parts.js';
@@ -81,7 +82,7 @@ export function EditDialog({ info, onClose }: { info: DeviceInfo; onClose: () =>
       ),
       ...(parent !== oldParent && { parent: parent.trim() }),
     };
-    return post('devices/put', { device, entry });
+    return changeDevice(device, entry);
   };
   return (
     <Dialog
@@ -121,7 +122,7 @@ export function SecretDialog({
   const set = async ({ name = '', secret = '', overlap = '' }: FormValues): Promise<void> => {
     if (overlap !== '' && secretNames.includes(name)) {
       await post('devices/rotate', { device, name, secret, overlapMs: Number(overlap) });
-    } else await post('devices/put', { device, entry: { secrets: { [name]: secret } } });
+    } else await changeDevice(device, { secrets: { [name]: secret } });
     if (name === 'password') freshPassword.set(device, secret);
   };
   return (

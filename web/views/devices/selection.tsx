@@ -10,6 +10,7 @@ import { Notice } from '../../ui/basics.js';
 import { useWork } from '../../ui/forms.js';
 import { devicesMax, joinNames } from '../history/history-series.js';
 import { type BulkAction, BulkDialog, useStop } from './bulk-work.js';
+import { changeDevice } from './change-device.js';
 import {
   AnyCommandFields,
   AnyValueFields,
@@ -163,20 +164,20 @@ const entryActions: readonly BulkAction[] = [
     prepare:
       ({ name = '', value = '' }) =>
       (device) =>
-        post('devices/put', { device, entry: { labels: { [name.trim()]: value } } }),
+        changeDevice(device, { labels: { [name.trim()]: value } }),
   },
   {
     label: 'Enable',
     question: 'These devices may log in again.',
     result: 'enabled',
-    prepare: () => (device) => post('devices/put', { device, entry: { disabled: false } }),
+    prepare: () => (device) => changeDevice(device, { disabled: false }),
   },
   {
     label: 'Disable',
     question: 'This disconnects these devices, and refuses them until they are enabled.',
     result: 'disabled',
     isDangerous: true,
-    prepare: () => (device) => post('devices/put', { device, entry: { disabled: true } }),
+    prepare: () => (device) => changeDevice(device, { disabled: true }),
   },
   {
     label: 'Delete',
