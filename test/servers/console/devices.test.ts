@@ -89,7 +89,11 @@ describe('the pages of devices and products in Chromium', function inChromium() 
       () => node.stop(),
     );
     await node.start();
-    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', devices: true, logins: [{ kind: 'devices' }] });
+    const broker = createMqttBroker(node, {
+      listen: '127.0.0.1:0',
+      devices: true,
+      logins: [{ kind: 'devices' }, { kind: 'device-tokens' }],
+    });
     const httpConsole = createConsole(node, { listen: '127.0.0.1:0' });
     await Promise.all([broker.start(), httpConsole.start()]);
     brokerUrl = broker.urls[0] ?? '';
@@ -172,6 +176,10 @@ describe('the pages of devices and products in Chromium', function inChromium() 
     await tab.see('in sync');
     await tab.look('device');
     await tab.lookOnPhone('device');
+    await tab.see('No history records');
+    assert.doesNotMatch(await page.innerText('main'), /no stream records/);
+    await tab.open('devices?device=boiler/b100&range=24h');
+    await page.locator('a[aria-current=true]', { hasText: '24h' }).waitFor();
   });
 
   inPage('list the values in the order of names across pages', async () => {
@@ -230,6 +238,28 @@ describe('the pages of devices and products in Chromium', function inChromium() 
     await tab.see('The file devices.csv has 2 devices');
     await confirm('Close');
     for (const id of ['v1', 'v2']) await node.devices.remove(`valve/${id}`);
+  });
+
+  inPage('do not add a selected device again that was deleted meanwhile', async () => {
+    await node.devices.put('valve/v3', { labels: { room: 'c' } });
+    await tab.open('devices?label=room=c');
+    await page.getByLabel('Select valve/v3').check();
+    await node.devices.remove('valve/v3');
+    await tab.button('Enable').click();
+    await tab.button('Enable', dialog()).click();
+    await tab.row('Failures', 'deleted meanwhile').waitFor();
+    await confirm('Close');
+    assert.equal((await node.devices.get('valve/v3')).registered, false);
+  });
+
+  inPage('give a device with only a token a line that works', async () => {
+    await node.devices.put('valve/v4', { secrets: { accessToken: 'a-long-token-of-a-valve' } });
+    await tab.open('devices?device=valve/v4');
+    await tab.see('in place of TOKEN');
+    const line = await page.getByText(/^mosquitto_pub/).innerText();
+    await promisify(execFile)('bash', ['-c', line.replace('TOKEN', 'a-long-token-of-a-valve')]);
+    await tab.row('Properties', /temperature.*21\.5/).waitFor();
+    await node.devices.remove('valve/v4');
   });
 
   inPage('name each device for which an action has failed, and keep it selected', async () => {
@@ -308,5 +338,27 @@ describe('the pages of devices and products in Chromium', function inChromium() 
     assert.deepEqual((await node.devices.read('tenant--acme.boiler/b100')).properties, { temperature: 21.5 });
     await tab.open('products');
     await tab.see('There is no product yet');
+  });
+
+  inPage('warn before an account takes its own right to manage resources', async () => {
+    await tab.open('accounts?id=account/admin');
+    await page
+      .getByLabel('Text of the resource')
+      .fill(`{ kind: account, name: admin, password: ${key}, manage: [rules] }`);
+    await tab.button('Review and apply').click();
+    await tab.see('from your own account');
+    await confirm('Cancel');
+    await tab.button('Discard changes').click();
+  });
+
+  inPage('count the devices of a tenant for the operator, and hide its products from a limited account', async () => {
+    await apply('{ kind: product, name: boiler, tenant: acme }');
+    await become('anna', 'products');
+    await tab.row('Products', 'tenant--acme.boiler').locator('[data-title=Devices]', { hasText: /^1$/ }).waitFor();
+    await become('carl', 'devices');
+    await tab.row('Devices', 'b101').waitFor();
+    assert.deepEqual(await page.getByLabel('Product').locator('option').allInnerTexts(), ['any', 'boiler']);
+    await tab.open('rollouts');
+    await tab.see('There is no rollout that you may see');
   });
 });

@@ -260,6 +260,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await confirm('Mute', tab.row('Active alarms', 'boiler/b3'), 'new valve');
     await tab.row('Active alarms', 'muted until').waitFor();
     await tab.look('alarms');
+    await tab.lookOnPhone('alarms');
     await page.getByRole('combobox', { name: 'Acknowledged' }).selectOption('yes');
     await tab.button('Search').click();
     await tab.see('1 found');
@@ -375,7 +376,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await logInAs('ben');
     for (const [place, text] of [
       ['history', 'boiler/b1'],
-      ['rollouts', 'There is no rollout yet'],
+      ['rollouts', 'There is no rollout that you may see'],
       ['alarms?show=past', 'boiler/b1'],
       ['alarms', '1 in all'],
     ] as const) {

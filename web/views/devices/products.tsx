@@ -63,7 +63,7 @@ function List({ products, mayAdd }: { products: readonly ProductModel[]; mayAdd:
         columns={[
           ['Product', ({ name }) => <Link of={name} href={linkTo('products', { product: name })} />],
           ['Title', ({ title }) => title, 'wide'],
-          ['Devices', ({ name }) => counts.get(name)?.all, 'right'],
+          ['Devices', ({ name }) => counts.get(name)?.all ?? (error === '' ? 'counting…' : ''), 'right'],
           ['Online', ({ name }) => counts.get(name)?.online, 'right'],
           ['Properties', ({ properties = {} }) => Object.keys(properties).length, 'right'],
           ['Commands', ({ commands = {} }) => Object.keys(commands).length, 'right'],

@@ -6,7 +6,7 @@ import { joinNames } from './history-series.js';
 /** The charts on the page of a device. They use the parameters `from`, `to`, `every`, `aggregate` and `properties` of the address. */
 export function DeviceHistory({ device }: { device: string }): VNode {
   const kept = Object.fromEntries(
-    ['from', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
+    ['from', 'range', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
   );
   const compare = (
     <a class="button" href={linkTo('history', { devices: joinNames([device]), ...kept })}>

@@ -200,7 +200,7 @@ export function Chip({ name, colour, remove }: { name: string; colour?: number; 
 }
 
 function Charts({ shown, products }: { shown: ShownHistory; products: readonly ProductModel[] }): VNode {
-  const { wish, span, every, series, known, notes, hasHistory } = shown;
+  const { wish, span, every, series, known, notes, hasHistory, isUnrecorded } = shown;
   const charts = useMemo(() => seriesToCharts(series, products, wish), [shown, products]);
   const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];
   const isCut = known.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
@@ -217,7 +217,7 @@ function Charts({ shown, products }: { shown: ShownHistory; products: readonly P
       />
       {charts.length === 0 ? (
         <div class="card">
-          {hasHistory || notes.length === 0 ? (
+          {hasHistory || (notes.length === 0 && !isUnrecorded) ? (
             <NextStep
               text="No numbers were reported in this range."
               action={

@@ -38,6 +38,8 @@ export interface ShownHistory {
   readonly streamed: readonly StreamPart[];
   /** False if no history records any of the devices. */
   readonly hasHistory: boolean;
+  /** Neither a history nor a stream records any of the devices. */
+  readonly isUnrecorded: boolean;
   readonly notes: readonly string[];
 }
 
@@ -50,6 +52,8 @@ interface StreamAnswer {
   readonly part: StreamPart;
   readonly series: readonly Series[];
   readonly note?: string | undefined;
+  /** No stream records the device. The note says so. */
+  readonly isUnrecorded?: boolean;
 }
 
 /** Asks the history. A stream may have the reports of a device that the history lacks, or those from before its first reading. */
@@ -83,9 +87,11 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
   const question = { device: recorded, property, from, to, every, zone, aggregate: [aggregate] };
   const answer = property.length === 0 ? undefined : await get(address('readings/query', question));
   const isMixed = aggregate !== 'mean' && streamed.length > 0;
+  const hasHistory = withHistory.length > 0;
+  const isUnrecorded = !hasHistory && others.every((one) => one.isUnrecorded === true);
   const notes = [
     ...((answer ?? whole)?.notes ?? []),
-    ...others.flatMap(({ note }) => note ?? []),
+    ...(isUnrecorded ? [] : others.flatMap(({ note }) => note ?? [])),
     ...(isMixed ? ['Reports that are only in a stream are shown as means.'] : []),
   ];
   const series = addOlderSeries(
@@ -93,7 +99,7 @@ export async function loadHistory(wish: HistoryWish): Promise<ShownHistory> {
     streamed.filter((one) => drawn.includes(one.property)),
   );
   const parts = others.filter((one) => one.series.length > 0).map(({ part }) => part);
-  return { wish, span, every, series, known, recorded, streamed: parts, hasHistory: withHistory.length > 0, notes };
+  return { wish, span, every, series, known, recorded, streamed: parts, hasHistory, isUnrecorded, notes };
 }
 
 /** `fromMs` is the start of the range at the node, if the history has readings in it. The failure of one device must not cost the other charts. */
@@ -104,7 +110,12 @@ async function readStream(range: StreamPart, period: string, fromMs: number | un
     const part = fromMs === undefined ? range : await findOlderPart(range, fromMs, periodMs);
     if (part === undefined) return { part: range, series: [] };
     const { points, hint } = await get(address('devices/history', { ...part, every: `${periodMs}ms` }));
-    return { part, series: reportsToSeries(device, points), note: hint && `${device}: ${hint}` };
+    return {
+      part,
+      series: reportsToSeries(device, points),
+      note: hint && `${device}: ${hint}`,
+      isUnrecorded: hint !== undefined,
+    };
   } catch (error) {
     return { part: range, series: [], note: `${device}: ${messageOf(error)}` };
   }

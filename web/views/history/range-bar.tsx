@@ -21,9 +21,9 @@ const buttons: readonly (readonly [Move, label: string, sign: string])[] = [
   ['later', 'Later', '→'],
 ];
 
-/** The range in the address, or the usual one if that has none which can be read. */
+/** The range in the address, or the usual one if that has none which can be read. Earlier releases call `from` `range`. */
 export function readRange(usual: string): TimeRange {
-  const given = { from: parameter('from'), to: parameter('to') };
+  const given = { from: parameter('from') || parameter('range'), to: parameter('to') };
   return findSpan(given, Date.now()) === undefined ? { from: usual, to: '' } : given;
 }
 

@@ -52,7 +52,11 @@ export function Rollouts({ session }: ViewProps): VNode {
       <Card title="Rollouts" tools={mayStart && start}>
         <Show of={loaded}>
           {(all) =>
-            all.length === 0 ? <NoRollout hasStore={hasStore} mayStart={mayStart} /> : <List rollouts={all} />
+            all.length === 0 ? (
+              <NoRollout hasAllDevices={session.hasAllDevices} hasStore={hasStore} mayStart={mayStart} />
+            ) : (
+              <List rollouts={all} />
+            )
           }
         </Show>
       </Card>
@@ -63,13 +67,24 @@ export function Rollouts({ session }: ViewProps): VNode {
   );
 }
 
-function NoRollout({ hasStore, mayStart }: { hasStore: boolean; mayStart: boolean }): VNode {
+function NoRollout({
+  hasAllDevices,
+  hasStore,
+  mayStart,
+}: Readonly<Record<'hasAllDevices' | 'hasStore' | 'mayStart', boolean>>): VNode {
+  // The session does not say whether the account of a tenant has all devices of that tenant.
+  const scope = useApi(hasAllDevices || !hasStore ? undefined : address('devices/table', { limit: 1 }), 0).data?.scope;
   if (!hasStore) {
     return (
       <NextStep
         text="Rollouts and their files need a node with a registry and a data folder."
         command="scalebus node --data data --registry"
       />
+    );
+  }
+  if (scope?.includes('*') === false) {
+    return (
+      <NextStep text="There is no rollout that you may see. Your account has only some devices, and a rollout for more devices can still update them." />
     );
   }
   const advice = mayStart ? ' Upload the firmware as a file, and then roll it out.' : '';
