@@ -148,7 +148,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   'stream-access': 'info list',
   resources: 'check get history report testHere',
   objects: 'call info types',
-  devices: 'products result',
+  devices: 'listeners result',
   'device-secrets': 'rotateProduct',
   files: 'abort begin finish info list read remove sign write',
   history: 'compact list',
