@@ -1,8 +1,9 @@
-import type { Clock } from '../../core/clock.js';
+import { after, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
+import { startGraceMs } from '../../core/time/start-grace.js';
 import { endsInTime, within } from '../../core/time/waiting.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
@@ -183,11 +184,16 @@ export class Broker implements PacketOwner {
   async #whenReadyOrLate(): Promise<void> {
     const { clock, concerns, logger } = this.#deps;
     const { ready } = this.#parts.cluster;
+    const warnAtMs = after(clock.now(), startGraceMs);
     if (await endsInTime(clock, strictStartMs, ready)) return;
     const message = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
     const remedy = 'with the option copies, start a second node with a broker, and a majority of the voters';
-    logger.warn(message, { remedy });
-    this.#clearLate = concerns.raise({ kind: 'stopped', subject: 'MQTT broker', message, remedy });
+    const cancelWarning = clock.setTimer(warnAtMs, () => logger.warn(message, { remedy }));
+    const clearConcern = concerns.raise({ kind: 'stopped', subject: 'MQTT broker', message, remedy });
+    this.#clearLate = () => {
+      cancelWarning();
+      clearConcern();
+    };
     void ready.then(this.#clearLate);
   }
 

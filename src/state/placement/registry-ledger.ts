@@ -1,6 +1,7 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { isStartWait } from '../../core/time/start-grace.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './machine/strict-ledger.js';
 import { watchLostNodes } from '../registry/api/lost-nodes.js';
@@ -39,6 +40,7 @@ export class RegistryLedger implements StrictLedger {
   readonly #sessions = new Set<string>();
   readonly #deleted = new Set<string>();
   readonly #wasPlain: boolean;
+  readonly #startedAtMs: MonotonicMs;
   #lost: readonly string[] = [];
   #lostEverywhere: ReadonlySet<string> = new Set();
   #unwatchLost: Unlisten | undefined;
@@ -57,6 +59,7 @@ export class RegistryLedger implements StrictLedger {
   constructor(role: string, wasPlain: boolean, deps: RegistryLedgerDeps) {
     this.#wasPlain = wasPlain;
     this.#deps = deps;
+    this.#startedAtMs = deps.clock.now();
     this.#path = `${claimsPath}/${encodeURIComponent(role)}`;
   }
 
@@ -263,8 +266,9 @@ export class RegistryLedger implements StrictLedger {
   }
 
   #report(error: unknown): void {
-    const level = this.#hasWarned || this.#isClosed ? 'debug' : 'warn';
-    this.#hasWarned = true;
+    const isEarly = isStartWait(error, this.#deps.clock.now() - this.#startedAtMs);
+    const level = isEarly || this.#hasWarned || this.#isClosed ? 'debug' : 'warn';
+    this.#hasWarned ||= !isEarly;
     this.#deps.logger[level]('strict keys wait for the registry', { path: this.#path, error });
   }
 

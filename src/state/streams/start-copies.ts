@@ -30,7 +30,7 @@ import { markerWaitMs } from './copies/recording-handover.js';
 /** What streams with copies take from their node. */
 export interface CopiesDeps extends Omit<
   CopyParts,
-  'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings' | 'arrivingFiles'
+  'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings' | 'arrivingFiles' | 'startedAtMs'
 > {
   readonly rpc: RpcManager;
   readonly membership: Membership;
@@ -83,6 +83,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
   const copies = new CopiedStreams({
     ...parts,
     peer,
+    startedAtMs: parts.clock.now(),
     publishMarkers: (topic) => publishMarkers(rpc, topic, parts.clock.wallMs()),
     dataNodes: () => parts.directory.dataNodes(),
     hostOf: (node) => findAddress(memberOf(node)?.address ?? '')?.host,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { concernsOf } from '../../../src/host/concerns.js';
@@ -86,4 +87,21 @@ describe('MQTT brokers with the switch copies', function copies() {
     await connect(brokers, 'a', { clientId: 'me' });
     assert.ok(!subjects().includes('MQTT broker'));
   });
+
+  for (const [then, count] of [
+    ['comes', 0],
+    ['stays away', 1],
+    ['is not needed after a stop', 0],
+  ] as const) {
+    it(`give ${count} warnings if the second broker is late and ${then}`, async () => {
+      const lines: string[] = [];
+      const logger = { ...silentLogger, warn: (text: string) => void lines.push(text) };
+      const brokers = new SimBrokers(1, nodes, {}, { ...options, logger });
+      await brokers.open(['a']);
+      if (then === 'comes') await brokers.start(['b', 'c']);
+      if (then === 'is not needed after a stop') void brokers.broker('a').stop();
+      await brokers.cluster.pass(20_000);
+      assert.equal(lines.filter((line) => line.includes('admits no client')).length, count);
+    });
+  }
 });

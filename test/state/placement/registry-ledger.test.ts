@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
+import { every } from '../../../src/core/time/every.js';
 import { claimToText } from '../../../src/state/placement/claim-text.js';
 import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
 import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';
@@ -40,4 +41,20 @@ describe('the ledger of a strict role', () => {
       assert.equal(commits, 2);
     });
   }
+
+  it('warns once of a registry that stays away, but not while the voters may still start', async () => {
+    const cluster = new SimCluster(1, []);
+    const clock = cluster.simulator;
+    const server = new MemoryRegistry(clock);
+    server.cutOff('a');
+    const lines: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void lines.push(text) };
+    const ledger = new RegistryLedger('words', false, { registry: server.client('a'), clock, logger });
+    const stop = every(clock, 100, () => ledger.tick(clock.now()));
+    await cluster.pass(14_000);
+    assert.equal(lines.length, 0);
+    await cluster.pass(30_000);
+    assert.deepEqual(lines, ['strict keys wait for the registry']);
+    stop();
+  });
 });

@@ -15,6 +15,8 @@ export interface CopyParts extends Pick<
 > {
   readonly local: LocalStreams;
   readonly concerns: Concerns;
+  /** When the streams of this node started, by `clock.now()`. */
+  readonly startedAtMs: number;
   /** The other members with a data folder, suspect ones included. */
   readonly dataNodes: () => readonly DataNode[];
   /** The living members that may have a data folder. Those that are starting are not among `dataNodes` yet. */

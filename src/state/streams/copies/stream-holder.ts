@@ -21,6 +21,7 @@ import type { SequenceRange } from './damage.js';
 import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { isDiskError, isDiskFull } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
+import { logDisagreement } from './log-disagreement.js';
 import { askOthers } from './other-holders.js';
 import { Standby } from './recording-handover.js';
 import { chooseNotes, type RemovedStreams } from './removed-streams.js';
@@ -155,10 +156,7 @@ export class StreamHolder {
       await this.#step(() => this.#settle());
       this.#lastFault = '';
     } catch (error) {
-      const { code } = ClusterError.from(error, 'internal');
-      const text = 'the nodes of a stream with copies have not agreed on its home yet';
-      if (code !== this.#lastFault && !this.#isEnded) this.#parts.logger.warn(text, { stream: this.row.stream, error });
-      this.#lastFault = code;
+      if (!this.#isEnded) this.#lastFault = logDisagreement(this.row.stream, error, this.#lastFault, this.#parts);
     }
     this.#isLooking = false;
   }

@@ -1,0 +1,13 @@
+import { ClusterError } from '../../../core/errors.js';
+import { isStartWait } from '../../../core/time/start-grace.js';
+import type { CopyParts } from './copy-context.js';
+
+/** Logs why a stream has no home, unless the last line had the same reason. Returns the `lastFault` for the next call. */
+export function logDisagreement(stream: string, error: unknown, lastFault: string, parts: CopyParts): string {
+  const { clock, logger, startedAtMs } = parts;
+  const level = isStartWait(error, clock.now() - startedAtMs) ? 'debug' : 'warn';
+  const fault = `${level} ${ClusterError.from(error, 'internal').code}`;
+  const text = 'the nodes of a stream with copies have not agreed on its home yet';
+  if (fault !== lastFault) logger[level](text, { stream, error });
+  return fault;
+}
