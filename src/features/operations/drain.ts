@@ -1,9 +1,10 @@
-import { ClusterError, withoutCode } from '../../core/errors.js';
+import { ClusterError } from '../../core/errors.js';
 import { checkInteger } from '../../core/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
 import { after } from '../../core/clock.js';
 import { sleep } from '../../core/time/waiting.js';
-import { type DrainRequest, type NodeCondition, operate, operationsContract } from './operations-contract.js';
+import { findDrainObstacles, obstaclesToText } from './drain-obstacles.js';
+import { type DrainRequest, operationsContract } from './operations-contract.js';
 import { perNode } from '../../host/host-of.js';
 
 /** `claims` are the drains of a node that have found no reason to wait. */
@@ -48,43 +49,17 @@ async function awaitTurn(
   const untilMs = after(clock.now(), waitMs);
   let isNext = false;
   while (node.state === 'running') {
-    const { unsettled, rivals } = await askNodes(node);
+    const instances = node.rpc.instances(operationsContract.name);
+    const { unsettled, rivals } = await findDrainObstacles(node.rpc, node.name, node.members(), instances);
     signal?.throwIfAborted();
-    const reasons = [...unsettled, ...rivals.map((name) => `${name} is being drained`)];
-    if (isNext && reasons.length === 0) return;
+    const reasons = obstaclesToText({ unsettled, rivals });
+    if (isNext && reasons === '') return;
     isNext = unsettled.length === 0 && rivals.every((name) => name > node.name);
     announce(isNext);
-    if (reasons.length === 0) continue;
+    if (reasons === '') continue;
     if (clock.now() >= untilMs) {
-      throw new ClusterError('unavailable', `${node.name} keeps running, because ${reasons.slice(0, 5).join('; ')}`);
+      throw new ClusterError('unavailable', `${node.name} keeps running, because ${reasons}`);
     }
     await sleep(clock, 200);
   }
-}
-
-async function askNodes(node: HostNode): Promise<Record<'unsettled' | 'rivals', readonly string[]>> {
-  const unsettled = node.members().flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
-  const rivals: string[] = [];
-  const votes = new Map<string, NodeCondition['voters']>();
-  const ask = async (name: string): Promise<void> => {
-    try {
-      const condition = await operate(node.rpc, { node: name, timeoutMs: 3000 }, 'condition', undefined);
-      unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
-      if (name !== node.name && condition.isNextToStop) rivals.push(name);
-      votes.set(name, condition.voters);
-    } catch (error) {
-      unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
-    }
-  };
-  await Promise.all(node.rpc.instances(operationsContract.name).map(({ node: name }) => ask(name)));
-  if (isVoteNeeded(votes.get(node.name) ?? [], [...votes.values()])) {
-    unsettled.push('the registry would lose its majority');
-  }
-  return { unsettled, rivals };
-}
-
-/** A removed voter may not have learned of its removal, but its list differs. With fewer than three voters, waiting would not help. */
-function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][]): boolean {
-  const present = lists.filter((list = own) => list.join() === own.join());
-  return own.length >= 3 && present.length === Math.floor(own.length / 2) + 1;
 }

@@ -62,6 +62,18 @@ describe('the commands for operators', () => {
     await eventually('both have stopped', () => a.node.state === 'stopped' && b.node.state === 'stopped');
   });
 
+  it('drain says what it waits for', async () => {
+    const { node } = await real.start({}, { name: 'a', data: real.file('alone'), registry: true });
+    await node.streams.define('s', { copies: 2 });
+    const terminal = new KeptTerminal();
+    const ended = createProgram(terminal).run(['drain', 'a', '--node', node.address]);
+    await eventually('the reason', () => terminal.notes.length > 0, 60_000);
+    await real.start({}, { name: 'b', data: real.file('second'), seeds: [node.address] });
+    assert.equal(await ended, 0);
+    assert.equal(terminal.notes[0], 'a waits, because on a stream s has no complete copy');
+    assert.deepEqual(terminal.lines, ['drained a']);
+  });
+
   it('bench logs in at the broker', async () => {
     const key = 'the password of the bench';
     const accounts = { ann: { key, publish: ['/mqtt/**'], subscribe: ['/mqtt/**'] } };

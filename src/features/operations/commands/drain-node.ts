@@ -1,20 +1,24 @@
-import { ClusterError, readField } from '../../../core/errors.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { ClusterError, errorText, readField } from '../../../core/errors.js';
+import { endsInTime, sleep } from '../../../core/time/waiting.js';
 import { holdProcess, NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { GuestNode, MemberView } from '../../../host/commands/guest-node.js';
+import { findDrainObstacles, obstaclesToText } from '../drain-obstacles.js';
 import { operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 
 const stopMaxMs = 120_000;
+const lookEveryMs = 3000;
 
 /** `scalebus drain`: ends when the node has left the cluster. */
-export async function drainNode({ guest, print, timeoutMs }: GuestWork, name: string, waitMs: number): Promise<void> {
+export async function drainNode(work: GuestWork, name: string, waitMs: number): Promise<void> {
+  const { guest, print, timeoutMs } = work;
   const member = (await guest.members()).find((one) => one.name === name);
   if (member === undefined) throw new ClusterError('not-found', `there is no node ${name}; see scalebus members`);
   if (!(await guest.instances(operationsContract.name)).some(({ node }) => node === name)) {
     throw new ClusterError('unavailable', `${name} cannot be reached, or its release has no drain; send it SIGTERM`);
   }
-  await operate(guest, { node: name, timeoutMs: waitMs + timeoutMs }, 'drain', { waitMs });
+  const drained = operate(guest, { node: name, timeoutMs: waitMs + timeoutMs }, 'drain', { waitMs });
+  await explainWait(work, name, drained);
   const clock = holdProcess(new NodeClock());
   const untilMs = clock.now() + stopMaxMs;
   while (await isMember(guest, member)) {
@@ -24,6 +28,28 @@ export async function drainNode({ guest, print, timeoutMs }: GuestWork, name: st
     await sleep(clock, 100);
   }
   print({ drained: name }, `drained ${name}`);
+}
+
+/** Settles like `drained`. Until then it says what the node waits for, whenever that changes. */
+async function explainWait({ guest, terminal }: GuestWork, name: string, drained: Promise<void>): Promise<void> {
+  const clock = new NodeClock();
+  let said = '';
+  while (!(await endsInTime(clock, lookEveryMs, drained))) {
+    const found = describeWait(guest, name).catch(
+      (error: unknown) => `and the reason is not known: ${errorText(error)}`,
+    );
+    const text = await Promise.race([drained.then(() => ''), found]);
+    if (text !== '' && text !== said) terminal.note(`${name} waits, ${text}`);
+    said = text;
+  }
+}
+
+async function describeWait(guest: GuestNode, name: string): Promise<string> {
+  const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
+  const { unsettled, rivals } = await findDrainObstacles(guest, name, members, instances);
+  // The nodes answer in any order.
+  const reasons = obstaclesToText({ unsettled: unsettled.toSorted(), rivals: rivals.toSorted() });
+  return reasons === '' ? '' : `because ${reasons}`;
 }
 
 async function isMember(guest: GuestNode, { name, epoch }: MemberView): Promise<boolean> {

@@ -1,0 +1,47 @@
+import { ClusterError, withoutCode } from '../../core/errors.js';
+import { type NodeCondition, operate, type OperationsCaller } from './operations-contract.js';
+
+/** What a drain waits for. */
+export interface DrainObstacles {
+  readonly unsettled: readonly string[];
+  /** The other nodes that are being drained. */
+  readonly rivals: readonly string[];
+}
+
+/** The first five obstacles for a person. Empty if there is none. */
+export function obstaclesToText({ unsettled, rivals }: DrainObstacles): string {
+  return [...unsettled, ...rivals.map((name) => `${name} is being drained`)].slice(0, 5).join('; ');
+}
+
+/** Asks each of the `instances` of the operations what speaks against the stop of the node `drained`. */
+export async function findDrainObstacles(
+  caller: OperationsCaller,
+  drained: string,
+  members: readonly { readonly name: string; readonly status: string }[],
+  instances: readonly { readonly node: string }[],
+): Promise<DrainObstacles> {
+  const unsettled = members.flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
+  const rivals: string[] = [];
+  const votes = new Map<string, NodeCondition['voters']>();
+  const ask = async (name: string): Promise<void> => {
+    try {
+      const condition = await operate(caller, { node: name, timeoutMs: 3000 }, 'condition', undefined);
+      unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
+      if (name !== drained && condition.isNextToStop) rivals.push(name);
+      votes.set(name, condition.voters);
+    } catch (error) {
+      unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
+    }
+  };
+  await Promise.all(instances.map(({ node: name }) => ask(name)));
+  if (isVoteNeeded(votes.get(drained) ?? [], [...votes.values()])) {
+    unsettled.push('the registry would lose its majority');
+  }
+  return { unsettled, rivals };
+}
+
+/** A removed voter may not have learned of its removal, but its list differs. With fewer than three voters, waiting would not help. */
+function isVoteNeeded(own: readonly string[], lists: readonly NodeCondition['voters'][]): boolean {
+  const present = lists.filter((list = own) => list.join() === own.join());
+  return own.length >= 3 && present.length === Math.floor(own.length / 2) + 1;
+}
