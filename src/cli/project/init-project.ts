@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { isRecord } from '../../config/faults.js';
@@ -20,6 +20,7 @@ export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
   const isProject = earlier.length > 0 && existsSync(join(folder, layout.resources));
   const manifest = planManifest(folder);
   checkIgnored(folder);
+  const advice = [...adviseOnDataKey(folder), ...adviseOnGit(folder)];
   const open = { ...(nodes === 1 && isProject ? {} : createNodeFiles(nodes)), ...(isProject ? {} : sampleFiles) };
   const closed = {
     // They come first, so that git never sees a secret.
@@ -42,6 +43,7 @@ export function initProject(folder: string, nodes: 1 | 3): readonly string[] {
     ...lines,
     ...manifest.lines,
     '',
+    ...advice,
     ...(isReplaced ? [`dev now runs the nodes in ${layout.nodes}/, and not ${layout.node}. They start empty.`] : []),
     ...(isInstalled(folder) ? [] : ['The service imports scalebus, so first install it in this folder with npm.']),
     'Start it with: npx scalebus dev',
@@ -66,6 +68,23 @@ function checkIgnored(folder: string): void {
     if (!existsSync(file) || /^\*\r?$/m.test(readFileSync(file, 'utf8'))) continue;
     throw new ClusterError('invalid-options', `${path} would let git see secrets: add a line with * to it`);
   }
+}
+
+/** Must be called before the key is written. */
+function adviseOnDataKey(folder: string): readonly string[] {
+  const [key, data] = [`${layout.secrets}/data-key`, join(folder, layout.data)];
+  if (existsSync(join(folder, key)) || !existsSync(data)) return [];
+  if (readdirSync(data).every((name) => name.startsWith('.'))) return [];
+  return [
+    `${layout.data}/ has stored data. The new data key cannot open the secrets in it, so its resources will not run.`,
+    `Put the old ${key} back. If it is lost, delete ${layout.data}/ to start empty, which gives up all stored data.`,
+  ];
+}
+
+function adviseOnGit(folder: string): readonly string[] {
+  const file = join(folder, '.gitignore');
+  if (!existsSync(file) || /^[*/]*node_modules\b/m.test(readFileSync(file, 'utf8'))) return [];
+  return ['Your .gitignore lets git see the installed packages: add a line with node_modules/ to it.'];
 }
 
 /** The new text of package.json, if it lacks a script. All that it has stays. */

@@ -48,6 +48,26 @@ describe('scalebus init', () => {
     assert.doesNotMatch(seen, /^(secrets|data)\//m);
   });
 
+  it('says that a new data key does not open the data that is stored', () => {
+    const init = (): string => initProject(folder, 1).join('\n');
+    init();
+    rmSync(join(folder, 'secrets'), { recursive: true });
+    assert.doesNotMatch(init(), /data key/);
+    mkdirSync(join(folder, 'data/main'));
+    assert.doesNotMatch(init(), /data key/);
+    rmSync(join(folder, 'secrets'), { recursive: true });
+    assert.match(init(), /new data key cannot open[^]*old secrets\/data-key back[^]*delete data\//);
+  });
+
+  it('advises to hide node_modules if the .gitignore of the folder does not', () => {
+    const advises = (): boolean => initProject(folder, 1).some((line) => line.includes('node_modules'));
+    assert.equal(advises(), false);
+    for (const text of ['dist', '# node_modules\n', 'node_modules\r\n', 'dist\n/node_modules/', '**/node_modules/*']) {
+      write('.gitignore', text);
+      assert.equal(advises(), text === 'dist' || text.startsWith('#'), text);
+    }
+  });
+
   it('writes nothing if git would see the secrets, or if package.json is damaged', () => {
     write('package.json', '{');
     assert.throws(() => initProject(folder, 1), /package\.json is no JSON/);
