@@ -1,6 +1,7 @@
 import { ClusterError, errorText } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { after } from '../../core/clock.js';
+import { startGraceMs } from '../../core/time/start-grace.js';
 import type { GuestWork } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { connectGuest } from '../../node/guests/connect-guest.js';
@@ -17,6 +18,7 @@ export class DevNodes {
   readonly #terminal: Terminal;
   /** By config file. */
   readonly #nodes = new Map<string, NodeProcess>();
+  #startsUntilMs = 0;
   #isStopped = false;
 
   constructor(terminal: Terminal) {
@@ -25,6 +27,15 @@ export class DevNodes {
 
   get all(): readonly NodeProcess[] {
     return [...this.#nodes.values()];
+  }
+
+  get isAnyReady(): boolean {
+    return this.all.some(({ isReady }) => isReady);
+  }
+
+  /** A node has just started, so its resources may still wait for other nodes. */
+  get isStarting(): boolean {
+    return this.#terminal.clock.now() < this.#startsUntilMs;
   }
 
   /** Starts no node if a file has a mistake or a port is taken. */
@@ -71,6 +82,7 @@ export class DevNodes {
     const node = new NodeProcess(plan, this.#terminal);
     this.#nodes.set(plan.file, node);
     await node.ready();
+    this.#startsUntilMs = this.#terminal.clock.now() + startGraceMs;
     this.#terminal.line(`node ${plan.name} runs as process ${node.pid}`);
     void node.ended.then((how) => this.#onEnd(node, how));
   }

@@ -1,5 +1,6 @@
 import { findDoubts } from '../../config/doubtful-texts.js';
 import type { GuestWork } from '../../host/commands/command.js';
+import type { NodeReport } from '../../state/resources/api.js';
 import { apply } from '../../state/resources/api/resource-changes.js';
 import { readResourceFiles } from '../../state/resources/api/resource-files.js';
 import { commitToLines, reportToLines } from '../../state/resources/commands/resource-lines.js';
@@ -10,24 +11,41 @@ import { layout, listYamlFiles } from './project-layout.js';
 const readyMaxMs = 20_000;
 
 /** Applies the resources of the project as one commit, waits for the nodes, and names what runs without a file. */
-export async function applyResources({ ask, terminal }: GuestWork, codeKey: string | undefined): Promise<void> {
+export async function applyResources(
+  { ask, terminal }: GuestWork,
+  codeKey: string | undefined,
+  pauseInStart: () => Promise<boolean>,
+): Promise<void> {
   const sources = await readResourceFiles(listYamlFiles('.', layout.resources), codeKey);
   for (const doubt of sources.flatMap(findDoubts)) terminal.note(doubt);
   if (sources.length > 0) {
     const commit = await ask(apply, sources);
-    const reports = await ask(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
     for (const line of commitToLines(commit)) terminal.line(line);
-    for (const report of reports) {
-      // New data is at risk for a moment, until it has its copies. `scalebus status` shows what stays so.
-      const lines = reportToLines({
-        ...report,
-        concerns: (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk'),
-      });
-      if (lines.length > 1 || report.state !== 'ready') for (const line of lines) terminal.note(line);
-    }
+    const askStatus = () => ask(resourceWires.status, { revision: commit.revision, waitMs: readyMaxMs });
+    for (const line of await findTroubles(askStatus, pauseInStart)) terminal.note(line);
   }
   const { drafts } = await readSources(sources, () => '');
   for (const { id } of await ask(resourceWires.get, {})) {
     if (!drafts.has(id)) terminal.line(`${id} is in no file, and runs on. To end it: npx scalebus delete ${id}`);
   }
+}
+
+/** Lines about the nodes that have a trouble. It asks again while something only waits, until `pauseInStart` resolves with false. */
+export async function findTroubles(
+  askStatus: () => Promise<readonly NodeReport[]>,
+  pauseInStart: () => Promise<boolean>,
+): Promise<readonly string[]> {
+  for (;;) {
+    const reports = await askStatus();
+    const lines = reports.flatMap(reportToTroubles);
+    const hasFailed = reports.some(({ state }) => state !== 'ready');
+    if (lines.length === 0 || hasFailed || !(await pauseInStart())) return lines;
+  }
+}
+
+function reportToTroubles(report: NodeReport): readonly string[] {
+  // New data is at risk for a moment, until it has its copies. `scalebus status` shows what stays so.
+  const concerns = (report.concerns ?? []).filter(({ kind }) => kind !== 'at-risk');
+  const lines = reportToLines({ ...report, concerns });
+  return lines.length > 1 || report.state !== 'ready' ? lines : [];
 }

@@ -15,9 +15,12 @@ import { SavedParts } from './file-stamps.js';
 import { findNodeFiles, layout } from './project-layout.js';
 
 const lookEveryMs = 250;
+const parentPid = process.ppid;
 
-/** `scalebus dev`: runs the project of the current folder until the command is interrupted. */
-export async function runDev(terminal: Terminal): Promise<void> {
+/** `scalebus dev`: runs the project of the current folder until the command is interrupted, or its parent process has ended. */
+export async function runDev(given: Terminal): Promise<void> {
+  const end = new AbortController();
+  const terminal = { ...given, signal: end.signal };
   const files = findNodeFiles('.');
   if (files.length === 0) {
     const text = `this folder has no ${layout.node} and no files in ${layout.nodes}/: run scalebus init first`;
@@ -27,7 +30,13 @@ export async function runDev(terminal: Terminal): Promise<void> {
     terminal.note(`there is no folder ${layout.secrets}; scalebus init makes new secrets`);
   }
   const project = new RunningProject(files, terminal);
-  const release = every(holdProcess(new NodeClock()), 60_000, () => undefined);
+  const unlisten = onAbort(given.signal, () => end.abort());
+  // npx does not pass SIGTERM on. A process whose parent has ended gets another one.
+  const release = every(holdProcess(new NodeClock()), lookEveryMs, () => {
+    if (process.ppid === parentPid || end.signal.aborted) return;
+    terminal.line('the process that has started this command has ended');
+    end.abort();
+  });
   const running = project.run();
   try {
     await unlessAborted(running, terminal.signal);
@@ -40,6 +49,7 @@ export async function runDev(terminal: Terminal): Promise<void> {
     await Promise.allSettled([running]);
     await project.stop();
     release();
+    unlisten();
   }
   terminal.line('stopped');
 }
@@ -93,15 +103,19 @@ class RunningProject {
       this.#terminal.line('The folder has other node files now. To run these, start scalebus dev again.');
     }
     const changed = nodes.filter((file) => existsSync(file));
-    const wasDown = !this.#nodes.all.some(({ isReady }) => isReady);
+    const wasDown = !this.#nodes.isAnyReady;
     if (changed.length > 0) await this.#restart(changed);
+    // The restart has said what to do, and the next one applies everything.
+    if (changed.length > 0 && !this.#nodes.isAnyReady) return;
     if (hasResources || (wasDown && changed.length > 0)) await this.#apply();
     if (hasResources || hasSimulation || changed.length > 0) await this.#simulate();
   }
 
   #restart(files: readonly string[]): Promise<void> {
     for (const file of files) this.#stale.add(file);
-    return this.#try('Nodes that have not restarted run on as they were.', async () => {
+    const outcome = (): string =>
+      this.#nodes.isAnyReady ? 'Nodes that have not restarted run on as they were.' : 'No node runs.';
+    return this.#try(outcome, async () => {
       await this.#nodes.restart([...this.#stale].filter((file) => existsSync(file)));
       this.#stale.clear();
     });
@@ -109,15 +123,18 @@ class RunningProject {
 
   #apply(): Promise<void> {
     const codeKey = readVariable(this.#terminal.env, 'SCALEBUS_CODE_KEY');
-    return this.#try('The resources that were applied before run on.', () =>
-      this.#ask((work) => applyResources(work, codeKey)),
+    const pauseInStart = async (): Promise<boolean> => this.#nodes.isStarting && this.#pause(lookEveryMs);
+    return this.#try(
+      () => 'The resources that were applied before run on.',
+      () => this.#ask((work) => applyResources(work, codeKey, pauseInStart)),
     );
   }
 
   #simulate(): Promise<void> {
     const brokers = this.#nodes.all.flatMap((node) => node.brokers);
-    return this.#try('The simulated devices do not follow their file.', () =>
-      this.#ask((work) => this.#devices.update(work, brokers)),
+    return this.#try(
+      () => 'The simulated devices do not follow their file.',
+      () => this.#ask((work) => this.#devices.update(work, brokers)),
     );
   }
 
@@ -132,13 +149,13 @@ class RunningProject {
     );
   }
 
-  async #try(outcome: string, work: () => Promise<void>): Promise<void> {
+  async #try(outcome: () => string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
       if (this.#terminal.signal.aborted) return;
       for (const line of withoutCode(errorText(error)).split('\n')) this.#terminal.note(line);
-      this.#terminal.note(`${outcome} Save the file to try again.`);
+      this.#terminal.note(`${outcome()} Save the file to try again.`);
     }
   }
 

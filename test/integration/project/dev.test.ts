@@ -109,11 +109,29 @@ describe('scalebus dev', function dev() {
     assert.match(await ask('members'), /north/);
   });
 
+  it('says that no node runs if a service passes the check and fails at the start', async () => {
+    const service = read('services/boilers.mjs');
+    const broken = `${service}if (process.argv[2] === 'node') throw new Error('oops');\n`;
+    await save('services/boilers.mjs', broken, /has not started.*\nNo node runs\. Save/);
+    await save('services/boilers.mjs', service, /runs as process/);
+    assert.doesNotMatch(program.errors, /waiting for the cluster: no node runs/);
+  });
+
   it('leaves no node behind when it is killed', async () => {
-    const [, pid = 0] = nodePids();
+    const pid = nodePids().at(-1) ?? 0;
     assert.ok(isRunning(pid));
     program.kill('SIGKILL');
     await eventually('the end of the node', () => !nodePids().some(isRunning), 60_000);
+  });
+
+  it('stops in order when the process that has started it ends, as npx does at SIGTERM', async () => {
+    const parent = `require('node:child_process').spawn(process.execPath, process.argv.slice(1), { stdio: 'inherit' })`;
+    program = new Program('parent', ['-e', parent, builtCommand(), 'dev'], { cwd: folder });
+    await program.until(/Ctrl-C stops/, 0, 120_000);
+    program.kill('SIGTERM');
+    await program.exit(60_000);
+    assert.match(program.out, /has started this command has ended[^]*\nstopped\n/);
+    assert.ok(!nodePids().some(isRunning));
   });
 });
 

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { findTroubles } from '../../../src/cli/project/dev-resources.js';
+import type { NodeReport } from '../../../src/state/resources/api.js';
+
+const ready: NodeReport = { node: 'c', state: 'ready', revision: 1, parts: [], resources: [] };
+const waiting: NodeReport = {
+  ...ready,
+  resources: [{ id: 'history/plant', state: 'failed', running: true, reason: 'no home' }],
+};
+const failed: NodeReport = {
+  ...ready,
+  state: 'failed',
+  resources: [{ id: 'rule/x', state: 'failed', reason: 'oops' }],
+};
+
+/** Each report is the answer to one question. The start is over after the last one. */
+function find(...reports: NodeReport[]): Promise<string> {
+  const ask = () => Promise.resolve(reports.splice(0, 1));
+  return findTroubles(ask, () => Promise.resolve(reports.length > 0)).then((lines) => lines.join('\n'));
+}
+
+describe('the troubles that scalebus dev shows', () => {
+  it('leave out a wait that ends while the nodes start', async () => {
+    assert.equal(await find(waiting, waiting, ready), '');
+  });
+
+  it('include a wait that lasts', async () => {
+    assert.match(await find(waiting, waiting), /history\/plant .*no home/);
+  });
+
+  it('include a failure at once', async () => {
+    assert.match(await find(failed, ready), /rule\/x failed: oops/);
+  });
+});
