@@ -102,7 +102,7 @@ function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unk
 function eventToAlarm(scope: Scope, [rule = '', key = '']: readonly string[], alarm: unknown): AlarmNames {
   // A tenant has no other names than its own.
   const tenant = scope.tenant === undefined ? readField(alarm, 'tenant') : undefined;
-  return { rule, key, value: readField(alarm, 'value'), tenant };
+  return { rule, key, value: readField(alarm, 'value'), device: readField(alarm, 'device'), tenant };
 }
 
 /** Says whether an alarm belongs to one of the devices. */

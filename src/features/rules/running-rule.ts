@@ -233,7 +233,15 @@ export class RunningRule {
     const strict = role.strict ?? this.#createOutputs !== undefined;
     const findMute = cluster?.mutes?.finderFor(plan.name, (state) => this.#removed.findName(state));
     const holdsTaken = (): boolean => this.#facts?.holdsTaken === true;
-    const deps = { ...this.#toParts(cluster), joins, findMute, holdsTaken, outputPacer: this.#gate?.outputPacer };
+    const findDevice: KeyedRuleDeps['findDevice'] = (alarm, cause) => this.#removed.findForAlarm(alarm, cause);
+    const deps = {
+      ...this.#toParts(cluster),
+      joins,
+      findMute,
+      findDevice,
+      holdsTaken,
+      outputPacer: this.#gate?.outputPacer,
+    };
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
       const alarm = this.rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;

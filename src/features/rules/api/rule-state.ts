@@ -52,6 +52,8 @@ export interface Alarm {
   readonly atMs: number;
   /** What `select` gave, or else the value of the event. */
   readonly value: unknown;
+  /** The device that the key belongs to alone, as `product/id`. It is missing if the key or the value names the device already. */
+  readonly device?: string;
   /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant gives it. */
   readonly tenant?: string;
   /** How many steps of `escalate` have run. */

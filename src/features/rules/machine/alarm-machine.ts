@@ -100,9 +100,9 @@ export class AlarmMachine {
     return timer === 'repeat' ? endOf(state.toldMs, this.#plan.repeatMs) : Infinity;
   }
 
-  /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. */
+  /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. An earlier release has stored no device. */
   show(state: KeyState, nowMs: number): Alarm | undefined {
-    const { alarm } = state;
+    const alarm = state.alarm && this.#withDevice(state.alarm, undefined);
     const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
     return alarm && muted ? { ...alarm, muted } : alarm;
   }
@@ -225,9 +225,16 @@ export class AlarmMachine {
   }
 
   /** The key and the value have the names that the tenant of the event uses, so the alarm says which tenant that is. */
-  #withValue({ tenant: _earlier, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
+  #withValue({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
     const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
-    return tenant === undefined ? { ...alarm, value } : { ...alarm, value, tenant };
+    if (tenant !== undefined) return { ...alarm, value, tenant };
+    // A window may also hold the events of other devices than that of its last event.
+    return this.#withDevice({ ...alarm, value }, this.#rule.window === undefined ? message : undefined);
+  }
+
+  #withDevice(alarm: Alarm, cause: RuleMessage | undefined): Alarm {
+    const device = alarm.device === undefined ? this.#effects.findDevice?.(alarm, cause) : undefined;
+    return device === undefined ? alarm : { ...alarm, device };
   }
 
   #valueOf(message: RuleMessage): unknown {

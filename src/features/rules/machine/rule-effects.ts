@@ -26,6 +26,8 @@ export interface RuleEffects {
   behind(key: string, timeMs: number): void;
   /** False while a node of an earlier release may take a key over. It would not see the held events. */
   mayHold(): boolean;
+  /** See `Alarm.device`. Without `cause`, the key alone must tell the device. */
+  readonly findDevice?: ((alarm: Alarm, cause: RuleMessage | undefined) => string | undefined) | undefined;
   /** Without it no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }

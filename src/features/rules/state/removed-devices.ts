@@ -1,3 +1,4 @@
+import { findValueDevice } from '../../../cluster/access/alarm-device.js';
 import {
   matchesPattern,
   parsePattern,
@@ -10,6 +11,7 @@ import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { findName } from '../../devices/api/device-names.js';
 import { findTopicDevice } from '../facts/fact-names.js';
 import { findEventTenant } from '../machine/alarm-machine.js';
+import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import type { KeyState } from '../machine/key-state.js';
 import { singleKey } from '../machine/rule-plan.js';
@@ -32,11 +34,13 @@ export class RemovedDevices {
   /** The patterns below `/device` by `product/id`, where each may be `*`. */
   readonly #byDevice = new Map<string, TopicPattern[]>();
   readonly #patternCount: number;
+  readonly #hasOnlyDevices: boolean;
 
   constructor(rule: CompiledRule) {
     this.#rule = rule;
     const patterns = rule.plan.alarm === undefined ? [] : rule.from.flatMap((text) => parsePattern(text));
     this.#patternCount = patterns.length;
+    this.#hasOnlyDevices = patterns.every((pattern) => findDeviceName(pattern) !== undefined);
     // A rule that names the removal has its own use for it.
     const isNamed = patterns.some(({ text }) => text.endsWith(`/${removal}`));
     for (const pattern of isNamed ? [] : patterns) {
@@ -99,6 +103,14 @@ export class RemovedDevices {
     const found = [...new Set(candidates)].filter((name) => this.findKeys(`/device/${name}/${removal}`).includes(key));
     const [product = '*', id = ''] = found.length === 1 ? (found[0]?.split('/') ?? []) : [];
     return product === '*' ? undefined : { product: segmentToText(product), id: segmentToText(id) };
+  }
+
+  /** See `Alarm.device`. Rights depend on it, so a key tells no device if other topics can have that key too. */
+  findForAlarm({ key, value, tenant }: Alarm, cause: RuleMessage | undefined): string | undefined {
+    if (tenant !== undefined || findValueDevice(value) !== undefined) return undefined;
+    const found = this.findDevice({ key, cause }) ?? (this.#hasOnlyDevices ? this.findDeviceOfKey(key) : undefined);
+    const name = found && `${found.product}/${found.id}`;
+    return name === key ? undefined : name;
   }
 
   /** The name in the cluster of the device that a key belongs to alone. Outside of `/device`, the key must be `product/id`. */

@@ -26,7 +26,7 @@ import { remedies } from './state-room.js';
 export interface RuleStateDeps
   extends
     KeyStoreDeps,
-    Pick<RuleEffects, 'findMute'>,
+    Pick<RuleEffects, 'findMute' | 'findDevice'>,
     Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer' | 'isHeld'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
@@ -69,6 +69,7 @@ export class RuleState {
       behind: (key, timeMs) => monitor.behind(key, timeMs),
       mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
       findMute: deps.findMute,
+      findDevice: deps.findDevice,
     };
     this.time = new RuleTime(deps.clock, () => NodeTurn.of(deps.clock).due.begin(this.#wakeSome));
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
