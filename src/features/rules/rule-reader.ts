@@ -1,3 +1,4 @@
+import { findCommentsEnd } from '../../config/yaml-comments.js';
 import { countPatterns, patternsAdvice, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
 import { expectedOf } from '../../config/faults.js';
 import { ClusterError } from '../../core/errors.js';
@@ -266,7 +267,7 @@ function readFrom(field: FileField): PlacedText[] {
 function textOf({ node, scope }: FileField): string {
   const [start = 0, , end = 0] = node?.range ?? [];
   const { text } = scope.document;
-  return text.slice(text.lastIndexOf('\n---', start) + 1, end).replace(/^---\s*?\n/, '');
+  return text.slice(text.lastIndexOf('\n---', start) + 1, findCommentsEnd(text, end)).replace(/^---\s*?\n/, '');
 }
 
 interface NamedStep {

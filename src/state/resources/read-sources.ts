@@ -3,6 +3,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import type { YamlDocument } from '../../config/yaml.js';
+import { cutDocument } from '../../config/yaml-comments.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
 import { type DocumentFault, locateError, ownFields } from './api/open-document.js';
@@ -82,11 +83,12 @@ async function readSource(
       continue;
     }
     if (contents === null || document.isEmpty) continue;
-    const { line, column } = document.placeAt(contents.range[0]);
+    const { line: contentLine, column } = document.placeAt(contents.range[0]);
     await reading.pause?.();
-    const source = document.text.slice(contents.range[0] - column + 1, contents.range[2]).replace(/^--- /, '    ');
+    const { source, linesAbove } = cutDocument(document.text, contents.range[0] - column + 1, contents.range[2]);
+    const line = contentLine - linesAbove;
     try {
-      const work = toResource(document, source.endsWith('\n') ? source : `${source}\n`, { files, tenant }, digest);
+      const work = toResource(document, source, { files, tenant }, digest);
       const resource = await finishWithPauses(work, reading.pause);
       const first = drafts.get(resource.id);
       if (first !== undefined) throw invalid(`name: ${resource.id} is also at ${first.file}:${first.line}`);

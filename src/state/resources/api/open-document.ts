@@ -81,7 +81,8 @@ export function locateError(source: string, error: unknown): readonly DocumentFa
   if (Array.isArray(details) && details.length > 0 && details.every(isFault)) return details;
   const message = withoutCode(errorText(error));
   const document = parseOne(source);
-  const offset = findNamed(document.tree.contents, message, true)?.offset ?? 0;
+  const { contents } = document.tree;
+  const offset = findNamed(contents, message, true)?.offset ?? contents?.range[0] ?? 0;
   const faults = Array.isArray(details) ? details.map(atItsField) : [];
   return document.locate({ details: faults }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
 }

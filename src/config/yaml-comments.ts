@@ -1,0 +1,60 @@
+const marker = /^---(?:[ \t]+|$)/;
+
+/**
+ * The text of a document with the comments around it, and without its `---`. `start` is the beginning of its first line with content. `linesAbove`
+ * counts the lines before that one. A comment before the first `---` of a file belongs to the first document.
+ */
+export function cutDocument(text: string, start: number, end: number): { source: string; linesAbove: number } {
+  const content = text.slice(start, findCommentsEnd(text, end));
+  const above = marker.test(lineAt(text, start)) ? readHeading(text, start) : readAbove(text, start);
+  const first = above.findIndex((line) => line.trim() !== '');
+  const lines = first < 0 ? [] : above.slice(first);
+  const source = [...lines, content.replace(/^--- /, '    ')].join('\n');
+  return { source: source.endsWith('\n') ? source : `${source}\n`, linesAbove: lines.length };
+}
+
+/** The end of the last comment that follows the content of a document. */
+export function findCommentsEnd(text: string, contentEnd: number): number {
+  let end = contentEnd;
+  for (let at = contentEnd; at < text.length;) {
+    const line = lineAt(text, at);
+    if (hasContent(line)) break;
+    at += line.length + 1;
+    if (line.includes('#')) end = Math.min(at, text.length);
+  }
+  return end;
+}
+
+function readAbove(text: string, start: number): string[] {
+  const { lines, stop, stopAt } = readComments(text, start);
+  if (stop === undefined || !marker.test(stop)) return lines;
+  const rest = stop.replace(marker, '');
+  return hasContent(rest) ? lines : [...readHeading(text, stopAt), rest, ...lines];
+}
+
+/** The comments above a `---`, unless they end an earlier document. */
+function readHeading(text: string, markerAt: number): string[] {
+  const { lines, stop } = readComments(text, markerAt);
+  return stop === undefined || /^\.{3}(?:\s|$)/.test(stop) ? lines : [];
+}
+
+/** The comments and empty lines above a line, and the line that is above those. */
+function readComments(text: string, start: number): { lines: string[]; stop?: string; stopAt: number } {
+  const lines: string[] = [];
+  for (let at = start; at > 0;) {
+    at = at === 1 ? 0 : text.lastIndexOf('\n', at - 2) + 1;
+    const line = lineAt(text, at);
+    if (hasContent(line)) return { lines: lines.toReversed(), stop: line, stopAt: at };
+    lines.push(line);
+  }
+  return { lines: lines.toReversed(), stopAt: 0 };
+}
+
+function lineAt(text: string, start: number): string {
+  const end = text.indexOf('\n', start);
+  return text.slice(start, end < 0 ? undefined : end);
+}
+
+function hasContent(line: string): boolean {
+  return /^\s*[^\s#]/.test(line);
+}
