@@ -33,11 +33,12 @@ password: ${key}
 manage: [rules, alarms, devices]
 view: ['*']
 `;
-const written = `kind: rule
+const written = `# For the night shift
+kind: rule
 name: written
 # Only the north hall
 from: /device/boiler/{device}/message/property/report
-where: value.properties.temperature > 30 # agreed with Ann
+where: has(value.properties.temperature) && value.properties.temperature > 30 # agreed with Ann
 placement: spread
 steps:
   # The archive comes first
@@ -132,21 +133,17 @@ describe('the composer of rules in Chromium', function inChromium() {
     await field('Property').selectOption('Mode');
     await field('Value').selectOption('comfort');
     await tab.button('Add alarm').click();
-    await group('Alarm')
-      .getByText(/^Expected/)
-      .waitFor();
+    await group('Alarm').getByText('Type the value to compare with.').waitFor();
     await field('Value (°C)').pressSequentially('8x0.5');
     await field('Severity').selectOption('critical');
     await tab.see('Temperature is above 80.5 °C · critical');
-    await group('Alarm')
-      .getByText(/^Expected/)
-      .waitFor({ state: 'detached' });
+    await group('Alarm').getByText('Type the value to compare with.').waitFor({ state: 'detached' });
     await tab.look('new-rule');
     await review();
     await tab.row('Rules', 'too-hot').waitFor();
     assert.match(
       await stored('too-hot'),
-      /each: device\nwhere: value.properties.mode == "comfort"\nalarm:\n {2}raise: value.properties.temperature > 80.5\n/,
+      /each: device\nwhere: has\(value.properties.temperature\) && has\(value.properties.mode\) && value.properties.mode == "comfort"\nalarm:\n {2}raise: value.properties.temperature > 80.5\n/,
     );
   });
 

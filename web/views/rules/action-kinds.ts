@@ -104,7 +104,7 @@ export const actionKinds: readonly ActionKind[] = [
     name: 'where',
     title: 'Go on only if',
     Form: FilterForm,
-    create: ({ offers }) => firstCondition(offers.action),
+    create: ({ offers }) => firstCondition(offers.action, true),
     describe: (of, { offers }) => conditionToWords(of.text, offers.action),
   },
   { name: 'steps', title: 'Group in order', isGroup: true, create: () => [], describe: () => '' },

@@ -8,6 +8,7 @@ import { Notice } from '../../ui/basics.js';
 import { topKinds } from './action-kinds.js';
 import { type Composing, ComposingContext, type PlacedFault, useComposing } from './composing.js';
 import { OtherFields, RemoveButton, TextField } from './inputs.js';
+import { keepGuard } from './rule-guard.js';
 import { SourceCard, sourceFields } from './source-card.js';
 import { findOffers } from './sources.js';
 import { type ChangeText, Spot } from './spot.js';
@@ -97,7 +98,7 @@ function useChange(text: string, onInput: (text: string) => void): { change: Cha
   newest.current = text;
   const change: ChangeText = (edit) => {
     try {
-      newest.current = edit(newest.current);
+      newest.current = keepGuard(newest.current, edit(newest.current));
       onInput(newest.current);
     } catch (error) {
       setFailure({ text: newest.current, error: messageOf(error) });

@@ -20,6 +20,10 @@ interface ConditionProps {
   readonly phase: Phase;
   /** Says what holds without a condition. If it is missing, the condition is required. */
   readonly usual?: string;
+  /** The part of `of` that the field edits, if that is not the whole. */
+  readonly part?: { readonly text: string; readonly set: (text: string | undefined) => void };
+  /** The guard of the rule asks for its fields, so it needs no checks of its own. */
+  readonly isGuarded?: boolean;
 }
 
 /** The comparison that a new condition begins with. */
@@ -30,20 +34,20 @@ export function firstClause({ list, base, hasModel }: Offers): Clause {
 }
 
 /** The text of a new condition. */
-export function firstCondition(offers: Offers): string {
-  return conditionToText({ join: '&&', clauses: [firstClause(offers)] });
+export function firstCondition(offers: Offers, hasChecks = false): string {
+  return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, hasChecks);
 }
 
 /** A condition as rows of property, comparison and value, or as any expression. */
-export function ConditionField({ label, of, phase, usual }: ConditionProps): VNode {
+export function ConditionField({ label, of, phase, usual, part = of, isGuarded = false }: ConditionProps): VNode {
   const offers = useComposing().offers[phase];
   const [wantsExpression, setWish] = useState(false);
-  const simple = findCondition(of.text);
+  const simple = findCondition(part.text);
   const condition = wantsExpression ? undefined : simple;
   if (!of.isPlain) return <KeptField label={label} of={of} />;
-  const set = (text: string): void => of.set(text === '' && usual !== undefined ? undefined : text);
+  const set = (text: string): void => part.set(text === '' && usual !== undefined ? undefined : text);
   const change = (parts: Partial<Condition>): void =>
-    set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }));
+    set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }, !isGuarded));
   const clauses = condition?.clauses ?? [];
   const type = (text: string): void => {
     setWish(true);
@@ -52,7 +56,7 @@ export function ConditionField({ label, of, phase, usual }: ConditionProps): VNo
   return (
     <fieldset>
       <legend>{label}</legend>
-      {condition === undefined && <ExpressionArea text={of.text} offers={offers} onInput={type} />}
+      {condition === undefined && <ExpressionArea text={part.text} offers={offers} onInput={type} />}
       {condition?.clauses.length === 0 && usual !== undefined && <p class="muted">{usual}</p>}
       {clauses.length > 1 && (
         <Select

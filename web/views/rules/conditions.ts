@@ -37,14 +37,46 @@ const forms = [
   String.raw`(?<not>!?)(?<field>${field})`,
 ].map((form) => new RegExp(String.raw`^\s*${form}\s*(?<join>&&|\|\||$)`, 'u'));
 
+const check = new RegExp(String.raw`^(?:has\(${field}\)|${quoted} in ${field}) && `, 'u');
+const step = new RegExp(String.raw`\.[A-Za-z_]\w*|\[${quoted}\]`, 'gu');
+
+/** What must be true before a field of the event can be read. It is empty for any other expression. */
+export function checksOf(expression: string): string[] {
+  let parent = /^value(?:\.(?:properties|data)(?=[.[]))?/.exec(expression)?.[0] ?? '';
+  const steps = expression.slice(parent.length).match(step) ?? [];
+  if (parent === '' || parent + steps.join('') !== expression) return [];
+  return steps.map((one) => {
+    const name = one.startsWith('.') ? `"${one.slice(1)}"` : one.slice(1, -1);
+    const outer = parent;
+    parent += one;
+    // `has` takes no brackets.
+    return parent.includes('[') ? `${name} in ${outer}` : `has(${parent})`;
+  });
+}
+
+function matchClause(text: string): RegExpExecArray | undefined {
+  return forms.map((form) => form.exec(text)).find((one) => one !== null);
+}
+
+/** The checks before a comparison are part of its row. */
+function skipChecks(text: string): string {
+  let rest = text;
+  for (let found = check.exec(rest); found !== null; found = check.exec(rest)) {
+    rest = rest.slice(found[0].length);
+    const { field: name = '', comparison } = matchClause(rest)?.groups ?? {};
+    if (comparison !== 'has' && [...checksOf(name), rest].join(' && ') === text) return rest;
+  }
+  return text;
+}
+
 /** The parts of an expression; `undefined` if it is more than a row of simple comparisons. */
 export function findCondition(expression: string): Condition | undefined {
   const clauses: Clause[] = [];
   const joins = new Set<string>();
   let rest = expression.trim();
   while (rest !== '') {
-    const text = rest;
-    const match = forms.map((form) => form.exec(text)).find((one) => one !== null);
+    rest = skipChecks(rest.trimStart());
+    const match = matchClause(rest);
     if (match?.groups === undefined) return undefined;
     const { field: name = '', comparison = '==', not, join = '' } = match.groups;
     clauses.push({
@@ -59,9 +91,14 @@ export function findCondition(expression: string): Condition | undefined {
   return { join: joins.has('||') ? '||' : '&&', clauses };
 }
 
-/** A comparison without its value stays in the expression. A node then refuses the rule, which would otherwise run without it. */
-export function conditionToText({ join, clauses }: Condition): string {
-  return clauses.map(clauseToText).join(` ${join} `);
+/**
+ * A comparison without its value stays in the expression. A node then refuses the rule, which would otherwise run without it. With `hasChecks`, a
+ * comparison is false for an event that lacks its field.
+ */
+export function conditionToText({ join, clauses }: Condition, hasChecks = false): string {
+  const toText = (clause: Clause): string =>
+    [...(hasChecks && clause.comparison !== 'has' ? checksOf(clause.field) : []), clauseToText(clause)].join(' && ');
+  return clauses.map(toText).join(` ${join} `);
 }
 
 function clauseToText({ field: name, comparison, literal: value }: Clause): string {

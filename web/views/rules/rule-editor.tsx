@@ -13,6 +13,7 @@ import { withTenant } from '../resources/resource-form.js';
 import { Composer } from './composer.js';
 import type { PlacedFault } from './composing.js';
 import { type LiveTally, useLiveTally } from './live-tally.js';
+import { askForMissing } from './rule-guard.js';
 import { RuleTrial } from './rule-trial.js';
 import { sourceToPattern } from './sources.js';
 import { Spot } from './spot.js';
@@ -35,7 +36,7 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
   const schema = useKindSchema('rule');
   // Nodes check and try no text of a tenant. It learns its mistakes in the review.
   const mayTry = session.tenant === undefined;
-  const { faults, placed, error } = useCheck(mayTry && text !== first ? text : undefined);
+  const { faults, placed, lines, error } = useCheck(mayTry && text !== first ? text : undefined);
   const live = useLiveTally(name, stored);
   const from = useMemo(() => findPatterns(text), [text]);
   const finish = (id?: string): void => {
@@ -66,7 +67,7 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
           />
           {(error !== '' || faults.length > 0) && (
             <footer>
-              <Notice text={error || faults.map(faultToLines).join('\n')} />
+              <Notice text={error || lines.join('\n')} />
             </footer>
           )}
           {file === undefined ? (
@@ -112,10 +113,28 @@ function faultToLines({ line, expected, found, example }: RuleCheck['faults'][nu
 interface Checked {
   readonly faults: RuleCheck['faults'];
   readonly placed: readonly PlacedFault[];
+  /** The faults for the place below the text. */
+  readonly lines: readonly string[];
   readonly error: string;
 }
 
-const noFaults: Checked = { faults: [], placed: [], error: '' };
+const noFaults: Checked = { faults: [], placed: [], lines: [], error: '' };
+
+function placeFaults(text: string, faults: RuleCheck['faults']): Checked {
+  const read = readYaml(text);
+  if ('error' in read) return { ...noFaults, faults, lines: faults.map(faultToLines) };
+  const rule = new Spot(read.value, () => undefined);
+  const first = faults.slice(0, 20).map(({ line, column, expected, found }) => {
+    const path = pathInYaml(text, line, column);
+    const missing = askForMissing(rule, path);
+    return { path, missing, text: missing ?? `Expected ${expected}, found ${found}.` };
+  });
+  const lines = faults.map((fault, index) => {
+    const missing = first[index]?.missing;
+    return missing === undefined ? faultToLines(fault) : `Line ${fault.line}: ${missing}`;
+  });
+  return { faults, placed: first, lines, error: '' };
+}
 
 /** Asks a node for the mistakes of a text when the typing pauses. */
 function useCheck(text: string | undefined): Checked {
@@ -123,15 +142,7 @@ function useCheck(text: string | undefined): Checked {
   useEffect(() => {
     if (text === undefined) return setChecked(noFaults);
     let isNewest = true;
-    const take = ({ faults }: RuleCheck): Checked => {
-      const placed = ('value' in readYaml(text) ? faults.slice(0, 20) : []).map(
-        ({ line, column, expected, found }) => ({
-          path: pathInYaml(text, line, column),
-          text: `Expected ${expected}, found ${found}.`,
-        }),
-      );
-      return { faults, placed, error: '' };
-    };
+    const take = ({ faults }: RuleCheck): Checked => placeFaults(text, faults);
     const check = async (): Promise<void> => {
       const found = await post('rules/check', { text }).then(take, (cause: unknown) => ({
         ...noFaults,

@@ -3,11 +3,13 @@ import { valueAt } from '../../forms/yaml-edit.js';
 import { type Composing, useComposing } from './composing.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { RemoveButton } from './inputs.js';
+import { hasOwnCondition, ownCondition, setOwnCondition } from './rule-guard.js';
 import { conditionToWords, usualKeyOf } from './sources.js';
 import { Spot, valueToLine } from './spot.js';
 import { AlarmForm, firstAggregate, OutputForm, WindowForm } from './stage-forms.js';
 import { StepCard } from './step-card.js';
 import { countAction, countStage, type Sample, type StepCounts } from './step-counts.js';
+import { addWindow, leaveWindow, readsLastEvent } from './window-alarm.js';
 
 interface StageKind {
   readonly id: 'where' | 'window' | 'alarm' | 'output';
@@ -17,8 +19,8 @@ interface StageKind {
   /** It remembers something for each key. */
   readonly hasState?: true;
   readonly Form: () => VNode;
-  /** The fields that a new one has. */
-  readonly create: (composing: Composing) => Readonly<Record<string, unknown>>;
+  /** Sets the fields that a new one has. */
+  readonly create: (composing: Composing) => void;
   readonly describe: (composing: Composing) => string;
 }
 
@@ -30,8 +32,8 @@ export const stageKinds: readonly StageKind[] = [
     tone: 'warn',
     fields: ['where'],
     Form: WhereForm,
-    create: ({ offers }) => ({ where: firstCondition(offers.event) }),
-    describe: ({ rule, offers }) => conditionToWords(rule.field('where').text, offers.event),
+    create: ({ rule, offers }) => setOwnCondition(rule, firstCondition(offers.event, true)),
+    describe: ({ rule, offers }) => conditionToWords(ownCondition(rule), offers.event),
   },
   {
     id: 'window',
@@ -40,7 +42,7 @@ export const stageKinds: readonly StageKind[] = [
     fields: ['window', 'aggregate', 'having'],
     hasState: true,
     Form: WindowForm,
-    create: ({ offers }) => ({ window: '5m', aggregate: Object.fromEntries([firstAggregate(offers.event)]) }),
+    create: ({ rule, offers }) => addWindow(rule, firstAggregate(offers.event)),
     describe: ({ rule, offers }) =>
       joinWords([
         describeWindow(rule.field('window')),
@@ -55,7 +57,7 @@ export const stageKinds: readonly StageKind[] = [
     fields: ['alarm'],
     hasState: true,
     Form: AlarmForm,
-    create: ({ offers }) => ({ alarm: { raise: firstCondition(offers.window) } }),
+    create: ({ rule, offers }) => rule.field('alarm').set({ raise: firstCondition(offers.window) }),
     describe: describeAlarm,
   },
   {
@@ -64,9 +66,9 @@ export const stageKinds: readonly StageKind[] = [
     tone: 'info',
     fields: ['select', 'every'],
     Form: OutputForm,
-    create: ({ offers: { action } }) => {
+    create: ({ rule, offers: { action } }) => {
       const expression = action.list[0]?.expression ?? 'value';
-      return { select: { [/\w+$/.exec(expression)?.[0] ?? 'field']: expression } };
+      rule.field('select').set({ [/\w+$/.exec(expression)?.[0] ?? 'field']: expression });
     },
     describe: ({ rule }) => {
       const [select, every] = [rule.field('select'), rule.field('every').text];
@@ -76,7 +78,9 @@ export const stageKinds: readonly StageKind[] = [
 ];
 
 function WhereForm(): VNode {
-  return <ConditionField label="Go on only if" of={useComposing().rule.field('where')} phase="event" />;
+  const { rule } = useComposing();
+  const part = { text: ownCondition(rule), set: (text: string | undefined) => setOwnCondition(rule, text) };
+  return <ConditionField label="Go on only if" of={rule.field('where')} part={part} phase="event" />;
 }
 
 function describeWindow(window: Spot): string {
@@ -105,6 +109,9 @@ function joinWords(parts: readonly string[]): string {
   return parts.filter(Boolean).join(' · ');
 }
 
+const aboutLastEvent =
+  'This alarm reads only the last event of each window. To judge the whole window, compare one of its results.';
+
 /** The card of a stage, or the button that adds it. */
 export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   const composing = useComposing();
@@ -114,16 +121,19 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   const noun = title.toLowerCase();
   const add = (): void => {
     if (kind.hasState && !rule.field('each').isGiven) rule.field('each').set(usualKeyOf(rule.field('from').value));
-    for (const [name, value] of Object.entries(kind.create(composing))) rule.field(name).set(value);
+    kind.create(composing);
     setOpen(id);
     announce(`The ${noun} is added.`, id);
   };
   const remove = (): void => {
-    for (const field of fields) field.set(undefined);
+    if (id === 'window') leaveWindow(rule);
+    if (id === 'where') setOwnCondition(rule, undefined);
+    else for (const field of fields) field.set(undefined);
     setOpen('');
     announce(`The ${noun} is removed.`, id);
   };
-  if (open !== id && !fields.some(({ isGiven }) => isGiven)) {
+  const isShown = id === 'where' ? hasOwnCondition(rule) : fields.some(({ isGiven }) => isGiven);
+  if (open !== id && !isShown) {
     return kind.hasState && rule.field('at').isGiven ? null : (
       <li class="missing">
         <button class="add" data-focus={id} onClick={add}>
@@ -139,6 +149,7 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
         summary={kind.describe(composing)}
         counts={findCounts(kind, composing)}
         tools={<RemoveButton what={noun} run={remove} />}
+        below={id === 'alarm' && readsLastEvent(rule) && <p class="step-fault">{aboutLastEvent}</p>}
       >
         <Form />
       </StepCard>

@@ -4,6 +4,7 @@ import { useComposing } from './composing.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { isNumeric } from './conditions.js';
 import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
+import { hasOwnCondition } from './rule-guard.js';
 import type { Offers } from './sources.js';
 import type { Spot } from './spot.js';
 
@@ -141,7 +142,7 @@ export function AlarmForm(): VNode {
     <>
       <Select label="Raised if" value={kind} choices={alarmKinds} onInput={choose} />
       <SeverityInputs of={alarm.field('severity')} />
-      {kind !== 'silent' && <ConditionField label="Raise when" of={alarm.field('raise')} phase="window" />}
+      {kind !== 'silent' && <ConditionField label="Raise when" of={alarm.field('raise')} phase="window" isGuarded />}
       {kind === 'raise' && time('It must hold for', 'for', 'No time')}
       {kind === 'silent' && time('Time without an event', 'silent')}
       {kind === 'times' && <TextField label="How often" of={alarm.field('times')} isNumber isKept />}
@@ -153,7 +154,7 @@ export function AlarmForm(): VNode {
         phase="window"
         usual="It clears when its cause has ended."
       />
-      {kind === 'raise' && rule.field('where').isGiven && !rule.field('window').isGiven && (
+      {kind === 'raise' && hasOwnCondition(rule) && !rule.field('window').isGiven && (
         <p class="muted whole">
           An event that the condition above stops cannot clear the alarm. Let normal values pass it.
         </p>
@@ -171,7 +172,7 @@ function SeverityInputs({ of }: { of: Spot }): VNode {
         label="Severity"
         value={of.isMap ? 'depends' : of.text || 'warning'}
         choices={[...toChoices(alarmSeverities), ['depends', 'By conditions']]}
-        onInput={(one) => of.set(one === 'depends' ? { critical: firstCondition(offers.window) } : one)}
+        onInput={(one) => of.set(one === 'depends' ? { critical: firstCondition(offers.window, true) } : one)}
       />
       {of.isMap &&
         alarmSeverities.map((name) => (

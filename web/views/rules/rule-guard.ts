@@ -1,0 +1,111 @@
+/**
+ * A false `raise` clears an alarm, so `raise` cannot skip an event that lacks a field. The guard does that: it is the beginning of `where`, and asks
+ * for the fields that the alarm and the window read. The card of the condition shows the rest of `where`.
+ */
+import { type Path, readTypedYaml } from '../../forms/yaml-edit.js';
+import { checksOf, type Clause, conditionToText, findCondition } from './conditions.js';
+import { Spot } from './spot.js';
+
+/** The text after a change by a form, with the guard that it needs now. */
+export function keepGuard(before: string, after: string): string {
+  let text = after;
+  const open = (one: string): Spot => {
+    const read = readTypedYaml(one);
+    return new Spot('value' in read ? read.value : undefined, (edit) => void (text = edit(text)));
+  };
+  const [old, rule] = [open(before), open(after)];
+  const where = rule.field('where');
+  const isSame = JSON.stringify(inputsOf(old)) === JSON.stringify(inputsOf(rule));
+  // Nobody knows what an expression needs, so the guard stays, as a part of the condition.
+  if (isSame || !where.isPlain || findCondition(inputsOf(rule).raise) === undefined) return after;
+  const [oldGuard, guard] = [guardOf(old), guardOf(rule)];
+  const own = findRest(where.text, oldGuard) ?? findRest(where.text, guard) ?? where.text;
+  where.set(joinGuard(guard, own) || undefined);
+  return text;
+}
+
+/** `where` without the guard. */
+export function ownCondition(rule: Spot): string {
+  const { text } = rule.field('where');
+  return findRest(text, guardOf(rule)) ?? text;
+}
+
+/** True if `where` is more than the guard. */
+export function hasOwnCondition(rule: Spot): boolean {
+  const where = rule.field('where');
+  return where.isGiven && (where.text === '' || ownCondition(rule) !== '');
+}
+
+/** Sets `where`, and keeps a guard that it has. */
+export function setOwnCondition(rule: Spot, own: string | undefined): void {
+  const [where, guard] = [rule.field('where'), guardOf(rule)];
+  where.set(findRest(where.text, guard) === undefined ? own : joinGuard(guard, own ?? ''));
+}
+
+/** What a person must still type into the condition at a path; `undefined` if it is complete, or no row of comparisons. */
+export function askForMissing(rule: Spot, path: Path): string | undefined {
+  const isCondition = /^(?:where|having|raise|clear|if)$/.test(String(path.at(-1))) || path.at(-2) === 'severity';
+  const spot = path.reduce((outer, name) => outer.entry(name), rule);
+  if (!isCondition || typeof spot.value !== 'string') return undefined;
+  const clauses = findCondition(path.join() === 'where' ? ownCondition(rule) : spot.text)?.clauses;
+  if (spot.text === '') return 'Add a comparison.';
+  if (clauses?.some(({ field }) => field.endsWith('.')) === true) return 'Type the name of the property.';
+  return clauses?.every(isComplete) === false ? 'Type the value to compare with.' : undefined;
+}
+
+function isComplete({ field, comparison, literal }: Clause): boolean {
+  return !field.endsWith('.') && (comparison === 'has' || !['', '-'].includes(literal));
+}
+
+function inputsOf(rule: Spot): { raise: string; aggregated: string[] } {
+  const aggregate = rule.field('aggregate');
+  const entries = aggregate.names.map((name) => aggregate.entry(name));
+  return {
+    raise: rule.field('alarm').field('raise').text,
+    aggregated: entries.flatMap((entry) => entry.names.map((kind) => entry.entry(kind).text)),
+  };
+}
+
+function guardOf(rule: Spot): string {
+  const { raise, aggregated } = inputsOf(rule);
+  const { join, clauses = [] } = findCondition(raise) ?? {};
+  const ofWindow = aggregated.flatMap(checksOf);
+  const ofAlarm = new Set(clauses.flatMap(({ field, comparison }) => (comparison === 'has' ? [] : checksOf(field))));
+  const complete = clauses.filter(isComplete);
+  const isEither = join === '||' && ofAlarm.size > 0 && new Set(complete.map(({ field }) => field)).size > 1;
+  // One true comparison raises the alarm, also if the event lacks the fields of the others.
+  if (isEither && !rule.field('window').isGiven) {
+    return `(${[...ofAlarm].join(' && ')} || ${conditionToText({ join, clauses: complete }, true)})`;
+  }
+  return [...new Set([...ofWindow, ...ofAlarm])].join(' && ');
+}
+
+function joinGuard(guard: string, own: string): string {
+  if (guard === '' || own === '') return guard || own;
+  return `${guard} && ${needsBrackets(own) ? `(${own})` : own}`;
+}
+
+/** What follows the guard; `undefined` if the text does not begin with it. */
+function findRest(where: string, guard: string): string | undefined {
+  if (guard === '') return undefined;
+  if (where === guard) return '';
+  if (!where.startsWith(`${guard} && `)) return undefined;
+  const rest = where.slice(`${guard} && `.length);
+  if (!needsBrackets(rest)) return rest;
+  return isInBrackets(rest) ? rest.slice(1, -1) : undefined;
+}
+
+function needsBrackets(expression: string): boolean {
+  return /\|\||\?/.test(expression);
+}
+
+function isInBrackets(expression: string): boolean {
+  if (!expression.startsWith('(') || !expression.endsWith(')')) return false;
+  let depth = 0;
+  for (const [token] of expression.slice(1, -1).matchAll(/"(?:[^"\\]|\\.)*"|'[^']*'|[()]/g)) {
+    if (token === '(') depth += 1;
+    if (token === ')') depth -= 1;
+    if (depth < 0) return false;
+  }
+  return true;
+}
