@@ -169,8 +169,10 @@ describe('the composer of rules in Chromium', function inChromium() {
   });
 
   inPage('moves steps by keyboard and by dragging, and keeps comments and other fields', async () => {
+    await apply(written.replace('# For the night shift\n', ''));
     await apply(written);
     await tab.open('rules?name=written');
+    await tab.see('# For the night shift');
     await group('Other fields').getByText('spread').waitFor();
     await eventually('the node is watched', () => actionServicesOf(node).onStep !== undefined);
     report('b1', { temperature: 40, mode: 'eco' });

@@ -98,6 +98,10 @@ function List({ mayAdd, session }: { mayAdd: boolean; session: SessionInfo }): V
 function Rule({ name, session }: { name: string; session: SessionInfo }): VNode {
   const loaded = useApi(address('rules/info', { name }), 2000);
   const mayChange = session.manage.includes('rules');
+  // A change of only comments restarts nothing, so the rule that runs does not have it.
+  const mayRead =
+    mayChange && session.view.includes('resources') && loaded.data !== undefined && isResource(loaded.data);
+  const applied = useApi(mayRead ? address('resources', { filter: `rule/${name}` }) : undefined, 2000).data?.rows[0];
   return (
     <Show of={loaded}>
       {(rule) => {
@@ -136,7 +140,11 @@ function Rule({ name, session }: { name: string; session: SessionInfo }): VNode 
               <Table name="Counters" rows={[rule]} columns={[...columns, alarmsColumn(session)]} />
             </Card>
             {mayChange ? (
-              <RuleEditor rule={rule} file={isResource(rule) ? undefined : rule.file} session={session} />
+              <RuleEditor
+                rule={{ ...rule, text: applied?.text ?? rule.text }}
+                file={isResource(rule) ? undefined : rule.file}
+                session={session}
+              />
             ) : (
               <Card title="Flow">
                 <Flow flow={rule.flow} />
