@@ -25,7 +25,7 @@ import { followRemovals, forgetRemoved } from './state/follow-removals.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
-import { RemovedDevices } from './state/removed-devices.js';
+import { createFinders, RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { heapToRoom } from './state/state-room.js';
@@ -231,17 +231,9 @@ export class RunningRule {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
     const strict = role.strict ?? this.#createOutputs !== undefined;
-    const findMute = cluster?.mutes?.finderFor(plan.name, (state) => this.#removed.findName(state));
+    const finders = createFinders(plan.name, cluster, () => this.#removed);
     const holdsTaken = (): boolean => this.#facts?.holdsTaken === true;
-    const findDevice: KeyedRuleDeps['findDevice'] = (alarm, cause) => this.#removed.findForAlarm(alarm, cause);
-    const deps = {
-      ...this.#toParts(cluster),
-      joins,
-      findMute,
-      findDevice,
-      holdsTaken,
-      outputPacer: this.#gate?.outputPacer,
-    };
+    const deps = { ...this.#toParts(cluster), joins, ...finders, holdsTaken, outputPacer: this.#gate?.outputPacer };
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
       const alarm = this.rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;

@@ -39,12 +39,18 @@ export function firstCondition(offers: Offers, hasChecks = false): string {
 }
 
 /** A condition as rows of property, comparison and value, or as any expression. */
-export function ConditionField({ label, of, phase, usual, part = of, isGuarded = false }: ConditionProps): VNode {
+export function ConditionField({ part, isGuarded = false, ...props }: ConditionProps): VNode {
+  if (!props.of.isPlain) return <KeptField label={props.label} of={props.of} />;
+  return <PlainCondition {...props} part={part ?? props.of} isGuarded={isGuarded} />;
+}
+
+type PlainProps = ConditionProps & Required<Pick<ConditionProps, 'part' | 'isGuarded'>>;
+
+function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): VNode {
   const offers = useComposing().offers[phase];
   const [wantsExpression, setWish] = useState(false);
   const simple = findCondition(part.text);
   const condition = wantsExpression ? undefined : simple;
-  if (!of.isPlain) return <KeptField label={label} of={of} />;
   const set = (text: string): void => part.set(text === '' && usual !== undefined ? undefined : text);
   const change = (parts: Partial<Condition>): void =>
     set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }, !isGuarded));

@@ -14,8 +14,10 @@ import { findEventTenant } from '../machine/alarm-machine.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import type { KeyState } from '../machine/key-state.js';
+import type { RuleEffects } from '../machine/rule-effects.js';
 import { singleKey } from '../machine/rule-plan.js';
 import type { CompiledRule } from '../rule-reader.js';
+import type { RuleCluster } from './rule-host.js';
 
 const removal = 'unregistered';
 
@@ -141,6 +143,18 @@ export class RemovedDevices {
       return undefined;
     }
   }
+}
+
+/** What the alarms of a rule ask about their devices. `current` follows the versions of the rule. */
+export function createFinders(
+  rule: string,
+  cluster: RuleCluster | undefined,
+  current: () => RemovedDevices,
+): Pick<RuleEffects, 'findMute' | 'findDevice'> {
+  return {
+    findMute: cluster?.mutes?.finderFor(rule, (state) => current().findName(state)),
+    findDevice: (alarm, cause) => current().findForAlarm(alarm, cause),
+  };
 }
 
 /** True if the alarm of a key is about a device of another product with the same id, which a key without the product cannot tell. */
