@@ -36,8 +36,8 @@ describe('the facts of a device in a rule', () => {
     assert.deepEqual(
       lines.map((line) => line.replace(/ .*"value":/, ' ')),
       [
-        '/alarm/over-its-limit/b2 {"site":null,"temperature":85}}',
-        '/alarm/over-its-limit/b1 {"site":"north","temperature":95}}',
+        '/alarm/over-its-limit/b2 {"site":null,"temperature":85},"device":"boiler/b2"}',
+        '/alarm/over-its-limit/b1 {"site":"north","temperature":95},"device":"boiler/b1"}',
       ],
     );
   });
@@ -50,7 +50,11 @@ describe('the facts of a device in a rule', () => {
       "each: device\nalarm: { silent: 1m }\nto: '/out/{labels.site}'\nselect: wanted.target",
     ];
     for (const rule of rules) {
-      assert.match((await run(head + rule, device, report('b1', {}))).join(), /^\/out\/north (5|.*"value":5\})$/, rule);
+      assert.match(
+        (await run(head + rule, device, report('b1', {}))).join(),
+        /^\/out\/north (5|.*"value":5,"device":"boiler\/b1"\})$/,
+        rule,
+      );
     }
   });
 
