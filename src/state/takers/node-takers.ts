@@ -142,14 +142,19 @@ export class NodeTakers implements Takers, TakerDirectory {
     );
     this.#remember();
     this.#freshMs = environment.clock.now();
-    this.#ends.push(
-      onGrid(environment.clock, tickMs, () => this.#tick()),
-      watchLostNodes(
-        this.#host.api(registry),
-        (lost) => void (this.#own.lostNodes = lost),
-        (error) => environment.logger.warn('the takers of lost nodes are not removed', { error }),
-      ),
-    );
+    this.#ends.push(onGrid(environment.clock, tickMs, () => this.#tick()));
+    const keys = this.#host.api(registry);
+    // A watch that begins before this node has heard of the voters would fail for good.
+    keys.whenPresent(() => {
+      if (this.#isStopped) return;
+      this.#ends.push(
+        watchLostNodes(
+          keys,
+          (lost) => void (this.#own.lostNodes = lost),
+          (error) => environment.logger.warn('the takers of lost nodes are not removed', { error }),
+        ),
+      );
+    });
     this.#own.wake();
     this.#tick();
   }
