@@ -100,9 +100,9 @@ export class AlarmMachine {
     return timer === 'repeat' ? endOf(state.toldMs, this.#plan.repeatMs) : Infinity;
   }
 
-  /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. An earlier release has stored no device. */
+  /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. */
   show(state: KeyState, nowMs: number): Alarm | undefined {
-    const alarm = state.alarm && this.#withDevice(state.alarm, undefined);
+    const { alarm } = state;
     const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
     return alarm && muted ? { ...alarm, muted } : alarm;
   }

@@ -33,10 +33,10 @@ describe('the device of an alarm', () => {
     });
   }
 
-  it('is found for a stored alarm that has none', async () => {
+  it('does not follow a later change of from, which would show it to the accounts of another device', async () => {
     const [rule] = await raise(toRule('/in/{device}'), '/in/007');
     await rule.replace(toRule(boilers));
-    assert.equal(await findShown(rule, '007'), 'boiler/007');
+    assert.equal(await findShown(rule, '007'), '007');
   });
 
   it('decides which account gets its changes', async () => {
