@@ -5,12 +5,17 @@ const marker = /^---(?:[ \t]+|$)/;
  * counts the lines before that one. A comment before the first `---` of a file belongs to the first document.
  */
 export function cutDocument(text: string, start: number, end: number): { source: string; linesAbove: number } {
-  const content = text.slice(start, findCommentsEnd(text, end));
+  const content = cutContent(text, start, findCommentsEnd(text, end));
   const above = marker.test(lineAt(text, start)) ? readHeading(text, start) : readAbove(text, start);
   const first = above.findIndex((line) => line.trim() !== '');
   const lines = first < 0 ? [] : above.slice(first);
-  const source = [...lines, content.replace(/^--- /, '    ')].join('\n');
-  return { source: source.endsWith('\n') ? source : `${source}\n`, linesAbove: lines.length };
+  return { source: [...lines, content].join('\n'), linesAbove: lines.length };
+}
+
+/** The same without the comments around it. */
+export function cutContent(text: string, start: number, end: number): string {
+  const content = text.slice(start, end).replace(/^--- /, '    ');
+  return content.endsWith('\n') ? content : `${content}\n`;
 }
 
 /** The end of the last comment that follows the content of a document. */

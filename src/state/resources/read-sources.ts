@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import type { YamlDocument } from '../../config/yaml.js';
-import { cutDocument } from '../../config/yaml-comments.js';
+import { cutContent, cutDocument } from '../../config/yaml-comments.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
 import { type DocumentFault, locateError, ownFields } from './api/open-document.js';
@@ -85,7 +85,7 @@ async function readSource(
     if (contents === null || document.isEmpty) continue;
     const { line: contentLine, column } = document.placeAt(contents.range[0]);
     await reading.pause?.();
-    const { source, linesAbove } = cutDocument(document.text, contents.range[0] - column + 1, contents.range[2]);
+    const { source, linesAbove } = cutSource(document, tenant, contents.range[0] - column + 1, contents.range[2]);
     const line = contentLine - linesAbove;
     try {
       const work = toResource(document, source, { files, tenant }, digest);
@@ -98,6 +98,17 @@ async function readSource(
       faults.push(...placeFaults({ file, line }, found));
     }
   }
+}
+
+/** A tenant reads its documents, and the comments around one in a file of the operator may be about other tenants. */
+function cutSource(
+  { text, tree: { contents } }: YamlDocument,
+  author: string | undefined,
+  start: number,
+  end: number,
+): ReturnType<typeof cutDocument> {
+  const isForTenant = author === undefined && isMap(contents) && contents.has('tenant');
+  return isForTenant ? { source: cutContent(text, start, end), linesAbove: 0 } : cutDocument(text, start, end);
 }
 
 async function locate(source: string, error: unknown, { withYaml }: Reading): Promise<readonly DocumentFault[]> {

@@ -35,6 +35,14 @@ describe('the comments around a document', () => {
     });
   }
 
+  it('reach a tenant only if they are its own', async () => {
+    const rule = 'kind: rule\ntenant: acme\n# inside\nname: r\nfrom: /a\nto: /b\n';
+    const text = `# All customers\n${rule}\n# Globex has not paid\n`;
+    assert.equal((await read(`${text}---\n${b}`))[0]?.sourceWithVariables, rule);
+    const { drafts } = await readSources([{ file: 'f', text, tenant: 'acme' }], (content) => content);
+    assert.equal([...drafts.values()][0]?.resource.sourceWithVariables, text);
+  });
+
   it('do not count for the digest, so they restart nothing', async () => {
     assert.equal((await read(`# top\n${a}# end\n`))[0]?.digest, (await read(a))[0]?.digest);
   });
