@@ -68,6 +68,8 @@ describe('the page of the console in Chromium', function inChromium() {
     const editor = page.getByLabel('Text of the rule');
     const { text } = (await cluster.hub.resources.get('rule/forward'))[0] ?? assert.fail('no rule');
     await editor.fill(text.replace('> 90', '>'));
+    await tab.see('Type the value to compare with.');
+    await editor.fill(text.replace('> 90', '> 90)'));
     await tab.see(/^Line \d+: expected/);
     await editor.fill(text.replace('> 90', '> 42'));
     await page.getByRole('list', { name: 'Stages' }).getByText('is above 42').waitFor();

@@ -217,7 +217,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await page.keyboard.press('ArrowLeft');
     await tab.button('Table').click();
     await tab.row('Temperature (°C)', /:00\s*30$/).waitFor();
-    assert.match(await download('The values of the charts'), /\r\nboiler\/b1,[^,]+Z,'10s,temperature,max,30,'°C\r\n$/);
+    assert.match(await download('The values of the charts'), /\r\nboiler\/b1,[^,]+Z,10s,temperature,max,30,°C\r\n$/);
     assert.match(
       await download('Each reading, as it was reported'),
       /temperature,10,number\r\n.*temperature,30,number\r\n$/,
