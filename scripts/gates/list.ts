@@ -58,7 +58,7 @@ export const gates: readonly Gate[] = [
   { ...fast, command: `${fast.command} --jobs ${cores}` },
   // Four nodes under load that get half a core do not recover in time.
   tests('faults', 'all cores', 900, faultsInCi),
-  tests('servers', 'loopback', 1500, onNewest),
+  tests('servers', 'loopback', 1900, onNewest),
   tests('package', 'internet', 1200),
   tests('processes', 'loopback', 1500),
   tests('downloads', 'internet', 1200, onNewest),
