@@ -69,8 +69,9 @@ function usesOf(part: ts.Statement | Specifier, path: string): readonly Use[] {
   const visit = (node: ts.Node): void => {
     // The name of a field or of a parameter refers to nothing.
     if (ts.isIdentifier(node) && !('name' in node.parent && node.parent.name === node)) uses.push([path, node.text]);
-    if (ts.isImportTypeNode(node))
+    if (ts.isImportTypeNode(node)) {
       uses.push(...inModule(node.argument, node.qualifier?.getText().split('.')[0] ?? all));
+    }
     node.forEachChild(visit);
   };
   visit(part);
