@@ -38,7 +38,7 @@ export function firstCondition(offers: Offers, hasChecks = false): string {
   return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, hasChecks);
 }
 
-/** A condition as rows of property, comparison and value, or as any expression. */
+/** A condition as rows of property, comparison and value, or as an expression that the user types. */
 export function ConditionField({ part, isGuarded = false, ...props }: ConditionProps): VNode {
   if (!props.of.isPlain) return <KeptField label={props.label} of={props.of} />;
   return <PlainCondition {...props} part={part ?? props.of} isGuarded={isGuarded} />;
