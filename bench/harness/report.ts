@@ -32,7 +32,7 @@ export interface ReportFile {
 /** Makes the files; writes nothing. */
 export function makeReport({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
   const files: ReportFile[] = [];
-  const parts = [head(), `## At a glance\n\n${digestText(lines)}`, goalsText(lines)];
+  const parts = [head(), commitText(lines, benches), `## At a glance\n\n${digestText(lines)}`, goalsText(lines)];
   for (const { name, summary } of benches) {
     const mine = lines.filter((line) => line.bench === name);
     parts.push(
@@ -92,6 +92,21 @@ function head(): string {
     'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
   return intro.join('\n');
+}
+
+/** Names the commit of the newest run, and the sections that are not wholly from it. */
+function commitText(lines: readonly Line[], benches: ReportInput['benches']): string {
+  const commit = lines.toSorted((left, right) => left.at.localeCompare(right.at)).at(-1)?.commit;
+  if (commit === undefined) return 'No section was measured yet.';
+  const behind = benches
+    .map(({ name }) => name)
+    .filter((name) => {
+      const own = lines.filter(({ bench }) => bench === name);
+      return own.length === 0 || own.some((line) => line.commit !== commit);
+    });
+  if (behind.length === 0) return `All figures are from the commit ${commit}.`;
+  const command = `\`npm run bench -- all --suites ${behind.join(',')}\``;
+  return `**The figures are not all from one commit.** The newest are from ${commit}. At that commit, ${command} measures the other sections.`;
 }
 
 function goalsText(lines: readonly Line[]): string {

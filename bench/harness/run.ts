@@ -36,6 +36,8 @@ export interface Case {
   readonly rivals?: readonly string[];
   /** A further round needs no new processes, so every contender keeps all its rounds. */
   readonly hasCheapRounds?: boolean;
+  /** The page shows no other system here. They are far behind, and a like case shows that already. */
+  readonly hasNoPeersOnPage?: boolean;
 }
 
 /** A bench: what `npm run bench -- <name>` runs. */
@@ -126,7 +128,10 @@ export class Run {
       if (!this.isChosen(one.name)) continue;
       const joiners = smoke ? [] : joinersOf(this.bench, one.name);
       const peers = [...this.options.peers, ...(more.also ?? []), ...joiners];
-      const chosen = chooseEntries({ kind, ours, peers, payload: one.payload }).filter(takesPart);
+      const isAmongOurs = this.options.bench === 'all' && one.hasNoPeersOnPage === true;
+      const chosen = chooseEntries({ kind, ours, peers, payload: one.payload }).filter(
+        (entry) => takesPart(entry) && (!isAmongOurs || isOurs(entry)),
+      );
       await this.#measureCase(one, this.options.short ? this.#shorten(one, chosen) : chosen, once);
     }
   }

@@ -40,6 +40,8 @@ const rivals: Readonly<Record<string, readonly string[]>> = {
   'iot x1024': ['moleculer'],
   '15 MiB x1': ['rsocket'],
 };
+/** Other systems come closer with single calls and with large payloads, so the page shows them there too. */
+const closeCases = new Set(['iot x1', '16 KiB x64', '1 MiB x4']);
 const smokeCases: readonly (readonly [Payload, number])[] = [
   [100, 64],
   ['iot', 64],
@@ -63,7 +65,7 @@ function variantsOf(one: Case): readonly string[] {
 }
 
 /** Small calls while large ones go over the same connection. */
-const besideCase: Case = { name: '100 B x8 beside 15 MiB', payload: 100, concurrency: 8 };
+const besideCase: Case = { name: '100 B x8 beside 15 MiB', payload: 100, concurrency: 8, hasNoPeersOnPage: true };
 
 /** The bench `rpc`. */
 export const rpcBench: Bench = {
@@ -103,7 +105,8 @@ function casesOf({ options }: Run): Case[] {
 
 function caseOf(payload: Payload, concurrency: number): Case {
   const name = `${payloadText(payload)} x${concurrency.toString()}`;
-  return { name, payload, concurrency, rivals: rivals[name] ?? [] };
+  const hasNoPeersOnPage = rivals[name] === undefined && !closeCases.has(name);
+  return { name, payload, concurrency, rivals: rivals[name] ?? [], hasNoPeersOnPage };
 }
 
 /** The two processes of a measurement. */

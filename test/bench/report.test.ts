@@ -64,6 +64,16 @@ describe('bench report', () => {
     assert.match(svg, />nats 3.4.0, nats-server 2.9.10</);
   });
 
+  it('says whether all figures are from one commit, and which sections are not', () => {
+    const three = ['rpc', 'bus', 'log'].map((name) => ({ name, summary: name }));
+    const textOf = (...lines: readonly Line[]): string =>
+      makeReport({ lines, benches: three, entries: [], versions: {} }).at(-1)?.text ?? '';
+    const of = (bench: string): Line => ({ ...figure('scalebus', 1), bench });
+    assert.match(textOf(of('rpc'), of('bus'), of('log')), /All figures are from the commit abc1234\./);
+    const older = { ...of('bus'), commit: 'old', at: '2025-01-01T00:00:00.000Z' };
+    assert.match(textOf(of('rpc'), of('bus'), older), /not all from one commit.+abc1234.+--suites bus,log`/);
+  });
+
   it('says so when nothing was measured', () => {
     const [readme] = makeReport({ lines: [], benches, entries: [], versions: {} });
     assert.ok(readme?.text.includes('Nothing was measured yet'));

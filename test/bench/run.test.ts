@@ -55,6 +55,16 @@ describe('bench/harness/run', () => {
     assert.deepEqual(measured, ['100 B x1024: scalebus', '100 B x1024: limit']);
   });
 
+  it('leaves other systems out of a marked case on the page, but not in the bench itself', async () => {
+    const listAsked = async (bench: string): Promise<string[]> => {
+      const run = new Run('local', { ...smoke(), bench, peers: ['events'] });
+      await run.measure('local', [{ ...one, hasNoPeersOnPage: true }], () => Promise.resolve({ opsPerSec: 1 }));
+      return run.lines.flatMap((line) => (line.kind === 'goal' ? [] : [line.peer]));
+    };
+    assert.deepEqual(await listAsked('all'), ['scalebus']);
+    assert.deepEqual(await listAsked('local'), ['scalebus', 'events']);
+  });
+
   it('refuses a goal of a case that was not measured', () => {
     assert.throws(() => new Run('rpc', smoke()).goal('100 B', 'rate', 1, { atLeast: 1 }), /not measured/);
   });
