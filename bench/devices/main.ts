@@ -18,7 +18,7 @@ const { slow: _slow, spans: _spans, ...first } = runs[0];
 for (const { reported, states, events, callbacks } of runs) {
   assert.deepEqual([reported, states, events, callbacks], [first.lost, first.lost, first.lost, first.callbacks]);
 }
-console.log(JSON.stringify({ devices: count, ...first }));
+console.log(JSON.stringify({ name: 'one node dies', devices: count, ...first }));
 console.log(`interest rows: ${(first.rowBytes / count).toFixed(3)} bytes for each device`);
 for (const phase of ['connect', 'kill']) {
   const timesOf = (slow: readonly Callback[], spans: readonly Span[]): Map<number, number> =>
