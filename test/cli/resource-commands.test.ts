@@ -12,6 +12,7 @@ import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import { createMqttBroker } from '../../src/features/broker/mqtt-broker.js';
 import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
+import { concernsOf } from '../../src/host/concerns.js';
 import { MemoryRegistry } from '../../src/state/registry/sim/memory-registry.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';
@@ -198,6 +199,26 @@ describe('the guide "Change a running cluster"', function () {
     await ann.subscribeAsync('open');
     await assert.rejects(ann.subscribeAsync('closed'));
     await ann.endAsync();
+  });
+
+  it('names a concern in the status, which changes no exit code', async () => {
+    concernsOf(gate).raise({ kind: 'lost', subject: 'stream a', message: 'a gap', remedy: 'send it again' });
+    assert.match(await run(0, 'status'), /gate: ready.*\n.*stream a lost: a gap/);
+  });
+
+  it('exports no secret, and takes no export whose secret is missing', async () => {
+    await run(0, 'apply', '-f', write('a.yaml', accounts.replace('!file hall1.key', 'a very long secret text')));
+    const exported = await run(0, 'get', '--yaml');
+    assert.doesNotMatch(exported, /secret text/);
+    await run(0, 'delete', 'account/hall1');
+    assert.match(await run(2, 'apply', '-f', write('exported.yaml', exported)), /!hidden/);
+  });
+
+  it('runs no code that imports another file', async () => {
+    env = { SCALEBUS_CODE_KEY: codeKey };
+    write('other.js', "export const protocol = { name: 'meter', decode() {}, encode() {}, findCommandTarget() {} };");
+    write('meter.js', "export { protocol } from './other.js';");
+    assert.match(await run(2, 'apply', '-f', write('meters.yaml', meters)), /other\.js/);
   });
 
   it('tests the servers of a bridge without applying it', async () => {

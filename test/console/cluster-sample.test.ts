@@ -36,6 +36,15 @@ describe('the overview of the console', () => {
     });
   }
 
+  it('forgets a failed node after an hour @slow', async () => {
+    await read();
+    cluster.kill('c', 'reset');
+    await cluster.pass(3_590_000);
+    assert.equal((await read()).gone.length, 1);
+    await cluster.pass(20_000);
+    assert.deepEqual((await read()).gone, []);
+  });
+
   it('asks each node once for all viewers, and not at all without one', async () => {
     const invoke = mock.method(cluster.node('a').rpc, 'invoke');
     for (let viewer = 0; viewer < 50; viewer += 1) await read();

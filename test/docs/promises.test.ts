@@ -5,11 +5,13 @@ import { checkEncrypted } from '../../src/cli/login/console-client.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { sessionMs } from '../../src/console/access/session-table.js';
 import { spreadBytesMax } from '../../src/core/limits.js';
+import { packageVersion } from '../../src/core/version.js';
 import { moduleStopMsMax } from '../../src/host/node-modules.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../src/node/create-node.js';
 import { idsMax } from '../../src/state/streams/stream-index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { readNamedBlock } from './snippets.js';
 
 describe('the numbers of the guides', () => {
   const stated: readonly (readonly [string, RegExp, number])[] = [
@@ -27,6 +29,13 @@ describe('the numbers of the guides', () => {
 });
 
 describe('the flags and variables of the guides', () => {
+  it('install the package from a clone, or from the tarball of this version', () => {
+    const guide = 'docs/guide/getting-started.md';
+    assert.match(readNamedBlock(guide, 'install'), /^npm install "git\+file:\/\/\/\S+"$/);
+    const [, clone] = /^cd (\S+) && npm ci && npm pack\n/.exec(readNamedBlock(guide, 'tarball')) ?? [];
+    assert.ok(readNamedBlock(guide, 'tarball').endsWith(`\nnpm install ${clone}/scalebus-${packageVersion}.tgz`));
+  });
+
   it('allow plain HTTP to another machine only with SCALEBUS_PLAIN_HTTP=true', () => {
     const url = 'http://console.example';
     checkEncrypted(url, { SCALEBUS_PLAIN_HTTP: 'true' });

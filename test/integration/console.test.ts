@@ -57,7 +57,12 @@ describe('the console over HTTP', () => {
     assert.equal((await get('readyz')).status, 200);
     const metrics = await get('metrics');
     assert.equal(metrics.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8');
-    assert.match(await metrics.text(), /^# HELP scalebus_[^]*\n$/);
+    const text = await metrics.text();
+    assert.match(text, /^# HELP scalebus_[^]*\n$/);
+    const [heap = 0, limit = 0, memory = 0] = ['heap', 'heap_limit', 'memory'].map((name) =>
+      Number(new RegExp(`^scalebus_process_${name}_bytes (\\d+)$`, 'm').exec(text)?.[1]),
+    );
+    assert.ok(heap > 0 && heap < limit && memory > 0, `${heap} ${limit} ${memory}`);
   });
 
   it('publishes and requests, but calls no built-in service', async () => {

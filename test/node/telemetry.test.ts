@@ -43,6 +43,19 @@ describe('traces and logs', () => {
     for (const topics of [local, all.map(({ topic }) => topic)]) assert.deepEqual(topics, [report, '/logging/own']);
   });
 
+  it('have the lines of the level debug of one node, although its logger drops them', async () => {
+    const { a, b } = await start({ logger: false });
+    const lines = await follow('/logging/debug/a');
+    for (const node of [a, b]) node.parts.logger.debug('a close look', { of: node.name });
+    await cluster.pass(100);
+    const own = lines.filter(({ value }) => readField(value, 'text') === 'a close look');
+    assert.deepEqual(
+      ['level', 'nodeName', 'of'].map((name) => fieldOf(own, name)),
+      [['debug'], ['a'], ['a']],
+    );
+    assert.equal(typeof fieldOf(own, 'timeMs')[0], 'number');
+  });
+
   it('stay off with follow: false', async () => {
     const { a } = await start({ telemetry: { follow: false } });
     const seen = await follow('/trace/**', '/logging/**');

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import { availableParallelism } from 'node:os';
 import { ClusterError } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { toProcessOptions } from '../../../src/node/processes/process-options.js';
+import { countProcesses } from '../../../src/node/processes/supervise.js';
 import { Supervisor } from '../../../src/node/processes/supervisor.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -95,6 +97,10 @@ describe('the supervisor of processes', () => {
     supervisor.stop();
     await clock.runAsync(91_000);
     expect('stop 1', 'kill 1');
+  });
+
+  it('takes one process for each core with auto', () => {
+    assert.equal(countProcesses('auto'), Math.min(availableParallelism(), 64));
   });
 
   it('gives each process its own name, port and folder, and only the first one the vote', () => {

@@ -106,6 +106,17 @@ describe('accounts and roles in the console', function access() {
     assert.match(await all[0].client.as('anna').text('audit'), /"n1".*"logout".*"n0".*"login"/);
   });
 
+  it('ends a session when the node of its login stops', async () => {
+    const accounts = { anna: { key, view: ['*'] } };
+    const [first, second] = [await consoles.start({ accounts }), await consoles.start({ accounts })];
+    await eventually('the consoles know each other', () => second.node.rpc.instances('scalebus.console').length === 2);
+    const cookie = (await first.client.send('login', { name: 'anna', password: key })).headers.get('set-cookie') ?? '';
+    const anna = new Client(second.client.url, { cookie: cookie.replace(/\d+/, new URL(second.client.url).port) });
+    assert.equal(await anna.status('members'), 200);
+    await first.node.stop();
+    await eventually('the session has ended', async () => (await anna.status('members')) === 401);
+  });
+
   it('follows accounts that are resources, and stays closed when the last one goes', async () => {
     const { node, client } = await consoles.start({ registry: true });
     const apply = async (fields: string): Promise<unknown> =>

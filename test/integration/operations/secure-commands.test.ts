@@ -44,6 +44,7 @@ describe('a node with TLS, in the middle of a change of the key', () => {
     assert.match(await scalebus('members', { SCALEBUS_TLS_CA: real.file('empty', '') }), /^2 .*expected PEM text/);
     const plain = { SCALEBUS_TLS_CERT: '', SCALEBUS_TLS_KEY: '', SCALEBUS_TLS_CA: '' };
     assert.match(await scalebus('members', plain), /^5 .*TLS/);
+    real.file('node.yaml', 'name: another');
     node.kill('SIGHUP');
     await node.until(/^reloaded .*node-a/m, 0, 60_000);
     assert.match(await scalebus('members'), /^0 .*node-a/);

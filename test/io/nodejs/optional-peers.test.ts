@@ -38,6 +38,24 @@ describe('an optional package', () => {
     assert.deepEqual(await load('pg', 'this registry'), { version: '8.11.0' });
   });
 
+  it('is refused below the version that the guide names', async () => {
+    const table = readFileSync('docs/guide/getting-started.md', 'utf8');
+    for (const [peer, name] of [
+      ['pg', 'pg'],
+      ['mysql', 'mysql2'],
+      ['redis', '@redis/client'],
+      ['kafka', '@platformatic/kafka'],
+      ['nodemailer', 'nodemailer'],
+      ['serialport', 'serialport'],
+    ] as const) {
+      const [, major, minor = '0'] = new RegExp(`\`${name}\` \\| from (\\d+)(?:\\.(\\d+))?`).exec(table) ?? [];
+      install(name, minor === '0' ? `${Number(major) - 1}.99.0` : `${major}.${Number(minor) - 1}.99`);
+      await assert.rejects(load(peer, 'it'), /does not work with/, name);
+      install(name, `${major}.${minor}.0`);
+      await load(peer, 'it');
+    }
+  });
+
   it('goes on working when another version replaces it on the disk', async () => {
     install('pg', '10.0.0');
     const first = await load('pg', 'this bridge');

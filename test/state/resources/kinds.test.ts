@@ -95,6 +95,20 @@ describe('kinds of resources', function () {
     );
   });
 
+  it('config: fails while its watcher throws, and gives it the value again', async () => {
+    const plant = await Plant.of({ a: {} });
+    const taken: unknown[] = [];
+    let isBroken = true;
+    plant.node('a').config.watch('limits', z.number(), (value) => {
+      if (value !== undefined) taken.push(isBroken ? assert.fail('not now') : value);
+    });
+    const [report] = await plant.try('{ kind: config, name: limits, value: 1 }');
+    assert.equal(report?.state, 'failed');
+    isBroken = false;
+    await plant.pass(30_000);
+    assert.deepEqual([taken, (await plant.settle(plant.resources.status()))[0]?.state], [[1], 'ready']);
+  });
+
   it('config: each watcher gets each value once, and the schema of another node refuses a wrong one', async () => {
     const plant = await Plant.of({ a: {}, b: {} });
     const limits = (max: string): string => `kind: config\nname: limits\nvalue:\n  max: ${max}`;

@@ -4,6 +4,15 @@ import { TenantSite } from '../../cluster/access/tenant-site.js';
 import { Plant } from './plant.js';
 
 describe('a rollback without a revision', () => {
+  it('undoes the rollback before it', async () => {
+    const plant = await Plant.of({ a: {} });
+    await plant.apply('{ kind: role, name: first }');
+    await plant.apply('{ kind: role, name: second }');
+    for (const action of ['deleted', 'created']) {
+      assert.deepEqual((await plant.settle(plant.resources.rollback())).changes, [{ id: 'role/second', action }]);
+    }
+  });
+
   it('undoes the commit of a tenant only if it names the resource', async () => {
     const site = await TenantSite.start();
     const { plant } = site;

@@ -71,6 +71,14 @@ describe('resources on their nodes', function () {
     await plant.apply('{ kind: k, name: x }');
   });
 
+  it('are tried again at least every 30 seconds, however long they have failed', async () => {
+    const plant = await Plant.of({ a: {} });
+    let tries = 0;
+    plant.resources.define('k', recordingKind([], { start: () => assert.fail(`try ${(tries += 1)}`) }));
+    await plant.commit('{ kind: k, name: x }');
+    for (let count = 1; count <= 14; count += 1) await plant.until(() => tries >= count, 30_100);
+  });
+
   it('keep a starting node unready until each listener was tried, and never later', async () => {
     const plant = new Plant(1, ['a']);
     await plant.add('a');

@@ -71,6 +71,14 @@ describe('state/takers', () => {
     );
   });
 
+  it('gives a report up after 20 s without its rule @slow', async () => {
+    await cluster.settle(startRule('a', passOn));
+    cluster.kill('a', 'reset');
+    const startMs = cluster.simulator.now();
+    assert.equal(await keep('b', 1), 'retry');
+    assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 20);
+  });
+
   it('waits for the rule of a dead node and names it, until that node has run for a minute without it @slow', async () => {
     await cluster.settle(startRule('a', passOn));
     cluster.kill('a', 'reset');
