@@ -124,12 +124,12 @@ export function createRuleKind(
 /** A stored rule still starts after the operator has taken a server away. Only its step fails then. */
 function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDocument): TenantReach | undefined {
   if (tenant === undefined || isDraft !== true) return undefined;
-  const allowed = parts.access.findTenant(tenant)?.allowedOrigins;
+  const known = parts.access.findTenant(tenant);
   let isOfOperator: boolean | undefined;
   // The operator, whose documents name their tenant, may allow the server in the same commit.
   return {
     allowsServer: (url) =>
-      allowed === undefined || isAllowedOrigin(allowed, url) || (isOfOperator ??= namesTenant(source)),
+      known === undefined || isAllowedOrigin(known.allowedOrigins ?? [], url) || (isOfOperator ??= namesTenant(source)),
   };
 }
 

@@ -37,6 +37,10 @@ describe('the documents of a login', function suite() {
     await site.read('root', 'resources/diff', { text: `{ kind: config, name: c, value: ${listOf(2600)} }` });
   });
 
+  it('can name no server if their tenant has no allowedOrigins', async () => {
+    await assertRefused('admin@acme', 'resources/apply', rule('http: { url: "https://a.example" }'), /allowedOrigins/);
+  });
+
   it('are refused if they have a rule that the tenant may not run', async () => {
     await site.plant.apply(
       "{ kind: tenant, name: web, allowedOrigins: ['https://a.example'] }",
