@@ -368,7 +368,9 @@ export class Usage {
   }
 
   #refuseByQuota({ owner, quotas }: Payer, limit: keyof Quotas): UsageRefusal {
-    return this.#report({ owner, limit, why: `the quota ${limit} of ${nameOf(owner)} is ${quotas[limit]}` });
+    // The name in the manual. `retainedBytesMax` would also read as the option of the broker.
+    const name = limit.replace('BytesMax', 'Max');
+    return this.#report({ owner, limit, why: `the quota ${name} of ${nameOf(owner)} is ${quotas[limit]}` });
   }
 
   #report(refusal: UsageRefusal): UsageRefusal {

@@ -106,6 +106,18 @@ describe('the quotas of a broker', () => {
     assert.deepEqual((await fixture.connect('b', { ...ann, ...stored })).take(), ['publish b q1 kept']);
   });
 
+  it('report a message that is dropped above queuedMax as a loss', async () => {
+    const losses: string[] = [];
+    const fixture = await start({
+      readHeap: () => ({ liveBytes: 0, limitBytes: 1e9 }),
+      quotas: { queuedBytesMax: 10 },
+      onLoss: (why) => losses.push(why),
+    });
+    await leave(await subscribed(fixture, 'a', { topic: 'a', qos: 1 }, { ...ann, ...stored }));
+    await publish(await fixture.connect('sender', bob), 'a', 'more than ten bytes');
+    assert.match(losses.join(), /queuedMax/);
+  });
+
   it('count the topics and properties of queued messages, also of one that replaces another', async () => {
     const long = 'x'.repeat(200);
     const heavy = [

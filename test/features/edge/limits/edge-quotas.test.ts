@@ -79,7 +79,7 @@ describe('the quotas of an edge', () => {
     await pair.append('edge', 'kept', [1, 'x'.repeat(200), 3]);
     await pair.cluster.pass(1000);
     assert.deepEqual(await pair.values('hub', 'all'), [1, 'gap: not-recorded', 3]);
-    assert.match(JSON.stringify(raise.mock.calls.map((one) => one.arguments)), /messageBytesMax of edge1 is 100/);
+    assert.match(JSON.stringify(raise.mock.calls.map((one) => one.arguments)), /messageMax of edge1 is 100/);
   });
 
   it('count its online devices, and admit a refused one when there is room', async () => {
