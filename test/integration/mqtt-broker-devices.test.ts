@@ -94,6 +94,21 @@ describe('devices on the port of an MQTT broker', function devices() {
     });
   }
 
+  it('are read by the resource mqtt-broker only with devices: true', async () => {
+    const { node, broker } = await real.start({}, { registry: true });
+    await broker.stop();
+    const reported: string[] = [];
+    node.bus.subscribe('/device/room/*/message/**', ({ topic }) => void reported.push(topic.split('/')[3] ?? ''));
+    for (const [id, more] of Object.entries({ usual: {}, off: { devices: false }, on: { devices: true } })) {
+      const path = real.file(id);
+      const text = JSON.stringify({ kind: 'mqtt-broker', name: 'b', slots: 4, listen: `unix:${path}`, ...more });
+      await node.resources.wait((await node.resources.apply([{ file: 'b.yaml', text }])).revision);
+      await (await real.connect(`mqtt+unix://${path}`)).publishAsync(`room/${id}/report`, '{"t":1}', { qos: 1 });
+    }
+    await eventually('a report', () => reported.includes('on'));
+    assert.deepEqual(reported, ['on']);
+  });
+
   it('are taken over by a newer subscriber of their commands', async () => {
     const { node, url } = await real.start({ devices: true });
     const [older, newer] = [await real.connect(url), await real.connect(url)];

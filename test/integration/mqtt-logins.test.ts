@@ -9,7 +9,10 @@ import { hashSync } from 'bcryptjs';
 import { SignJWT } from 'jose';
 import type { MqttClient } from 'mqtt';
 import { must } from '../../src/core/assert.js';
-import { createMqttBroker } from '../../src/index.js';
+import { bytesToText } from '../../src/core/text.js';
+import { type BrokerAuthenticate, createMqttBroker } from '../../src/index.js';
+import { runBlock } from '../docs/run-block.js';
+import { readNamedBlock } from '../docs/snippets.js';
 import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
 
@@ -170,6 +173,62 @@ describe('the logins of an MQTT broker', function logins() {
     await Promise.all(ends);
     assert.deepEqual(await publishCodes(own, 'a', 'b', 'public'), [0, 0x87, 0x87]);
     assert.deepEqual(await publishCodes(posing, 'a', 'b', 'public'), [0x87, 0x87, 0]);
+  });
+
+  it('of a listener with its own ACL file or authorizer use neither of the broker', async () => {
+    const answering = (result: string): Promise<string> =>
+      serve((_request, response) => response.end(JSON.stringify({ result })));
+    const { broker } = await real.start({
+      aclFile: real.file('all', 'topic #'),
+      authorizer: { url: await answering('allow') },
+      listen: [
+        '127.0.0.1:0',
+        { url: '127.0.0.1:0', aclFile: real.file('empty', '') },
+        { url: '127.0.0.1:0', authorizer: { url: await answering('ignore') } },
+      ],
+    });
+    const codes = broker.urls.map(async (url) => publishCodes(await real.connect(url), 'a'));
+    assert.deepEqual(await Promise.all(codes), [[0], [0x87], [0x87]]);
+  });
+
+  it('give a user, and all clients without one, the same sessions at every listener', async () => {
+    const own = { url: '127.0.0.1:0', logins: [() => ({ kind: 'admitted' }) as const] };
+    const { broker } = await real.start({ listen: [own, own] });
+    const [first = '', second = ''] = broker.urls;
+    for (const options of [{ clientId: 'a', username: 'anna' }, { clientId: 'b' }]) {
+      const end = nextDisconnect(await real.connect(first, options));
+      await real.connect(second, options);
+      assert.equal((await end).reasonCode, 0x8e);
+    }
+  });
+
+  it('disconnect a client when its token expires', async () => {
+    const { url, node } = await real.start({ logins: [{ kind: 'jwt', secret: password }] });
+    const exp = 2_000_000_000;
+    const { clock } = node.parts;
+    const token = await new SignJWT({ sub: 'anna', exp })
+      .setProtectedHeader({ alg: 'HS256' })
+      .sign(Buffer.from(password));
+    const wall = mock.method(clock, 'wallMs', () => exp * 1000 - 20);
+    const end = nextDisconnect(await login(url, 'anna', token));
+    wall.mock.mockImplementation(() => exp * 1000);
+    assert.equal((await end).reasonCode, 0xa0);
+  });
+
+  it('can be the function of the guide', async () => {
+    const isPassword = async (_user: string, given: Uint8Array): Promise<boolean> => bytesToText(given) === password;
+    const block = readNamedBlock('docs/guide/mqtt-access.md', 'authenticate');
+    const authenticate = await runBlock<BrokerAuthenticate>(block, { isPassword }, 'authenticate');
+    const { url } = await real.start({ authenticate, logins: [{ kind: 'anonymous' }] });
+    assert.deepEqual(await publishCodes(await login(url, 'anna'), 'anna/a', 'ben/a'), [0, 0x87]);
+    assert.deepEqual([await codeOf(login(url, 'anna', 'x')), await codeOf(real.connect(url))], [0x86, 0]);
+  });
+
+  it('can refuse the filter # alone', async () => {
+    const aclFile = real.file('acl.conf', '{deny, all, subscribe, [{eq, "#"}]}.\n{allow, all}.');
+    const client = await real.connect((await real.start({ aclFile })).url);
+    await assert.rejects(client.subscribeAsync('#'));
+    await client.subscribeAsync('+/#');
   });
 
   it('give a session that comes from another listener only the rights of this one', async () => {

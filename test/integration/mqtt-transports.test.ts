@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { linkSync, readFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
+import { mock } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { generate } from 'mqtt-packet';
 import { WebSocket } from 'ws';
@@ -105,9 +106,10 @@ describe('the listeners of an MQTT broker', function listeners() {
       logins: [{ kind: 'certificate' }],
     });
     const attempt = (): Promise<unknown> => codeOf(real.connect(url, { ca, ...identity('revoked') }));
-    assert.equal(await attempt(), 0);
+    const early = await real.connect(url, { ca, ...identity('revoked') });
     real.file('crl', pem('device-crl'));
     await eventually('the certificate is refused', async () => (await attempt()) !== 0);
+    await early.publishAsync('still', 'here', { qos: 1 });
   });
 
   it('[6.0.0-1, -2, -4] read packets across frames, close at a text frame, and refuse foreign pages', async () => {
@@ -121,6 +123,50 @@ describe('the listeners of an MQTT broker', function listeners() {
     await once(socket, 'close');
     await assert.rejects(once(new WebSocket(url, 'mqtt', { origin: 'https://page.example' }), 'open'), /403/);
     await assert.rejects(once(new WebSocket(`${url}x`, 'mqtt'), 'open'), /403/);
+  });
+
+  it('take TLS 1.2, and log why the handshake of a client has failed', async () => {
+    const { broker, node } = await real.start({
+      tls: identity('node-a'),
+      listen: [
+        'mqtts://127.0.0.1:0',
+        { url: 'mqtts://127.0.0.1:0', tls: { ...identity('node-a'), ca } },
+        'ws://127.0.0.1:0/mqtt',
+        { url: '127.0.0.1:0', proxyProtocol: ['127.0.0.1'] },
+      ],
+      allowAnonymous: true,
+    });
+    const warn = mock.method(node.parts.logger, 'warn');
+    const [secure = '', mutual = '', web = '', balanced = ''] = broker.urls;
+    const older = { ca, maxVersion: 'TLSv1.2' } as const;
+    assert.equal(((await real.connect(secure, older)).stream as TLSSocket).getProtocol(), 'TLSv1.2');
+    const tooOld = { ca, minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
+    for (const [url, options, reason] of [
+      [secure, tooOld, 'TLS failed: ERR_SSL_UNSUPPORTED_PROTOCOL'],
+      [mutual, { ca }, 'it has no valid certificate of tls.ca'],
+      [web.replace('ws', 'mqtt'), {}, 'this listener expects WebSocket'],
+      [web.replace('/mqtt', '/other'), {}, 'the path must be /mqtt'],
+      [balanced, {}, 'it sent no valid PROXY header'],
+    ] as const) {
+      await assert.rejects(real.connect(url, options));
+      await eventually(reason, () =>
+        warn.mock.calls.some((call) => call.arguments[1]?.['reason']?.toString().startsWith(reason)),
+      );
+    }
+  });
+
+  it('read no address and no login from the headers of a WebSocket', async () => {
+    const seen: unknown[] = [];
+    const { url } = await real.start({
+      listen: 'ws://127.0.0.1:0',
+      authenticate: ({ remote, user, password, certificate }) => {
+        seen.push(remote.split(':')[0], user, password, certificate);
+        return { kind: 'admitted' };
+      },
+    });
+    const headers = { 'x-forwarded-for': '192.0.2.7', authorization: 'Bearer a.b.c', cookie: 'token=a.b.c' };
+    await real.connect(`${url}/?token=a.b.c`, { wsOptions: { headers } });
+    assert.deepEqual(seen, ['127.0.0.1', undefined, undefined, undefined]);
   });
 
   it('replace the socket file of a dead process, but not that of a running one', async () => {

@@ -106,6 +106,17 @@ describe('the share of a tenant', () => {
     );
   });
 
+  it('has its topics inside the right /** of the operator, and outside the pattern /device/**', async () => {
+    const [all, devices] = [
+      await site.follow('root', 'live?topic=/**'),
+      await site.follow('root', 'live?topic=/device/**'),
+    ];
+    await site.read('admin@acme', 'publish', { topic: '/device/boiler/b1/note', value: 1 });
+    await site.plant.pass(1000);
+    assert.match(all.join(), /\/\$tenant\/acme\/device\/boiler\/b1\/note/);
+    assert.doesNotMatch(devices.join(), /note/);
+  });
+
   it('shows its retained payloads only to accounts that may subscribe to its topics', async () => {
     const rights = `key: ${key}, view: [clients]`;
     await site.plant.apply(
@@ -149,6 +160,29 @@ describe('the share of a tenant', () => {
       });
     }
   }
+
+  it('has its retained messages, devices and streams left for the next tenant of its name', async () => {
+    const own = await TenantSite.start();
+    const { plant } = own;
+    await own.apply('admin@acme', '{ kind: stream, name: old, topics: [/a] }');
+    await own.read('admin@acme', 'devices/put', { device: 'boiler/b1' });
+    await own.read('admin@acme', 'publish', { topic: '/mqtt/kept', value: 1, headers: { 'mqtt-retain': '1' } });
+    await plant.done(plant.resources.delete(['tenant/acme', 'account/tenant--acme.admin', 'stream/tenant--acme.old']));
+    await plant.pass(2000);
+    assert.equal((await own.ask('admin@acme', 'devices')).status, 401);
+    await plant.apply('{ kind: tenant, name: acme }', `{ kind: account, name: next, tenant: acme, ${allRights} }`);
+    for (const [address, name] of Object.entries({ retained: /"kept"/, devices: /b1/, streams: /"old"/ })) {
+      assert.match(await own.read('next@acme', address), name);
+    }
+  });
+
+  it('has quotas that each node counts alone @slow', async () => {
+    const own = await TenantSite.start({}, ['b']);
+    await own.plant.apply('{ kind: tenant, name: acme, quotas: { connectionsMax: 1 } }');
+    await own.plant.pass(6000);
+    for (const node of ['a', 'b']) await own.connect('admin@acme', node, {}, `${node}:1883`);
+    assert.deepEqual((await own.greet('admin@acme', 'third')).take(), ['connack 0x97']);
+  });
 
   it('counts the streams whose documents were deleted @slow', async () => {
     await addTenant('collector', '');

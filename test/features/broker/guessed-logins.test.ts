@@ -6,6 +6,7 @@ import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../src/features/devices/products/load-protocol.js';
 import { Site } from '../devices/network/listeners/site.js';
+import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';
 
 type BrokerOptions = NonNullable<Parameters<typeof createMqttBroker>[1]>;
 
@@ -45,6 +46,23 @@ describe('wrong secrets at a broker', function suite() {
     assert.deepEqual([countWrong(audit), await logIn('l1', 'right'), await logIn('l2', 'right')], [20, false, true]);
     await site.pass(60_000);
     assert.equal(await logIn('l1', 'right'), true);
+  });
+
+  it('close the connection of the right password without a refusal, so that its client tries again', async () => {
+    const site = await Site.open();
+    await site.deploy('{ kind: account, name: ann, key: the right password }');
+    await startBroker(site, { logins: [{ kind: 'accounts' }] });
+    const answerTo = async (password: string): Promise<unknown> => {
+      const dial = site.network.machine('clients').connections.dial({ host: 'a', port: 1883 }, { timeoutMs: 500 });
+      const client = new RawClient(site.simulator, await site.settle(dial), 5);
+      client.send(
+        connectPacket({ protocolVersion: 5, clientId: '', username: 'ann', password: Buffer.from(password) }),
+      );
+      await site.until(() => client.closed || client.packets.length > 0);
+      return client.take();
+    };
+    for (let guess = 0; guess < 20; guess += 1) assert.deepEqual(await answerTo(`guess ${guess}`), ['connack 0x86']);
+    assert.deepEqual(await answerTo('the right password'), []);
   });
 
   it('are limited for a query that looks only at the client id', async () => {

@@ -43,6 +43,23 @@ describe('messages of a broker', () => {
     assert.deepEqual(receiver.take(), ['publish a q2 y']);
   });
 
+  it('tell topics apart by their case and a leading slash, and do not name their publisher', async () => {
+    const fixture = await new BrokerFixture().start();
+    const headers: unknown[] = [];
+    fixture.bus.subscribe('/mqtt/room', (event) => void headers.push({ ...event.headers }));
+    const client = await subscribed(fixture, 'client', { topic: 'room', qos: 0 });
+    for (const topic of ['Room', '/room', 'room']) client.send(message(topic, 'x', 0));
+    await client.turn();
+    assert.deepEqual([client.take(), headers], [['publish room q0 x'], [{}]]);
+  });
+
+  it('come once more for a shared subscription beside an ordinary one', async () => {
+    const fixture = await new BrokerFixture().start();
+    const client = await subscribed(fixture, 'client', { topic: 'a', qos: 0 });
+    await client.say({ cmd: 'subscribe', messageId: 2, subscriptions: [{ topic: '$share/g/a', qos: 0 }] });
+    assert.deepEqual(await client.say(message('a', 'x', 0)), ['publish a q0 x', 'publish a q0 x']);
+  });
+
   it('tell an MQTT 5 publisher when nobody subscribed', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');

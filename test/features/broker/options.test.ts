@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { read } from '../../../src/config/read.js';
 import { resolveBrokerSettings } from '../../../src/features/broker/broker-settings.js';
+import { mqttBrokerFields } from '../../../src/features/broker/options.js';
 
 describe('the options of a broker', () => {
   it('take units, and numbers under their old names', () => {
@@ -13,6 +15,15 @@ describe('the options of a broker', () => {
     const { idleMs, packetBytesMax, queueBytesMax, sysPeriodMs, slots } = options;
     assert.deepEqual([idleMs, packetBytesMax, queueBytesMax, sysPeriodMs, slots], [300_000, 2 ** 21, 2 ** 16, 0, 256]);
     assert.deepEqual(listeners[0].access.logins, [{ kind: 'http', url: 'http://127.0.0.1:1', timeoutMs: 2000 }]);
+  });
+
+  it('have the defaults that the guide names', () => {
+    const { clientsMax, sessionsMax, packetBytesMax, bufferedBytesMax, packetsPerSecondMax, bytesPerSecondMax } = read(
+      mqttBrokerFields,
+      {},
+    );
+    assert.deepEqual([clientsMax, sessionsMax, packetBytesMax, bufferedBytesMax], [100_000, 100_000, 2 ** 20, 2 ** 20]);
+    assert.deepEqual([packetsPerSecondMax, bytesPerSecondMax], [0, 0]);
   });
 
   it('refuse a time without a unit under its new name', () => {

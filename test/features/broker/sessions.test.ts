@@ -119,6 +119,48 @@ describe('sessions of a broker', () => {
     }
   });
 
+  it('hold 1,000 messages by default behind 64 open ones, drop the oldest, and repeat none by a timeout', async () => {
+    const fixture = await new BrokerFixture().start();
+    const slow = await subscribed(fixture, 'slow', { topic: 'a', qos: 1 }, { keepalive: 0 });
+    for (let index = 0; index < 1066; index += 1) {
+      fixture.bus.publish('/mqtt/a', String(index), { headers: { 'mqtt-qos': '1' } });
+      if (index % 100 === 0) await slow.turn();
+    }
+    await slow.turn(600_000);
+    assert.deepEqual([slow.take().length, fixture.broker.counters.droppedFull], [64, 2]);
+    assert.deepEqual(await slow.say({ cmd: 'puback', messageId: 1 }), ['publish a q1 66']);
+  });
+
+  it('limit the bytes in their queue', async () => {
+    const fixture = await new BrokerFixture({ queueBytesMax: 2500 }).start();
+    const sender = await fixture.connect('sender');
+    await leave(await subscribed(fixture, 'client', { topic: 'a', qos: 1 }, kept));
+    for (let count = 0; count < 3; count += 1) await sender.say(message('a', 'x'.repeat(1000), 1));
+    assert.equal((await fixture.connect('client', kept)).packets.length, 2);
+  });
+
+  it('publish the will of a connection that a newer one replaces, and retain it although the client is back', async () => {
+    const fixture = await new BrokerFixture().start();
+    const will = { topic: 'state', payload: Buffer.from('offline'), qos: 0, retain: true } as const;
+    await fixture.connect('c', { will });
+    const back = await fixture.connect('c', { will });
+    const subscriptions = [{ topic: 'state', qos: 0 } as const];
+    const got = await back.say({ cmd: 'subscribe', messageId: 1, subscriptions });
+    assert.deepEqual(got, ['suback 0', 'publish state q0 offline']);
+  });
+
+  it('end a client without keep-alive after an hour of silence in MQTT 3, and give it keepAliveMax in MQTT 5', async () => {
+    const fixture = await new BrokerFixture().start();
+    const older = await fixture.connect('older', { keepalive: 0, protocolVersion: 4 });
+    const newer = await fixture.greet('newer', { keepalive: 0 });
+    const [connack] = newer.packets;
+    assert.equal(connack?.cmd === 'connack' && connack.properties?.serverKeepAlive, 65_535);
+    await older.turn(3_599_000);
+    assert.ok(!older.closed);
+    await older.turn(2000);
+    assert.deepEqual([older.closed, newer.closed], [true, false]);
+  });
+
   it('publish the will of a client that disappears', async () => {
     const fixture = await new BrokerFixture().start();
     const watcher = await subscribed(fixture, 'watcher', { topic: 'gone/#', qos: 1 });

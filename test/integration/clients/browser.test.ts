@@ -8,6 +8,7 @@ import { z } from 'zod';
 import { type BrowserClient, type BrowserOptions, connect } from '../../../src/clients/browser/index.js';
 import {
   call,
+  channel,
   ClusterError,
   type ClusterNode,
   createConsole,
@@ -16,6 +17,8 @@ import {
   defineService,
   stream,
 } from '../../../src/index.js';
+import { runBlock } from '../../docs/run-block.js';
+import { readNamedBlock } from '../../docs/snippets.js';
 import { eventually } from '../process-fixture.js';
 import { joinTimeoutMs } from '../../patient-join.js';
 
@@ -33,10 +36,17 @@ const shop = defineService('shop', {
     hang: call(),
     echo: call<Uint8Array, Uint8Array>({ raw: true }),
     count: stream<number, number>(),
+    upload: channel<number, number>(),
   },
 });
 const sold = defineEvent('/shop/{id}/sold', z.object({ pieces: z.number() }));
 const ann = { user: 'ann', password: 'a password of ann: ä' };
+
+async function openWithoutLogin(node: ClusterNode): Promise<string> {
+  const opened = createConsole(node, { listen: '127.0.0.1:0' });
+  await opened.start();
+  return opened.url;
+}
 
 describe('clients without Node', () => {
   const clients: BrowserClient[] = [];
@@ -78,7 +88,9 @@ describe('clients without Node', () => {
     back.rpc.register(shop, {
       price: ({ item }) => {
         if (item === 'tea') return 3;
-        throw item === 'bug' ? new Error('a bug') : new ClusterError('not-found', 'no such item');
+        throw item === 'bug'
+          ? new Error('a bug')
+          : new ClusterError('not-found', 'no such item', { details: { item } });
       },
       user: (_input, context) => context.headers['scalebus-user'],
       walk: () => undefined,
@@ -88,7 +100,9 @@ describe('clients without Node', () => {
         served.hanging -= 1;
       },
       echo: (bytes) => bytes,
+      upload: (items) => items,
       async *count(end) {
+        if (end < 0) throw new ClusterError('invalid-value', 'it is below 0');
         try {
           for (served.items = 0; served.items < end;) yield served.items++;
         } finally {
@@ -142,6 +156,60 @@ describe('clients without Node', () => {
     deepEqual(topics, ['/shop/a']);
     match(audited[0] ?? '', /"bob".*"socket\/publish".*"\/other".*"unauthorized"/);
     audit.stop();
+  });
+
+  it('get values as JSON', async () => {
+    const got: unknown[] = [];
+    await (await join()).subscribe('/shop/a', ({ value }) => got.push(value)).ready();
+    front.bus.publish('/shop/a', [Uint8Array.of(1), new Date(0), 2n ** 64n, new Map([['a', 1]]), new Set([2])]);
+    await eventually('the event', () => got.length > 0);
+    deepEqual(got, [[{ base64: 'AQ==' }, '1970-01-01T00:00:00.000Z', '18446744073709551616', [['a', 1]], [2]]]);
+  });
+
+  it('cannot name another user, call a channel or send a form', async () => {
+    const client = await join();
+    const forged = { 'scalebus-user': 'boss' };
+    const answer = await fetch(`${url}api/services/shop/user`, {
+      method: 'POST',
+      headers: { ...headers, ...forged },
+      body: 'null',
+    });
+    equal(await answer.json(), 'bob');
+    await rejects(client.call('shop', 'upload'), /channel/);
+    const form = { method: 'POST', headers: { authorization: headers.authorization }, body: new FormData() };
+    equal((await fetch(`${url}api/services/shop/price`, form)).status, 415);
+  });
+
+  it('learn the code, message, details and outcome of a failed call by HTTP', async () => {
+    const { error } = JSON.parse(await (await post('shop/price?node=back&timeout=5s', { item: 'gold' })).text());
+    deepEqual([error.code, error.details, error.ran], ['not-found', { item: 'gold' }, true]);
+    match(error.message, /no such item/);
+    equal((await post('shop/price?node=front', { item: 'tea' })).ok, false);
+    match(await (await post('shop/count', -1)).text(), /^event: failed\ndata: .*below 0/);
+  });
+
+  it('share the types of the guide with a node', async () => {
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    const printed: unknown[] = [];
+    const given = {
+      z,
+      call,
+      defineEvent,
+      defineService,
+      createNode: () => node,
+      connect: async () => join({}, [await openWithoutLogin(node)]),
+      console: { log: (...values: unknown[]) => printed.push(values) },
+    };
+    try {
+      await runBlock(readNamedBlock('docs/guide/clients.md', 'types'), given, 'undefined');
+      await eventually('the subscription', () => {
+        node.bus.publish('/boiler/b1/report', { temperature: 20 });
+        return printed.length > 1;
+      });
+      deepEqual(printed.slice(0, 2), [[3], ['b1', 20]]);
+    } finally {
+      await node.stop();
+    }
   });
 
   it('come only from sites that the console names', async () => {
@@ -245,6 +313,30 @@ describe('clients without Node', () => {
       [events.channels.shopIdSold.address, events.components.schemas.shopIdSold.required],
       [sold.topic, ['pieces']],
     );
+  });
+
+  it('find every event with the right view, when it was used, and a note for a schema without JSON Schema', async () => {
+    const node = createNode({
+      port: 0,
+      seeds: [],
+      logger: false,
+      accounts: { eve: { key: ann.password, view: ['cluster'] } },
+    });
+    try {
+      await node.start();
+      const opened = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
+      await opened.start();
+      const plain = { '~standard': { version: 1, vendor: 'own', validate: (value: unknown) => ({ value }) } } as const;
+      defineEvent('/sent', plain).publish(node.bus, {}, 1);
+      defineEvent('/heard', z.number()).subscribe(node.bus, () => undefined);
+      const authorization = `Basic ${Buffer.from(`eve:${ann.password}`).toString('base64')}`;
+      const answer = await fetch(`${opened.url}api/asyncapi.json`, { headers: { authorization } });
+      const { asyncapi, channels, components } = JSON.parse(await answer.text());
+      deepEqual([asyncapi, Object.keys(channels)], ['3.0.0', ['heard', 'sent']]);
+      match(JSON.stringify([channels, components]), /offers no Standard JSON Schema/);
+    } finally {
+      await node.stop();
+    }
   });
 
   it('closes the oldest silent connection when 500 have not logged in', async () => {

@@ -87,6 +87,19 @@ describe('an account that a function of the console names', function suite() {
     });
   }
 
+  it('opens a WebSocket with its cookie alone, which ends at the logout', async () => {
+    const { node, client } = await start({ login: () => user });
+    await apply(node, hall);
+    const answer = await client.send('login', { name: 'ann', password: key });
+    const headers = { cookie: answer.headers.get('set-cookie') ?? '' };
+    const OfPage = new Proxy(WebSocket, { construct: (_class, [url]: [string]) => new WebSocket(url, { headers }) });
+    const socket = await connect(client.url, { WebSocket: OfPage, onError: () => undefined });
+    ends.push(() => socket.close());
+    await socket.publish('/a', 1);
+    await new Client(client.url, headers).text('logout', {});
+    await assert.rejects(socket.publish('/a', 1));
+  });
+
   it('has no right from the moment of its prefix, and its WebSocket ends', async () => {
     const { node, client } = await start({ authenticate: () => user });
     await apply(node, hall);

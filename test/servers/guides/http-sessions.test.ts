@@ -4,6 +4,8 @@ import { once } from 'node:events';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
+import { type ClusterNode, createNode, local, type NodeOptions } from '../../../src/index.js';
+import { runBlock } from '../../docs/run-block.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { buildTimeoutMs } from '../../integration/built-package.js';
 import { GuideReader, untilPrinted } from '../../integration/guides/guide-reader.js';
@@ -115,6 +117,26 @@ describe('the commands of the guide to security', function guide() {
     }
   });
 
+  it('give a program its key and its certificate', async () => {
+    await reader.type(`set -e\n${reader.block('certificates')}`);
+    const key = 'the key of this cluster';
+    const given = {
+      process: { env: { CLUSTER_KEY: key } },
+      lan: local,
+      createNode: (options: NodeOptions) => createNode({ ...options, port: 0, seeds: [], logger: false }),
+    };
+    for (const block of ['key', 'tls']) {
+      const node = await runBlock<ClusterNode>(reader.block(block), given, 'node');
+      reader.onEnd(() => node.stop());
+      await node.start();
+      const members = `scalebus members --node ${node.address}`;
+      await reader.type(members, 5);
+      const tls =
+        block === 'tls' ? 'SCALEBUS_TLS_CERT=rules.pem SCALEBUS_TLS_KEY=rules.key SCALEBUS_TLS_CA=ca.pem' : '';
+      assert.match(await reader.type(`SCALEBUS_KEY='${key}' ${tls} ${members}`), /gate/);
+    }
+  });
+
   it('keep the client of a listener to the device that its certificate names', async () => {
     const node = await reader.node('scalebus node --registry --data data');
     copyFileSync(fixture('node-a'), 'server.pem');
@@ -136,6 +158,11 @@ describe('the commands of the guide to security', function guide() {
     await untilPrinted(listener, /^\/device\/boiler\/certified\//m);
     assert.doesNotMatch(listener.text(), /\/b[12]\//);
     assert.doesNotMatch(node.text(), /may speak for every device/);
+    await reader.repeat('scalebus device ls', /boiler\/certified/);
+    await reader.type('scalebus device rm boiler/certified');
+    const later = await reader.listen("scalebus sub '/device/*/*/message/**'");
+    await send('boiler', 'certified');
+    await untilPrinted(later, /^\/device\/boiler\/certified\//m);
 
     await reader.save('listener.yaml', reader.block('listener.yaml').replace('authenticate: certificate', ''));
     await reader.type('scalebus apply -f listener.yaml --wait');

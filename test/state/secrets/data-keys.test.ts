@@ -136,6 +136,16 @@ describe('the data key @slow', () => {
     assert.deepEqual((await vault.settle(devices.get('boiler/b1'))).secretNames, ['password']);
   });
 
+  it('leaves streams, the settings of devices and the keys of programs as they are', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    const { streams, devices, registry } = vault.node('a');
+    await vault.settle((await vault.settle(streams.define('s', {}))).append('IN-A-STREAM'));
+    await vault.settle(devices.put('boiler/b1', { settings: { note: 'A-SETTING' } }));
+    await vault.settle(registry.put('/own', 'OF-A-PROGRAM'));
+    await vault.complete();
+    for (const text of ['IN-A-STREAM', 'A-SETTING', 'OF-A-PROGRAM']) assert.notDeepEqual(vault.find(text), [], text);
+  });
+
   it('raises no concern on a new node that has had it from the start', async () => {
     const vault = new Vault(1, ['a']);
     await vault.settle(vault.begin('a', { dataKey: first }));

@@ -27,6 +27,15 @@ describe('the limits of an MQTT client', () => {
     assert.deepEqual((await fixture.greet('loop')).take(), ['connack 0x0']);
   });
 
+  it('delay a client that connects in a loop for at most 3 seconds', async () => {
+    const fixture = await new BrokerFixture({ connectsPerMinuteMax: 1 }).start();
+    for (let count = 0; count < 10; count += 1) {
+      const client = await fixture.greet('loop');
+      await client.turn(3000);
+      assert.deepEqual(client.take(), ['connack 0x0']);
+    }
+  });
+
   it('disconnect it when its login expires', async () => {
     const fixture: BrokerFixture = new BrokerFixture({
       authenticate: () => ({ kind: 'admitted', untilMs: fixture.simulator.wallMs() + 5000 }),

@@ -73,6 +73,16 @@ describe('the questions of devices', function suite() {
     assert.deepEqual([watcher.take(), twin.take()], [[], []]);
   });
 
+  it('are answered at QoS 0, whatever the subscription allows', async () => {
+    const site = await open();
+    await startBrokers(site, { insecure: true });
+    await put(site, 'p/d');
+    const device = await join(site, undefined, ['p/d/answer/#']);
+    device.publish('p/d/ask/wanted', '{}', 1);
+    await site.until(() => device.messages.length > 0);
+    assert.equal(device.messages[0]?.qos, 0);
+  });
+
   it('leave ordinary topics of the same shape to their subscribers', async () => {
     const site = await open();
     await startBrokers(site, { insecure: true });

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../../../src/core/errors.js';
+import type { ConnectAttempt } from '../../../../../src/features/devices/api/device.js';
+import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
+import { admitCertificate } from '../../../../../src/features/devices/listeners/admit-certificate.js';
+import { Site } from './site.js';
+
+describe('the login by the certificate of a device', () => {
+  it('takes the first name of the form product/id, and refuses a certificate without one', () => {
+    const userOf = (...names: string[]): unknown => {
+      const attempt = { clientId: '', user: undefined, password: undefined, remote: '127.0.0.1:1' };
+      const admission = admitCertificate({ ...attempt, certificate: { authorized: true, names } });
+      return readField(admission, 'user') ?? admission.kind;
+    };
+    assert.deepEqual(
+      [userOf('boiler/b1', 'boiler/b2'), userOf('Boiler 1', 'spiffe://plant/b1', 'boiler/b2'), userOf('Boiler 1')],
+      ['boiler/b1', 'boiler/b2', 'refused'],
+    );
+  });
+
+  it('lets the device carry the messages of its children', async () => {
+    const protocol = defineDeviceProtocol({
+      product: 'p',
+      frame: { delimiter: '\n' },
+      decode: (_, { text }) => [
+        { device: 'hub', login: true, properties: {} },
+        { device: text, via: true, properties: {} },
+      ],
+    });
+    const certificate = { authorized: true, names: ['p/hub'] };
+    const site = await Site.open();
+    const authenticate = (attempt: ConnectAttempt) => admitCertificate({ ...attempt, certificate });
+    await site.listen({ listen: 'tcp://a:7000', protocol, authenticate });
+    await site.settle(site.node('a').devices.put('p/child', { parent: 'p/hub' }));
+    await (await site.dial()).say('child\n');
+    assert.deepEqual(site.reports, ['hub {}', 'child {}']);
+  });
+});
