@@ -53,6 +53,16 @@ describe('messages of a broker', () => {
     assert.deepEqual([client.take(), headers], [['publish room q0 x'], [{}]]);
   });
 
+  it('carry a response topic and correlation data to MQTT 5, and come without them in MQTT 3', async () => {
+    const fixture = await new BrokerFixture().start();
+    const newer = await subscribed(fixture, 'newer', { topic: 'a', qos: 0 });
+    const older = await subscribed(fixture, 'older', { topic: 'a', qos: 0 }, { protocolVersion: 4 });
+    const properties = { responseTopic: 'back', correlationData: Buffer.of(0, 255) };
+    await (await fixture.connect('sender')).say({ ...message('a', 'x', 0), properties });
+    assert.deepEqual({ ...(newer.packets[0] as IPublishPacket).properties }, properties);
+    assert.deepEqual(older.take(), ['publish a q0 x']);
+  });
+
   it('come once more for a shared subscription beside an ordinary one', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await subscribed(fixture, 'client', { topic: 'a', qos: 0 });

@@ -96,6 +96,12 @@ describe('sessions of a broker', () => {
     assert.equal(fixture.broker.counters.takenOver, 1);
   });
 
+  it('have a client id of up to 1,024 characters', async () => {
+    const fixture = await new BrokerFixture().start();
+    assert.deepEqual((await fixture.greet('x'.repeat(1024))).take(), ['connack 0x0']);
+    assert.deepEqual((await fixture.greet('x'.repeat(1025))).take(), ['connack 0x85']);
+  });
+
   it('are not given to another user', async () => {
     const fixture = await new BrokerFixture({ authenticate: () => ({ kind: 'admitted' }) }).start();
     await fixture.connect('client', { ...kept, username: 'ann' });
