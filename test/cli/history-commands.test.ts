@@ -20,6 +20,20 @@ describe('the commands for a history', () => {
     assert.deepEqual(timeoutsMs, [600_000, 5000]);
   });
 
+  it('print the notes of an answer, and how far it is complete if that is more than ten seconds ago', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    for (const agoMs of [10_000, 11_000]) {
+      const completeUntilMs = terminal.clock.wallMs() - agoMs;
+      guest.invoke = async () => ({ timesMs: [], series: [], completeUntilMs, notes: [`note ${agoMs}`] });
+      await run('readings', 'query');
+    }
+    assert.deepEqual(terminal.notes.join().match(/note \d+|may be missing/g), [
+      'note 10000',
+      'may be missing',
+      'note 11000',
+    ]);
+  });
+
   it('name a concern in status, also without a registry @slow', async () => {
     const node = createNode({ name: 'hall', port: 0, seeds: [], logger: false });
     await node.start();

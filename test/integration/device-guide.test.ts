@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { withPatientJoin } from '../docs/run-snippets.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, type Program, Programs, rootFolder } from './process-fixture.js';
 
@@ -36,6 +37,16 @@ describe('the guide to connecting devices, word for word', function guide() {
     const request = run(`npx scalebus request /device/boiler/b1/command/fan '{"on":false}'`);
     assert.equal(await request.exit(), 0, request.errors);
     assert.match(request.out, toPattern(first));
+    const control = programs.run(
+      'control',
+      withPatientJoin(readBlock('control'), 1).replace(
+        "name: 'control'",
+        `$&, port: 0, label: '${env['SCALEBUS_LABEL']}', seeds: ['${node}']`,
+      ),
+    );
+    await control.until(/^\{ fan: true \}$/m);
+    control.kill('SIGINT');
+    await control.exit();
     const wrong = run(readBlock('wrong-command'));
     assert.notEqual(await wrong.exit(), 0);
     assert.match(wrong.errors, /maybe/);
@@ -45,7 +56,7 @@ describe('the guide to connecting devices, word for word', function guide() {
     for (const line of readLines('alarms')) {
       await watch.until(toPattern(line.replace(/"temperature":\d+/, '"temperature":...')));
     }
-    await boiler.until(/^fan on$/m);
+    await boiler.until(/^fan on$[^]*^fan on$/m);
     assert.equal(gateway.errors, '');
   });
 

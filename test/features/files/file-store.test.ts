@@ -282,6 +282,43 @@ describe('the store of files', function suite() {
     await assert.rejects(put('fourth', new Uint8Array()), /may have 3 files/);
   });
 
+  it('takes a name of 200 letters, digits and marks', async () => {
+    await startOne();
+    const name = 'A-z/0_9+.'.padEnd(200, 'x');
+    assert.equal((await put(name, small)).name, name);
+  });
+
+  it('counts a file twice while it is replaced', async () => {
+    await startOne({ files: { bytesMax: 1500 } });
+    await put('one', small);
+    await assert.rejects(put('one', makeBytes(1000, 3)), { code: 'too-large' });
+  });
+
+  it('has room for 1,000 files by default @slow', async () => {
+    await startOne();
+    await put('one', small);
+    const { registry } = sim.node('a');
+    // Copies of its key take the room, which is much faster than uploads.
+    const { value } = must(await sim.settle(registry.get('/scalebus-files/stored/one')), 'the key of the file');
+    await sim.settle(
+      Promise.all(Array.from({ length: 998 }, (_, id) => registry.put(`/scalebus-files/stored/f${id}`, value))),
+    );
+    await put('last', small);
+    await assert.rejects(put('more', small), { code: 'too-large', message: /1000 files/ });
+  });
+
+  it('gives a tenant 256 MiB and 100 files @slow', async () => {
+    await startOne();
+    await sim.settle(sim.node('a').resources.apply([{ file: 'a.yaml', text: '{ kind: tenant, name: acme }' }]));
+    await sim.pass(1000);
+    await assert.rejects(put('tenant--acme.large', inPieces(small), { size: 256 * mebibyte + 1 }), {
+      code: 'too-large',
+      message: new RegExp(`${256 * mebibyte} bytes`),
+    });
+    for (let count = 0; count < 100; count += 1) await put(`tenant--acme.f${count}`, new Uint8Array());
+    await assert.rejects(put('tenant--acme.last', new Uint8Array()), { code: 'too-large', message: /100 files/ });
+  });
+
   it('takes a repeated call once, and refuses a gap and the upload of another name', async () => {
     await startOne();
     const { rpc } = sim.node('a');

@@ -94,15 +94,17 @@ describe('the operations of rollouts', function operations() {
     assert.equal((await site.ask('root', 'rollouts/devices?name=two&limit=501')).status, 400);
   });
 
-  it('let the command watch print each step, and fail after a halt', async () => {
+  it('let the command watch print each step, and fail after a halt, a cancel or a failed device', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const status: RolloutStatus = JSON.parse(await site.read('root', 'rollouts/status?name=north'));
-    for (const [state, isFailure] of [
-      ['done', false],
-      ['halted', true],
+    for (const [state, failed, isFailure] of [
+      ['done', 0, false],
+      ['done', 1, true],
+      ['halted', 0, true],
+      ['cancelled', 0, true],
     ] as const) {
       guest.invokeStream = async function* watch() {
-        yield* [status, { ...status, state }];
+        yield* [status, { ...status, state, devices: { ...status.devices, failed } }];
       };
       assert.equal((await run('rollout', 'watch', 'north')) !== 0, isFailure);
     }

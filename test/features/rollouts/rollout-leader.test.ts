@@ -10,6 +10,7 @@ import { hostOf } from '../../../src/host/host-of.js';
 import { takeRows } from '../../../src/host/operations/paging.js';
 import { FakeClient } from '../devices/fake-client.js';
 import { EdgePair } from '../edge/edge-pair.js';
+import { askPart } from '../files/file-fixture.js';
 import { RolloutSite } from './rollout-site.js';
 
 describe('features/rollouts/rollout-leader', function leader() {
@@ -55,6 +56,76 @@ describe('features/rollouts/rollout-leader', function leader() {
     await plant.pass(1000);
     assert.deepEqual((await plant.settle(registry.list('/rollouts'))).entries, []);
   });
+
+  it('gives a device 30 minutes and its ticket one more, in an order without an address if no node has a port @slow', async () => {
+    const site = await RolloutSite.start();
+    const device = site.device('a', 'hangs').connect();
+    await site.apply();
+    const [order] = device.orders;
+    assert.deepEqual(Object.keys(order ?? {}), ['id', 'title', 'version', 'size', 'sha256', 'ticket']);
+    const fetch = (): Promise<unknown> =>
+      site.plant.settle(askPart(site.plant.node('a'), String(readField(order, 'ticket')), 0, 1));
+    await site.plant.pass(29.5 * 60_000);
+    assert.equal((await site.status()).devices.failed, 0);
+    await site.plant.pass(60_000);
+    assert.equal((await site.status()).devices.failed, 1);
+    await fetch();
+    await site.plant.pass(60_000);
+    await assert.rejects(fetch(), { code: 'unauthorized' });
+  });
+
+  it('takes the devices of a wave in a random order', async () => {
+    const site = await RolloutSite.start();
+    const devices = Array.from({ length: 30 }, (_, at) => site.device(`d${at + 10}`, 'hangs').connect());
+    await site.apply({ waves: ['10', 'all'] });
+    const places = devices.flatMap(({ orders }, at) => (orders.length > 0 ? at : []));
+    assert.equal(places.length, 10);
+    assert.ok(Math.max(...places) - Math.min(...places) > 10, String(places));
+  });
+
+  it('compares versions as texts, goes back to an earlier one, and updates a device that fell back only under a new name', async () => {
+    const site = await RolloutSite.start();
+    const device = site.device('a', 'quick', 'v2').connect();
+    await site.apply();
+    assert.equal(device.version, '2');
+    await site.apply({ version: '1' });
+    assert.equal(device.version, '1');
+    device.disconnect();
+    device.version = '2';
+    device.connect();
+    await site.plant.settle(site.rollouts.resume('two'));
+    await site.plant.pass(5000);
+    assert.equal(device.version, '2');
+    await site.apply({ name: 'again', version: '1' });
+    assert.equal(device.version, '1');
+  });
+
+  it('takes a new device while it runs, and retries only the device that is named', async () => {
+    const site = await RolloutSite.start();
+    const failing = ['a', 'b'].map((id) => site.device(id, 'refuses').connect());
+    site.device('c', 'hangs').connect();
+    await site.apply({ failedMax: '100%' });
+    for (const device of failing) device.habit = 'quick';
+    const late = site.device('d').connect();
+    await site.plant.settle(site.rollouts.retry('two', { device: 'lamp/b' }));
+    await site.plant.pass(70_000);
+    assert.deepEqual(
+      [...failing, late].map(({ version }) => version),
+      ['1', '2', '2'],
+    );
+  });
+
+  for (const action of ['pause', 'cancel'] as const) {
+    it(`lets a device with an order go on after ${action}, and sends it nothing`, async () => {
+      const site = await RolloutSite.start();
+      const device = site.device('a', 'slow').connect();
+      await site.apply();
+      await site.plant.settle(site.rollouts[action]('two'));
+      await site.plant.pass(80_000);
+      const log = await site.plant.settle(site.plant.node('a').devices.log('lamp/a'));
+      assert.deepEqual([device.version, log.filter(({ kind }) => kind === 'command').length], ['2', 1]);
+    });
+  }
 
   it('waits while its file is replaced or missing, and takes a new content only by its checksum @slow', async () => {
     const site = await RolloutSite.start();
@@ -302,6 +373,7 @@ describe('features/rollouts/rollout-leader', function leader() {
     for (const [fields, message] of [
       [{ waves: ['10%', '1%'] }, /waves.*growing/],
       [{ waves: ['0%'] }, /waves/],
+      [{ timeout: '49h' }, /timeout/],
       [{ failedMax: 5 }, /failedMax.*5%/],
       [{ hours: '2:00-02:00' }, /two different times/],
       [{ timeZone: 'Mars/Olympus' }, /timeZone/],

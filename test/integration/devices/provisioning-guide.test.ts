@@ -2,12 +2,67 @@ import assert from 'node:assert/strict';
 import { createProgram } from '../../../src/cli/commands.js';
 import { textToBytes } from '../../../src/core/text.js';
 import { productsOf } from '../../../src/features/devices/api/node-products.js';
+import { loadProducts } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { readNamedBlock } from '../../docs/snippets.js';
+import { pem } from '../access/site.js';
 import { eventually } from '../process-fixture.js';
-import { RealBrokers } from '../real-brokers.js';
+import { codeOf, nextMessage, RealBrokers } from '../real-brokers.js';
 
-const commands = readNamedBlock('docs/guide/provisioning.md', 'rotate');
+const readBlock = (name: string): string => readNamedBlock('docs/guide/provisioning.md', name);
+const commands = readBlock('rotate');
+
+describe('the guide to provisioning', function () {
+  this.timeout(120_000);
+  const brokers = new RealBrokers();
+  const secret = 'from-the-factory-2030';
+
+  for (const source of ['${PRODUCT_BOILER}', '!file secret.txt']) {
+    it(`gives a device a password, and another one after a reset, with the secret ${source}`, async () => {
+      process.env['PRODUCT_BOILER'] = secret;
+      brokers.onEnd(() => delete process.env['PRODUCT_BOILER']);
+      brokers.file('secret.txt', secret);
+      const options = { registry: true, data: brokers.file('data') };
+      const { node, url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] }, options);
+      const type = async (words: readonly string[]): Promise<void> => {
+        const terminal = new KeptTerminal();
+        const code = await createProgram(terminal).run([...words, '--node', node.address, '--timeout', '60000']);
+        assert.equal(code, 0, terminal.notes.join('\n'));
+      };
+      const connect = (password: string) => brokers.connect(url, { username: 'boiler/b1', password });
+      const provision = async (): Promise<string> => {
+        const client = await connect(secret);
+        await client.subscribeAsync('boiler/b1/answer/provision');
+        const answer = nextMessage(client);
+        client.publish('boiler/b1/ask/provision', '{}');
+        const [, password = ''] = /"password":"(\w+)"/.exec(await answer) ?? [];
+        await connect(password);
+        return password;
+      };
+      const file = brokers.file('boiler.yaml', readBlock('product').replace('${PRODUCT_BOILER}', source));
+      await type(['apply', '-f', file, '--wait']);
+      const first = await provision();
+      assert.equal(await codeOf(connect(secret)), 0x86);
+      await type(readBlock('reset').split(' ').slice(1));
+      await provision();
+      assert.equal(await codeOf(connect(first)), 0x86);
+    });
+  }
+
+  it('gives a device with a certificate an entry at its first message', async () => {
+    const tls = { cert: pem('node-a'), key: pem('node-a-key'), ca: pem('boiler') };
+    const { node, url } = await brokers.start({
+      devices: true,
+      listen: 'mqtts://127.0.0.1:0',
+      tls,
+      logins: [{ kind: 'certificate' }],
+    });
+    await loadProducts(node, [{ file: 'boiler.yaml', text: 'ifUnknown: register' }]);
+    const device = await brokers.connect(url, { ca: pem('cluster-ca'), cert: pem('boiler'), key: pem('boiler-key') });
+    await device.publishAsync('boiler/certified/report', '{}', { qos: 1 });
+    await eventually('the entry', async () => (await node.devices.get('boiler/certified')).registered);
+  });
+});
 
 describe('the commands that rotate secrets', function () {
   this.timeout(120_000);

@@ -4,9 +4,12 @@ import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { generate, type Packet, parser } from 'mqtt-packet';
 import { createProgram } from '../../../src/cli/commands.js';
+import { read } from '../../../src/config/read.js';
 import { readField } from '../../../src/core/errors.js';
+import { simulationFlags } from '../../../src/features/devices/simulated/options.js';
 import {
   createMqttBroker,
   type DeviceSimulation,
@@ -17,6 +20,7 @@ import {
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { lineToPattern } from '../../docs/run-snippets.js';
 import { readNamedBlock } from '../../docs/snippets.js';
+import { pem } from '../access/site.js';
 import { builtCommand, builtEntryUrl } from '../built-package.js';
 import { eventually } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
@@ -159,6 +163,120 @@ describe('simulated devices', function () {
     assert.match(unknown.notes, /has no product pump; it has boiler/);
     const refused = await run([product, '--broker', url, '--count', '1', '--for', '1s'], {}, () => false);
     assert.deepEqual([refused.code, /no device came online/.test(refused.notes)], [5, true]);
+  });
+
+  it('trust the authority of --ca and no other, and take one password for all from a variable', async () => {
+    const tls = { cert: pem('node-a'), key: pem('node-a-key') };
+    const { node, url } = await brokers.start({
+      devices: true,
+      listen: 'mqtts://127.0.0.1:0',
+      tls,
+      logins: [{ kind: 'devices' }],
+    });
+    await node.devices.put('boiler/sim-1', { secrets: { password: 'shared' } });
+    const words = [brokers.file('boiler.yaml', model), '--broker', url, '--count', '1', '--ca'];
+    const env = { SCALEBUS_DEVICE_PASSWORD: 'shared' };
+    const wrong = await run(
+      [...words, brokers.file('other.pem', pem('stranger-ca')), '--for', '500ms'],
+      env,
+      () => false,
+    );
+    assert.equal(wrong.code, 5);
+    const hasReported = async (): Promise<boolean> => 'mode' in (await node.devices.read('boiler/sim-1')).properties;
+    assert.equal((await run([...words, brokers.file('ca.pem', pem('cluster-ca'))], env, hasReported)).code, 0);
+  });
+
+  it('take several brokers in turn, and begin at the number of --first', async () => {
+    const [one, other] = [await brokers.start({ devices: true }), await brokers.start({ devices: true })];
+    const list = async (): Promise<string[][]> =>
+      Promise.all(
+        [one, other].map(async ({ node }) => (await node.devices.list()).devices.map(({ device }) => device)),
+      );
+    const words = [
+      brokers.file('boiler.yaml', model),
+      '--broker',
+      one.url,
+      '--broker',
+      other.url,
+      '--count',
+      '2',
+      '--first',
+      '7',
+    ];
+    await run(words, {}, async () => (await list()).flat().length === 2);
+    assert.deepEqual(new Set((await list()).map(String)), new Set(['boiler/sim-7', 'boiler/sim-8']));
+  });
+
+  it('fail in each run at the same devices, unless the seed is another, and only at what they were told', async () => {
+    const { node, url } = await brokers.start({ devices: true });
+    const findFailing = async (options = {}): Promise<string> => {
+      const simulation = await simulate({
+        product: { name: 'p' },
+        brokers: url,
+        count: 10,
+        failing: 0.5,
+        fails: 'update',
+        ...options,
+      });
+      await simulation.online();
+      const failing = simulation.ids.filter((id) => simulation.find(id)?.isFailing === true);
+      assert.equal((await node.devices.command(`p/${failing[0]}`, 'write', { on: true })).status, 'replied');
+      await simulation.stop();
+      return failing.join();
+    };
+    const first = await findFailing();
+    assert.equal(await findFailing(), first);
+    assert.notEqual(await findFailing({ seed: 2 }), first);
+  });
+
+  it('take values and commands from the program', async () => {
+    const { node, url } = await brokers.start({ devices: true });
+    const behavior = (id: string) => ({ measure: () => ({ own: id }), command: (name: string) => `${name} done` });
+    await (await simulate({ product: { name: 'p' }, brokers: url, count: 1, every: '50ms', behavior })).online();
+    assert.deepEqual(await node.devices.command('p/sim-1', 'ring'), { status: 'replied', output: 'ring done' });
+    await eventually('the value', async () => (await node.devices.read('p/sim-1')).properties['own'] === 'sim-1');
+  });
+
+  it('report every 10 s, send an event every 10 minutes, and install in 2 s', () => {
+    const { everyMs, eventEveryMs, installMs } = read(simulationFlags, {}, { of: 'a simulation' });
+    assert.deepEqual([everyMs, eventEveryMs, installMs], [10_000, 600_000, 2000]);
+  });
+
+  it('speak MQTT 5, and count the messages as dropped that a slow broker does not take', async () => {
+    const versions: unknown[] = [];
+    const server = createTcpServer((socket) => {
+      const send = (packet: Packet): unknown => socket.write(generate(packet, { protocolVersion: 5 }));
+      const reader = parser().on('packet', (packet) => {
+        if (packet.cmd === 'subscribe') send({ cmd: 'suback', messageId: packet.messageId ?? 0, granted: [1] });
+        if (packet.cmd !== 'connect') return;
+        versions.push(packet.protocolVersion);
+        send({ cmd: 'connack', reasonCode: 0, sessionPresent: false });
+      });
+      socket.on('data', (bytes) => reader.parse(bytes)).on('error', () => socket.destroy());
+    }).listen(0, '127.0.0.1');
+    brokers.onEnd(() => server.close());
+    await once(server, 'listening');
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const simulation = await simulate({ product: { name: 'p' }, brokers: address, count: 1, qos: 1, every: '1ms' });
+    await eventually('a dropped report', () => simulation.stats().dropped > 0);
+    assert.deepEqual(versions, [5]);
+  });
+
+  it('say in their status line why they cannot connect @slow', async () => {
+    const { url } = await brokers.start({ devices: true, logins: [{ kind: 'devices' }] });
+    const terminal = new KeptTerminal();
+    const exit = createProgram(terminal).run([
+      'simulate',
+      brokers.file('boiler.yaml', model),
+      '--broker',
+      url,
+      '--count',
+      '1',
+      '--json',
+    ]);
+    await eventually('a status line', () => terminal.notes.length > 0).finally(() => terminal.abort.abort());
+    await exit;
+    assert.match(terminal.notes[0] ?? '', /^0\/1 online.*; .*wrong user name or password/);
   });
 
   it('are provisioned once, keep their passwords for the next run, and download in parts', async () => {

@@ -13,10 +13,18 @@ describe('the guide to wanted state', function guide() {
 
   it('brings an MQTT device to its values, and names a device that refuses', async () => {
     const { node, url } = await brokers.start({ devices: true });
+    let code: number | undefined;
     const type = async (lines: string): Promise<string> => {
       const terminal = new KeptTerminal();
       for (const line of lines.replaceAll(/npx scalebus device |'/g, '').split('\n')) {
-        await createProgram(terminal).run(['device', ...line.split(' '), '--node', node.address, '--timeout', '60000']);
+        code = await createProgram(terminal).run([
+          'device',
+          ...line.split(' '),
+          '--node',
+          node.address,
+          '--timeout',
+          '60000',
+        ]);
       }
       return stripVTControlCharacters([...terminal.lines, ...terminal.notes].join('\n'));
     };
@@ -35,6 +43,7 @@ describe('the guide to wanted state', function guide() {
       await type('want boiler/b1 {"fan":1} --tolerance 0.5 --wait 1m'),
       /"tolerance":0.5.*1 refused.*--wanted refused/s,
     );
+    assert.notEqual(code, 0);
     assert.match(await type('info boiler/b1'), /wanted refused.*wanted +fan = 1.*refused .*no fan/s);
     assert.match(
       await type('want boiler/b1 fan\nunwant site=north\nwanted boiler/b1'),

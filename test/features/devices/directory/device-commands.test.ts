@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
-import { ClusterError, mayHaveRun } from '../../../../src/core/errors.js';
+import { ClusterError, mayHaveRun, readField } from '../../../../src/core/errors.js';
 import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
 
 describe('commands from any node', () => {
@@ -18,6 +18,81 @@ describe('commands from any node', () => {
     assert.deepEqual(ends, ['replied', 'refused', 'invalid', 'no-answer', 'unknown-answer', 'offline']);
     await assert.rejects(devices.command('b1', 'fan'), /product\/id/);
     await assert.rejects(devices.command('p/a', 'fan', 1, { ifOffline: 'kep' as never }), { code: 'invalid-options' });
+  });
+
+  it('wait 10 s for a reply, and never longer than the 30 s of the gateway', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    fleet.connect('n2', 'p/a').subscribe();
+    await cluster.pass(100);
+    const secondsOf = async (options = {}): Promise<unknown> => {
+      const startMs = node.parts.clock.now();
+      const end = await cluster.settle(endOf(devices.command('p/a', 'ignore', 1, options)));
+      return [end, Math.round((node.parts.clock.now() - startMs) / 1000)];
+    };
+    assert.deepEqual(await secondsOf(), ['no-answer', 10]);
+    assert.deepEqual(await secondsOf({ timeout: '50s' }), ['no-answer', 30]);
+    const request = node.bus.request('/device/p/a/command/ignore', 1, { timeoutMs: 50_000 });
+    await assert.rejects(cluster.settle(request), { code: 'deadline-exceeded', message: /30000 ms/ });
+  });
+
+  it('carry the error of the device, and are not repeated when their end is unknown', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    fleet.connect('n2', 'p/a').subscribe();
+    await assert.rejects(cluster.settle(devices.command('p/a', 'refuse', 'no fan')), {
+      details: { reason: 'refused', output: 'no fan' },
+    });
+    for (const name of ['ignore', 'hang-up']) {
+      await cluster.settle(endOf(devices.command('p/a', name, name, { ifOffline: 'keep' })));
+    }
+    fleet.connect('n3', 'p/a').subscribe();
+    await cluster.pass(15_000);
+    assert.deepEqual(fleet.received, ['no fan', 'ignore', 'hang-up']);
+  });
+
+  it('fail as plain requests with a code for each cause', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    const codeOf = (name: string, input: unknown = 1): Promise<unknown> =>
+      cluster.settle(
+        node.bus.request(`/device/p/a/command/${name}`, input).then(
+          () => 'replied',
+          (error: unknown) => readField(error, 'code'),
+        ),
+      );
+    const device = fleet.connect('n2', 'p/a').say('report', {});
+    await cluster.pass(100);
+    const unsubscribed = await codeOf('fan');
+    device.subscribe();
+    assert.deepEqual(
+      [unsubscribed, await codeOf('fan', Uint8Array.of(1)), await codeOf('fan', new Map()), await codeOf('hang-up')],
+      ['unavailable', 'invalid-value', 'invalid-value', 'link-lost'],
+    );
+  });
+
+  it('are kept for an hour or up to 30 days, are listed, and can be replaced by one that expires at once', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    const keep = (name: string, options = {}): Promise<unknown> =>
+      cluster.settle(endOf(devices.command('p/a', name, name, { ifOffline: 'keep', ...options })));
+    await keep('fan');
+    await keep('bell', { keep: '30d' });
+    assert.throws(() => planCommand('fan', 1, { ifOffline: 'keep', keep: '31d' }), { code: 'invalid-options' });
+    const { kept = [] } = await cluster.settle(devices.get('p/a'));
+    assert.deepEqual(
+      kept.map(({ name, untilMs }) => `${name} ${Math.round((untilMs - node.parts.clock.wallMs()) / 3_600_000)}`),
+      ['fan 1', 'bell 720'],
+    );
+    assert.equal(await keep('fan', { keep: '1ms' }), 'kept');
+    fleet.connect('n2', 'p/a').subscribe();
+    await cluster.pass(3000);
+    assert.deepEqual(fleet.received, ['bell']);
+  });
+
+  it('are refused as overloaded when too many are kept', async () => {
+    const { cluster, devices } = await startFleet();
+    const ends: unknown[] = [];
+    for (let at = 0; at <= 16; at += 1) {
+      ends.push(await cluster.settle(endOf(devices.command('p/a', `c${at}`, 1, { ifOffline: 'keep' }))));
+    }
+    assert.deepEqual(ends.slice(15), ['kept', 'overloaded']);
   });
 
   it('take their times with units', () => {

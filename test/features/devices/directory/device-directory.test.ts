@@ -7,6 +7,7 @@ import { nameToRef, refToName } from '../../../../src/features/devices/directory
 import { DirectoryWire, hashHolder, readHead } from '../../../../src/features/devices/directory/device-record.js';
 import { devicesContract } from '../../../../src/features/devices/operations.js';
 import type { Devices } from '../../../../src/features/devices/api.js';
+import { addProduct } from '../wanted/wanted-fixture.js';
 import { collect, startFleet, watchTopics } from './fleet-fixture.js';
 
 describe('the device directory', () => {
@@ -34,6 +35,65 @@ describe('the device directory', () => {
       labels: { site: 'north' },
       secretNames: ['password'],
     });
+  });
+
+  it('survives the loss of a node without data folders, but no restart of all nodes', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    const names = Array.from({ length: 20 }, (_, index) => `p/${index}`);
+    const count = async (): Promise<number> => (await cluster.settle(cluster.node('n1').devices.count())).unknown;
+    await cluster.settle(Promise.all(names.map((name) => devices.put(name))));
+    cluster.kill('n3', 'reset');
+    await cluster.pass(10_000);
+    assert.equal(await count(), 20);
+    for (const name of ['n1', 'n2']) cluster.kill(name, 'reset');
+    await cluster.settle(Promise.all(['n1', 'n2', 'n3'].map((name) => fleet.start(name))));
+    await cluster.pass(7000);
+    assert.equal(await count(), 0);
+  });
+
+  it('admits a device without a secret only if its product takes unknown devices, and then with any password', async () => {
+    const { cluster, devices } = await startFleet();
+    const answers: Record<string, readonly string[]> = {};
+    for (const ifUnknown of [undefined, 'refuse', 'accept', 'register'] as const) {
+      const name = ifUnknown ?? 'usual';
+      addProduct(cluster, { name, ...(ifUnknown && { ifUnknown }) });
+      await cluster.settle(devices.put(`${name}/open`));
+      await cluster.settle(devices.put(`${name}/closed`, { secrets: { password: 'pw' } }));
+      const ids = ['new', 'open', 'closed'];
+      const ends = await cluster.settle(Promise.all(ids.map((id) => logIn(devices, `${name}/${id}`, 'any'))));
+      answers[name] = ids.filter((_, index) => ends[index] === 'admitted');
+    }
+    assert.deepEqual(answers, { usual: [], refuse: [], accept: ['new', 'open'], register: ['new', 'open'] });
+  });
+
+  it('announces the removal of a child without its parent, which gets no message', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    fleet.connect('n2', 'p/hub').subscribe();
+    await cluster.settle(devices.put('p/child', { parent: 'p/hub' }));
+    const events = watchTopics(node, '/device/p/child/unregistered');
+    await cluster.pass(100);
+    await cluster.settle(devices.remove('p/child'));
+    await cluster.pass(1000);
+    assert.deepEqual([events.length, JSON.stringify(events).includes('hub'), fleet.received], [1, false, []]);
+    assert.deepEqual(await cluster.settle(devices.get('p/child')), {
+      device: 'p/child',
+      state: 'unknown',
+      registered: false,
+    });
+  });
+
+  it('says when a state has begun, and when each value has arrived', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    const startMs = node.parts.clock.wallMs();
+    const device = fleet.connect('n2', 'p/a').say('report', { a: 1 });
+    await cluster.pass(5000);
+    device.say('report', { b: 1 });
+    await cluster.pass(5000);
+    const [{ sinceMs = 0 }, { timesMs }] = await cluster.settle(Promise.all([devices.get('p/a'), devices.read('p/a')]));
+    assert.deepEqual(
+      [sinceMs, timesMs['a'] ?? 0, timesMs['b'] ?? 0].map((timeMs) => Math.abs(Math.round((timeMs - startMs) / 1000))),
+      [0, 0, 5],
+    );
   });
 
   it('checks logins, and disconnects a device that is kicked, disabled or removed', async () => {

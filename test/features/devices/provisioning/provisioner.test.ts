@@ -120,6 +120,16 @@ describe('provisioning', function suite() {
     }
   });
 
+  it('has the true reason of a refusal in the log of the device', async () => {
+    const site = await openSite();
+    await site.deploy(product());
+    await startBrokers(site, { logins: [{ kind: 'devices' }] });
+    await put(site, 'p/off', { disabled: true });
+    await knock(site, 'p/off');
+    await site.pass(2000);
+    assert.match(JSON.stringify(await site.settle(site.node('a').devices.log('p/off'))), /"refused".*disabled/);
+  });
+
   it('admits nobody through a hook that asks the directory', async () => {
     const site = await openSite();
     await site.deploy(product());
@@ -178,6 +188,8 @@ describe('provisioning', function suite() {
     assert.doesNotMatch(JSON.stringify(shown), new RegExp(productSecret));
     for (const [text, why] of [
       [`${product()}\nifUnknown: register`, /any password/],
+      [`${product()}\nifUnknown: accept`, /any password/],
+      [`${product()}\nifUnreachable: accept`, /any password/],
       [product('p', `oldSecret: ${productSecret}`), /together with oldSecretUntil/],
       [product().replace(productSecret, 'short'), /16/],
       [product().replace(productSecret, '${HOME}'), /PRODUCT_/],

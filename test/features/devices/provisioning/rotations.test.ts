@@ -104,6 +104,47 @@ describe('the rotation of a secret', function suite() {
     );
   });
 
+  it('lasts a day by default, makes a random secret, and sends the device nothing', async () => {
+    const site = await openSite();
+    const { devices, parts } = site.node('a');
+    await startBrokers(site, { logins });
+    await put(site, 'p/d', { secrets: { password: 'old' } });
+    const device = await join(site, 'p/d:old', ['p/d/#']);
+    const [first, second] = [await site.load(devices.rotate('p/d')), await site.load(devices.rotate('p/d'))];
+    await site.pass(2000);
+    assert.notEqual(first.secret, second.secret);
+    assert.deepEqual([Math.round((first.oldUntilMs - parts.clock.wallMs()) / 3_600_000), device.take()], [24, []]);
+  });
+
+  it('keeps the stored session of a connection that ends with the old secret', async () => {
+    const site = await openSite();
+    await startBrokers(site, { logins });
+    await put(site, 'p/d', { secrets: { password: 'old' } });
+    const stored = { clientId: 'd', clean: false };
+    const old = await join(site, 'p/d:old', ['p/d/command/+'], stored);
+    await site.load(site.node('a').devices.rotate('p/d', { secret: 'new', overlap: '5s' }));
+    await site.pass(7000);
+    assert.equal(old.state, 'away');
+    const fresh = await join(site, 'p/d:new', [], stored);
+    assert.deepEqual([fresh.state, fresh.newSessionCount], ['connected', 0]);
+  });
+
+  it('of a product leaves the passwords of devices, and is undone by an apply of the earlier file', async () => {
+    const site = await openSite();
+    await site.deploy(product());
+    await startBrokers(site, { logins });
+    const own = secretIn((await (await knock(site, 'p/1')).say('p/1/ask/provision'))[0]);
+    const device = await join(site, `p/1:${own}`);
+    const { secret } = await site.load(site.node('a').devices.rotateProduct('p', { overlapMs: 0 }));
+    await site.pass(2000);
+    assert.deepEqual([device.state, await isAdmitted(site, `p/1:${own}`)], ['connected', true]);
+    await site.deploy(product());
+    assert.deepEqual(
+      [await isAdmitted(site, `p/2:${secret}`), await isAdmitted(site, `p/2:${productSecret}`)],
+      [false, true],
+    );
+  });
+
   it('leaves no trace in the fields that a dry run names', async () => {
     const site = await openSite();
     const { devices } = site.node('a');

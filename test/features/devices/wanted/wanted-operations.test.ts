@@ -59,6 +59,13 @@ describe('the wanted values of accounts', function accounts() {
     });
   }
 
+  it('have their target in the audit log', async () => {
+    await want('root', 'room=7');
+    await site.read('root', 'devices/unwant', { target: 'room=7' });
+    const audit = await site.read('root', 'audit');
+    for (const verb of ['want', 'unwant']) assert.match(audit, new RegExp(`devices/${verb}[^{}]*room=7`));
+  });
+
   it('do not reach a product through a device with the id *', async () => {
     await site.read('root', 'devices/put', { device: 'boiler/*', entry: { labels: { site: 'north' } } });
     assert.equal((await site.ask('fitter', 'devices/get?device=boiler/*')).status, 200);

@@ -67,6 +67,37 @@ describe('wanted state', () => {
     assert.deepEqual(targets, ['Site=s', 'p/*', 'site=s', 'zone=z']);
   });
 
+  it('takes an object as one value', async () => {
+    const { cluster, devices } = await startFleet();
+    await cluster.settle(devices.put('p/a'));
+    await cluster.settle(devices.want('p/*', { pid: { p: 1, i: 2 } }));
+    await cluster.settle(devices.want('p/a', { pid: { p: 3 } }));
+    assert.deepEqual((await cluster.settle(devices.get('p/a'))).wanted?.values, { pid: { p: 3 } });
+  });
+
+  it('believes the last report of a device that returns, and undoes nothing when it ends', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    const first = Thing.connect(fleet, 'n2', 'p/a').say('report', { limit: 50 });
+    await cluster.settle(devices.want('p/*', { limit: 80 }));
+    assert.equal(await stateOf(cluster, 'p/a'), 'in-sync');
+    first.close('lost');
+    await cluster.pass(3000);
+    const second = Thing.connect(fleet, 'n3', 'p/a');
+    assert.equal(await stateOf(cluster, 'p/a', 15_000), 'in-sync');
+    await cluster.settle(devices.unwant('p/*'));
+    await cluster.pass(15_000);
+    assert.deepEqual(second.writes, []);
+  });
+
+  it('does not follow from a kept write, after which the reports of the device stand', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    await cluster.settle(devices.command('p/a', 'write', { limit: 80 }, { ifOffline: 'keep' }));
+    const thing = Thing.connect(fleet, 'n2', 'p/a');
+    await cluster.pass(2000);
+    thing.say('report', { limit: 60 });
+    assert.deepEqual([await stateOf(cluster, 'p/a', 15_000), thing.writes], [undefined, [{ limit: 80 }]]);
+  });
+
   it('ends with the device, and is refused for a device that nobody knows', async () => {
     const { fleet, cluster, devices } = await startFleet();
     await assert.rejects(cluster.settle(devices.want('p/a', { on: true })), { code: 'not-found' });

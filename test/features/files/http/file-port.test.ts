@@ -59,6 +59,17 @@ describe('the port for files', function suite() {
     assert.equal((await fetchInSim(sim, 'device', url)).status, 403);
   });
 
+  it('answers 404 for a file that was replaced', async () => {
+    await sim.settle(sim.node('a').files.put('fw/one.bin', makeBytes(10)));
+    await sim.pass(1000);
+    assert.equal((await fetchInSim(sim, 'device', url)).status, 404);
+  });
+
+  it('answers 503 while it cannot reach the bytes', async () => {
+    sim.network.faults.partition(['a'], ['front', 'device']);
+    assert.equal((await fetchInSim(sim, 'device', url)).status, 503);
+  });
+
   it('reads no faster than its client, goes on after the address has expired, and closes a client that takes nothing @slow', async () => {
     const { contents } = await hostOf(sim.node('front')).use(filesRef);
     const open = contents.open.bind(contents);

@@ -117,6 +117,16 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.equal(bench.pass().length, 10);
   });
 
+  it('halts a wave of 10 at its first failure, and a wave of 100 at its sixth', () => {
+    const stateAfter = (size: number, failed: number): string => {
+      const bench = new Bench(1000, { waves: [{ count: size }, { percent: 100 }] });
+      bench.end(bench.pass().slice(0, failed), failed);
+      bench.pass();
+      return bench.machine.head.state;
+    };
+    assert.deepEqual([stateAfter(10, 1), stateAfter(100, 5), stateAfter(100, 6)], ['halted', 'running', 'halted']);
+  });
+
   it('does not forget failures in a pause', () => {
     const bench = new Bench(1000, { atOnce: 5 });
     bench.end(bench.pass(), 5);

@@ -124,6 +124,15 @@ describe('a simulated device', () => {
     assert.deepEqual(device.get('command/test', Buffer.from('{')), []);
   });
 
+  it('sends no reports while it is offline, and none for that time afterwards', () => {
+    const device = online({ everyMs: 10 });
+    device.machine.lost(device.nowMs, 'lost');
+    const lines: string[] = [];
+    while (!lines.some((line) => line.startsWith('connect'))) lines.push(...device.next());
+    device.machine.connected(device.at);
+    assert.deepEqual([...lines, ...device.take()], ['connect - command/+', 'report {target:5,firmware:1.0}']);
+  });
+
   it('fails only at what it was told to', () => {
     const device = online({}, { fails: ['write'] });
     assert.deepEqual(device.command('write', { target: 7 }), ['reply {id:c,error:simulated failure}']);
@@ -201,6 +210,13 @@ describe('the update of a simulated device', () => {
       device.told.filter((kind) => kind.startsWith('updat')),
       ['updating', 'updated'],
     );
+  });
+
+  it('has its progress in steps of 25 %', () => {
+    const device = online({ partBytes: 1 });
+    const lines = device.command('firmware', order);
+    for (const [at, byte] of file.entries()) lines.push(...device.get(`answer/file/${at}`, Buffer.of(byte)));
+    assert.deepEqual(lines.join().match(/(?<=percent:)\d+/g), ['0', '25', '50', '75']);
   });
 
   it('fails with another SHA-256, and says so again until the broker has it', () => {
