@@ -51,10 +51,13 @@ export interface ChunkSource {
   close(): void;
 }
 
-/** What a member of a consumer says about an event. `done` covers everything up to the sequence when `upTo` is set. */
+/**
+ * What a member of a consumer says about an event. `done` covers everything up to the sequence when `upTo` is set. With `isStopping`, no handler
+ * has seen the event, and the member wants no more; earlier releases do not read it.
+ */
 export type Settlement =
   | { readonly kind: 'done'; readonly sequence: number; readonly upTo?: boolean }
-  | { readonly kind: 'later'; readonly sequence: number; readonly delayMs?: number }
+  | { readonly kind: 'later'; readonly sequence: number; readonly delayMs?: number; readonly isStopping?: boolean }
   | { readonly kind: 'never'; readonly sequence: number; readonly reason: string }
   | { readonly kind: 'working'; readonly sequence: number };
 

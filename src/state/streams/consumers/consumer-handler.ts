@@ -61,7 +61,7 @@ export class ConsumerHandler implements SessionUser {
     this.#open += 1;
     if (this.#stopped !== undefined) {
       // For another member, or for the next start.
-      this.#settle({ kind: 'later', sequence, delayMs: 0 });
+      this.#settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
       return;
     }
     try {

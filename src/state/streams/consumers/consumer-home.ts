@@ -138,7 +138,7 @@ export class ConsumerHome {
         this.#machine.addCredit(id, count);
         this.#planTurn();
       },
-      settle: (settlements) => this.settle(settlements),
+      settle: (settlements) => this.settle(settlements, id),
       leave: () => {
         if (!this.#members.delete(id)) return;
         this.#machine.leave(this.#now(), id, this.#effects);
@@ -148,10 +148,10 @@ export class ConsumerHome {
   }
 
   /** Resolves when it is stored that the events are finished. */
-  settle(settlements: readonly Settlement[]): Promise<void> {
+  settle(settlements: readonly Settlement[], member?: number): Promise<void> {
     // The position may belong to a new consumer of this name.
     if (this.#isStopped) return Promise.reject(new ClusterError('unavailable', `consumer ${this.name} was stopped`));
-    for (const settlement of settlements) this.#settleOne(settlement);
+    for (const settlement of settlements) this.#settleOne(settlement, member);
     this.#planTurn();
     return this.#isChanged ? this.#store() : Promise.resolve();
   }
@@ -209,7 +209,7 @@ export class ConsumerHome {
     }
   }
 
-  #settleOne(settlement: Settlement): void {
+  #settleOne(settlement: Settlement, member: number | undefined): void {
     const { sequence } = settlement;
     const machine = this.#machine;
     if (settlement.kind === 'working') {
@@ -217,7 +217,8 @@ export class ConsumerHome {
       return;
     }
     this.#isChanged = true;
-    if (settlement.kind === 'later') machine.later(this.#now(), sequence, settlement.delayMs, this.#effects);
+    if (settlement.kind === 'later' && settlement.isStopping === true) machine.giveBack(sequence, member);
+    else if (settlement.kind === 'later') machine.later(this.#now(), sequence, settlement.delayMs, this.#effects);
     else if (settlement.kind === 'never') machine.never(sequence, settlement.reason, this.#effects);
     else if (settlement.upTo === true) {
       const last = Math.min(sequence, this.#parts.log.next - 1);

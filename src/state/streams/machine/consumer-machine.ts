@@ -197,6 +197,17 @@ export class ConsumerMachine {
     if (item?.state === 'flying') this.#repeat(now, item, { delayMs, reason: 'its handler failed' }, out);
   }
 
+  /** A member that stops returns an event that no handler has seen. That delivery does not count, and the member gets no more. */
+  giveBack(sequence: number, member: number | undefined): void {
+    const item = this.#bySequence.get(sequence);
+    if (item?.state !== 'flying' || item.member !== member) return;
+    this.#credits.set(member, 0);
+    this.#ready = this.#ready.filter((one) => one !== member);
+    this.#flights.remove(item);
+    item.attempt -= 1;
+    this.#queueAgain(item);
+  }
+
   /** The member gives up. */
   never(sequence: number, reason: string, out: ConsumerEffects): void {
     const item = this.#bySequence.get(sequence);
