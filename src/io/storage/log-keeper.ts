@@ -3,12 +3,19 @@ import type { LogHold, LogRetention } from './log.js';
 import type { Segment, SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
+/** The shortest time for which a file takes records, however small `ageMs` is. */
+const fileMsMin = 5000;
+/** A log with this many files ends none for its age, because small files would pile up behind a hold. */
+const agedFilesMax = 32;
+
 /** Decides which records of one log are kept: what holds need, and what retention allows. */
 export class LogKeeper {
   readonly #log: LogContext;
   readonly #files: SegmentFiles;
   readonly #retention: LogRetention;
   #holds: Set<Hold> | undefined;
+  /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
+  #endedMs: WeakMap<Segment, number> | undefined;
   #first: number;
   #isFull = false;
 
@@ -47,12 +54,27 @@ export class LogKeeper {
     else this.#first = Math.min(this.#first, next);
   }
 
-  /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. */
-  retain(next: number, isSpaceShort: boolean): void {
+  /**
+   * Files are deleted whole, so the records of one file may span only an eighth of `ageMs`. If this returns true, later records MUST go to a new
+   * file. `newestMs` is the time of the newest record.
+   */
+  endsOldFile(next: number, newestMs: number): boolean {
+    const { ageMs } = this.#retention;
+    const last = this.#files.all.at(-1);
+    if (ageMs === undefined || last === undefined || last.first >= next) return false;
+    if (this.#files.all.length >= agedFilesMax) return false;
+    const createdMs = this.#findCreatedMs(last) ?? Number.POSITIVE_INFINITY;
+    if (this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
+    if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);
+    return true;
+  }
+
+  /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. `newestMs` is 0 if it is unknown. */
+  retain(next: number, isSpaceShort: boolean, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
     const state = {
-      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1])),
+      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs)),
       first: this.#first,
       next,
       heldFrom: this.heldFrom,
@@ -87,18 +109,21 @@ export class LogKeeper {
     this.#files.removeBefore(this.#first);
   }
 
-  /** A segment's newest record is older than the next segment, whose header is read when it is needed first. */
-  #toKept(segment: Segment, next: Segment | undefined): KeptSegment {
-    const head = next?.head;
-    if (next !== undefined && head === undefined && this.#retention.ageMs !== undefined) {
+  /** A segment's newest record is older than the next segment. That of the last segment is the newest of the log. */
+  #toKept(segment: Segment, next: Segment | undefined, logMs: number): KeptSegment {
+    const { first, bytes } = segment;
+    if (next === undefined) return { first, bytes, newestMs: logMs > 0 ? logMs : undefined };
+    return { first, bytes, newestMs: this.#endedMs?.get(segment) ?? this.#findCreatedMs(next) };
+  }
+
+  /** The header is read when it is needed first. */
+  #findCreatedMs(segment: Segment): number | undefined {
+    const { head } = segment;
+    if (head === undefined && this.#retention.ageMs !== undefined) {
       // Known at the next look; a header that cannot be read is found by readers.
-      void this.#files.head(next).catch(() => undefined);
+      void this.#files.head(segment).catch(() => undefined);
     }
-    return {
-      first: segment.first,
-      bytes: segment.bytes,
-      newestMs: head?.kind === 'good' ? head.header.createdMs : undefined,
-    };
+    return head?.kind === 'good' ? head.header.createdMs : undefined;
   }
 
   #reportDropped(from: number, next: number): void {

@@ -254,7 +254,9 @@ export class SegmentLog implements Log, ReadableLog {
 
   /** Applies the limits, see `LogKeeper.retain`. Called when the log grew by a file, and by the store from time to time. */
   retain(isSpaceShort: boolean): void {
-    this.#keeper.retain(this.end, isSpaceShort);
+    const { timeMs } = this.#writer;
+    if (this.#keeper.endsOldFile(this.end, timeMs)) this.endFile();
+    this.#keeper.retain(this.end, isSpaceShort, timeMs);
   }
 
   /** Frees what a log without traffic does not need. Called by the store from time to time. */
