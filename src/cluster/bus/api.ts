@@ -80,8 +80,8 @@ export interface PublishOptions {
   /** Texts that travel with the event. At most 64, and 8192 bytes of names and texts together. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * Time to live: the event is not delivered later than this after publishing. From 0 to 2^31 - 1. @defaultValue no
-   * limit
+   * Time to live: the event is dropped if it waits longer than this in the queue of a subscription. The way to another node does not count.
+   * From 0 to 2^31 - 1. @defaultValue no limit
    */
   readonly ttlMs?: number;
   /** Groups that do not get the event, such as those that had it in another cluster already. */

@@ -76,6 +76,41 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 
+  it('waits for the node and not for its handler by default, and names a full queue with handled', async () => {
+    const cluster = new TestCluster(1, { links: { delayMs: 30 } });
+    await cluster.add('a', 'b');
+    const options = { concurrencyMax: 1, queueMax: 1, overflow: 'drop-newest' } as const;
+    const full = cluster.bus('b').subscribe('/n', () => new Promise(() => undefined), options);
+    await cluster.sim.settle(full.ready({ scope: 'cluster' }), 1000);
+    const bus = cluster.bus('a');
+    const usual = await cluster.sim.settle(bus.publishConfirmed('/n', 1), 1000);
+    assert.deepEqual([usual.confirmed, full.stats.received], [['b'], 1]);
+    assert.deepEqual([bus.publish('/n', 2).dropped, bus.publish('/n', 3).dropped], [0, 0]);
+    const { missing } = await cluster.sim.settle(bus.publishConfirmed('/n', 4, { level: 'handled' }), 1000);
+    assert.deepEqual(missing, [{ node: 'b', why: 'handler-failed' }]);
+    await cluster.stop();
+  });
+
+  it('delivers an event after its deadline when the network is back, and ttlMs counts from its arrival', async () => {
+    const cluster = new TestCluster();
+    await cluster.add('a', 'b');
+    const got: unknown[] = [];
+    const sub = cluster.bus('b').subscribe('/n', ({ value }) => void got.push(value));
+    await cluster.sim.settle(sub.ready({ scope: 'cluster' }), 1000);
+    cluster.hub.congest('a', 'b', true);
+    for (const [value, ttl] of [
+      ['plain', {}],
+      ['short', { ttlMs: 100 }],
+    ] as const) {
+      const report = cluster.bus('a').publishConfirmed('/n', value, { timeoutMs: 200, ...ttl });
+      assert.equal((await cluster.sim.settle(report, 1000)).missing.length, 1);
+    }
+    cluster.hub.congest('a', 'b', false);
+    await cluster.sim.runAsync(1000);
+    assert.deepEqual(got, ['plain', 'short']);
+    await cluster.stop();
+  });
+
   it('repeats a result that was lost with its link', async () => {
     const cluster = new TestCluster(1, { links: { delayMs: 30 } });
     await cluster.add('a', 'b');
