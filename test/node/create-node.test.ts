@@ -37,6 +37,16 @@ describe('nodes', () => {
       assert.deepEqual(names(n2), ['n1 alive', 'n2 alive']);
     });
 
+    it('wait 1.5 seconds for a member that does not answer', async () => {
+      const cluster = new SimCluster(1, ['n1', 'n2', 'n3']);
+      for (const name of ['n1', 'n2']) await start(cluster, name);
+      cluster.kill('n2', 'silent');
+      const startedMs = cluster.simulator.now();
+      await start(cluster, 'n3', { seeds: ['n1:7700'] });
+      const tookMs = cluster.simulator.now() - startedMs;
+      assert.ok(tookMs >= 1500 && tookMs < 2000, `${tookMs} ms`);
+    });
+
     it('throw not-started before the start', () => {
       const node = createNode({ name: 'idle' });
       assert.deepEqual([node.state, node.name], ['idle', 'idle']);
@@ -194,6 +204,26 @@ describe('nodes', () => {
       await cluster.settle(cluster.stop('n1'), 10_000);
       assert.ok(cluster.simulator.now() - startedMs < 3000, `took ${cluster.simulator.now() - startedMs} ms`);
       await assert.rejects(cluster.settle(hopeless, 5000), { code: 'link-lost' });
+    });
+
+    it('give running handlers 5 seconds by default', async () => {
+      const cluster = new SimCluster(10, ['n1']);
+      const n1 = await start(cluster, 'n1');
+      n1.bus.subscribe('/a', () => new Promise(() => undefined));
+      n1.bus.publish('/a', 1);
+      const startedMs = cluster.simulator.now();
+      await cluster.settle(cluster.stop('n1'));
+      assert.equal(Math.round((cluster.simulator.now() - startedMs) / 1000), 5);
+    });
+
+    it('leave signals to the program', async () => {
+      const count = (): number => process.listenerCount('SIGTERM') + process.listenerCount('SIGINT');
+      const before = count();
+      const node = createNode({ port: 0, seeds: [] });
+      await node.start();
+      const running = count();
+      await node.stop();
+      assert.equal(running, before);
     });
 
     it('close everything, also when listeners throw', async () => {

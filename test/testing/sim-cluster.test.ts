@@ -18,6 +18,20 @@ describe('a simulated cluster', () => {
     assert.deepEqual(cluster.running, []);
   });
 
+  it('waits 60 simulated seconds by default, and leaves the timers and the clock of the process alone', async () => {
+    const real = [setTimeout, Date.now];
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.startAll();
+    const { clock } = cluster.node('a').parts;
+    const startMs = clock.now();
+    await assert.rejects(
+      cluster.until(() => false),
+      { code: 'deadline-exceeded' },
+    );
+    await assert.rejects(cluster.settle(new Promise(() => undefined)), { code: 'deadline-exceeded' });
+    assert.deepEqual([Math.round(clock.now() - startMs), setTimeout, Date.now], [120_000, ...real]);
+  });
+
   it('names the seed when something does not happen in time', async () => {
     const cluster = new SimCluster(7, []);
     const never = new Promise(() => undefined);

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { Controller, type INestMicroservice, ParseIntPipe } from '@nestjs/common';
-import { EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
+import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { finalize, lastValueFrom, NEVER, type Observable, range, toArray } from 'rxjs';
+import type { BusEvent, CallContext, ClusterNode } from 'scalebus';
+import { nodeToken, ScalebusModule } from 'scalebus/nestjs';
 import { ScalebusClient, ScalebusServer } from 'scalebus/nestjs/microservices';
 import { SimCluster } from 'scalebus/testing';
 
@@ -22,6 +24,23 @@ class Orders {
   @MessagePattern('wait')
   wait(): Observable<never> {
     return NEVER.pipe(finalize(() => this.seen.push('cancelled')));
+  }
+
+  @MessagePattern('who')
+  who(@Ctx() { caller }: CallContext): string {
+    this.seen.push('asked');
+    return caller;
+  }
+
+  @MessagePattern('break')
+  break(): never {
+    throw new Error('a secret');
+  }
+
+  @EventPattern('broken')
+  broken(@Ctx() { topic, value }: BusEvent): void {
+    this.seen.push(`${topic} ${String(value)}`);
+    throw new Error('not now');
   }
 
   @EventPattern(['order created', '/device/*/online'])
@@ -88,6 +107,55 @@ describe('the NestJS transport', () => {
     cluster.node('client').bus.subscribe('/nest/*', ({ topic }) => void topics.push(topic));
     await all(client.emit('paid', 1));
     assert.deepEqual(topics, ['/nest/paid']);
+  });
+
+  it('ends with overflow when more answers wait than the limit allows @slow', async () => {
+    await serve('one');
+    const pattern = { cmd: 'count', role: 'math' };
+    assert.equal((await all(client.send(pattern, 65_536))).length, 65_536);
+    await assert.rejects(all(client.send(pattern, 70_000)), { code: 'overflow' });
+  });
+
+  it('sends a message only for a subscriber, to one server, with the context of the call', async () => {
+    const apps = [await serve('one'), await serve('two')];
+    const seen = (): unknown[] => apps.flatMap((app) => app.get(Orders).seen);
+    const answers = client.send('who', 1);
+    await cluster.pass(100);
+    assert.deepEqual(seen(), []);
+    assert.deepEqual([await all(answers), seen()], [['client'], ['asked']]);
+  });
+
+  it('gives a message 30 seconds', async () => {
+    await serve('one');
+    const startMs = cluster.simulator.now();
+    await assert.rejects(all(client.send('wait', 1)), { code: 'deadline-exceeded' });
+    assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 30);
+  });
+
+  it('hides the message of an error that is no RpcException', async () => {
+    await serve('one');
+    await assert.rejects(all(client.send('break', 1)), { status: 'error', message: 'Internal server error' });
+  });
+
+  it('emits without a subscriber, keeps no event for a later server, and repeats none that failed', async () => {
+    await all(client.emit('broken', 1));
+    const { seen } = (await serve('one')).get(Orders);
+    client.emit('broken', 2);
+    await cluster.pass(5000);
+    assert.deepEqual(seen, ['/nest/broken 2']);
+  });
+
+  it('takes the node of the module for an injected client', async () => {
+    const math = {
+      provide: 'MATH',
+      inject: [nodeToken],
+      useFactory: (node: ClusterNode) => new ScalebusClient({ node }),
+    };
+    const imports = [ScalebusModule.forRoot(cluster.node('one'))];
+    const root = { module: Object, imports, providers: [math] };
+    const app = await NestFactory.createApplicationContext(root, { logger: false });
+    await serve('two');
+    assert.deepEqual(await all(app.get<ScalebusClient>('MATH').send('who', 1)), ['one']);
   });
 
   it('shares events in a group', async () => {

@@ -4,6 +4,7 @@ import { NestFactory } from '@nestjs/core';
 import { type BusEvent, call, type ClusterNode, defineService } from 'scalebus';
 import { clientToken, InjectClient, InjectNode, Respond, ScalebusModule, Serve, Subscribe } from 'scalebus/nestjs';
 import { SimCluster } from 'scalebus/testing';
+import { sleep } from '../../../src/core/time/waiting.js';
 
 const names = defineService('names', { version: '1.0.0', methods: { own: call<void, string>() } });
 
@@ -101,6 +102,27 @@ describe('the NestJS module', () => {
     await start(Handlers, { provide: 'probe', useValue: { onModuleInit: () => Promise.resolve().then(probe) } });
     probe();
     assert.deepEqual(receivers, [0, 1]);
+  });
+
+  it('ends its services first, and the node after its queued events', async () => {
+    const node = cluster.node('app');
+    const steps: string[] = [];
+    @Injectable()
+    class Slow {
+      @Subscribe('/slow', { concurrencyMax: 1 })
+      async handle({ value }: BusEvent): Promise<void> {
+        await sleep(node.parts.clock, 500);
+        steps.push(`handled ${String(value)}`);
+      }
+
+      beforeApplicationShutdown(): void {
+        steps.push(`${node.state} with ${node.rpc.instances(names).length} services`);
+      }
+    }
+    const app = await start(Handlers, Slow);
+    node.bus.publishMany('/slow', [1, 2]);
+    await cluster.settle(app.close());
+    assert.deepEqual(steps, ['running with 0 services', 'handled 1', 'handled 2']);
   });
 
   for (const scope of [Scope.REQUEST, Scope.TRANSIENT]) {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Subject } from 'rxjs';
+import { firstValueFrom, Subject } from 'rxjs';
 import { awaitedHandler } from '../../../src/cluster/bus/bypass.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import type { EventBus, EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
@@ -191,6 +191,17 @@ describe('bus/local', () => {
         assert.equal(told, 5 - expected.length);
       });
     }
+
+    it('has 256 places and a queue of 1024 that drops the oldest by default', async () => {
+      const { bus, sim } = createBus();
+      const got: unknown[] = [];
+      bus.subscribe('/a', ({ value }) => (got.push(value), sim.settleLater(10)));
+      const values = Array.from({ length: 1300 }, (_, index) => index);
+      bus.publishMany('/a', values);
+      assert.equal(got.length, 256);
+      await sim.runAsync(1000);
+      assert.deepEqual(got, [...values.slice(0, 256), ...values.slice(-1024)]);
+    });
 
     it('ends a subscription with policy error, and its Observable fails', () => {
       const { bus } = createBus();
@@ -503,6 +514,13 @@ describe('bus/local', () => {
       assert.throws(() => bus.publish('/a', 1), hasCode('stopped'));
     });
 
+    it('gives one event to firstValueFrom, and none from before', async () => {
+      const { bus } = createBus();
+      bus.publish('/a', 0);
+      const first = firstValueFrom(bus.observe('/a'));
+      assert.deepEqual([bus.publish('/a', 1).local, bus.publish('/a', 2).local, (await first).value], [1, 0, 1]);
+    });
+
     it('updates the patterns of current and future subscribers', () => {
       const { bus } = createBus();
       const got: string[] = [];
@@ -557,6 +575,16 @@ describe('bus/local', () => {
       await sim.runAsync(100);
       await assert.rejects(answer, hasCode('deadline-exceeded'));
       assert.equal(cancelled, 1);
+    });
+
+    it('waits 10 seconds by default, and a confirmation 5', async () => {
+      const { bus, sim } = createBus();
+      bus.subscribe('/a', () => new Promise(() => undefined));
+      bus.respond('/a', () => new Promise(() => undefined));
+      const endsAt = (promise: Promise<unknown>): Promise<number> =>
+        Promise.allSettled([promise]).then(() => sim.now());
+      const ends = [bus.request('/a', 1), bus.publishConfirmed('/a', 1, { level: 'handled' })].map(endsAt);
+      assert.deepEqual(await sim.settle(Promise.all(ends), 20_000), [10_000, 5000]);
     });
 
     it('is cancelled by its asker with an AbortSignal, and its responder has one', async () => {

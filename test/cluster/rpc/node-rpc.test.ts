@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { of } from 'rxjs';
+import { NEVER, of, range } from 'rxjs';
 import * as z from 'zod';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
@@ -133,6 +133,67 @@ describe('the calls of a node', () => {
       left.every((ms) => ms > 0 && ms <= 500),
       left.join(),
     );
+  });
+
+  it('passes no headers on to the calls of a handler, unless the handler gives them', async () => {
+    const chain = defineService('chain', {
+      version: '1.0.0',
+      methods: { outer: call<void, unknown>(), inner: call<void, unknown>() },
+    });
+    const { rpc } = await cluster.add('a');
+    const client = rpc.client(chain);
+    rpc.register(chain, {
+      outer: (_input, { headers }) => Promise.all([client.inner(), client.inner(undefined, { headers })]),
+      inner: (_input, { headers }) => headers['user'],
+    });
+    const answer = client.outer(undefined, { headers: { user: 'ada' } });
+    assert.deepEqual(await simulator.settle(answer, 1000), [undefined, 'ada']);
+  });
+
+  it('gives a call 10 seconds, a stream no limit, and sends the next call to the idle instance', async () => {
+    const slow = defineService('slow', { version: '1.0.0', methods: { ask: call<void, string>(), list: stream() } });
+    for (const name of ['busy', 'idle']) {
+      const never = new Promise<string>(() => undefined);
+      (await cluster.add(name)).rpc.register(slow, { ask: () => (name === 'busy' ? never : name), list: () => NEVER });
+    }
+    const client = (await cluster.add('caller')).rpc.client(slow);
+    await simulator.runAsync(100);
+    const startMs = simulator.now();
+    const hanging = rejected(client.ask(undefined, { node: 'busy' }));
+    for (let index = 0; index < 10; index += 1) assert.equal(await simulator.settle(client.ask(), 1000), 'idle');
+    const listing = client.list().toObservable().subscribe();
+    assert.equal((await simulator.settle(hanging, 20_000)).code, 'deadline-exceeded');
+    assert.equal(Math.round((simulator.now() - startMs) / 100), 100);
+    await simulator.runAsync(60_000);
+    assert.equal(listing.closed, false);
+    listing.unsubscribe();
+  });
+
+  it('serves two major versions under their own ids, and passes values on its own node without a copy', async () => {
+    const { rpc } = await cluster.add('a');
+    const value = {};
+    const contracts = ['1', '2'].map((major) => {
+      const contract = defineService('twice', { version: `${major}.0.0`, methods: { ask: call<object, unknown>() } });
+      rpc.register(contract, { ask: (input) => [major, input === value] }, { id: major });
+      return contract;
+    });
+    const answers = await simulator.settle(Promise.all(contracts.map((one) => rpc.client(one).ask(value))), 1000);
+    assert.deepEqual(answers, [
+      ['1', true],
+      ['2', true],
+    ]);
+  });
+
+  it('ends a stream with overflow if its caller is too slow for an Observable', async () => {
+    const fast = defineService('fast', { version: '1.0.0', methods: { all: stream<void, number>() } });
+    (await cluster.add('a')).rpc.register(fast, { all: () => range(1, 10_000) });
+    const { rpc } = await cluster.add('b');
+    await simulator.runAsync(100);
+    const reading = rpc
+      .client(fast)
+      .all()
+      .drain(1, () => undefined);
+    assert.equal((await simulator.settle(rejected(reading), 1000)).code, 'overflow');
   });
 
   it('tries another node when one refuses, whatever the method', async () => {

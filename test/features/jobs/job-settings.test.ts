@@ -8,6 +8,12 @@ describe('the options of a job', () => {
     assert.deepEqual(retry, { attempts: 3, backoffMs: 2000, backoffMaxMs: 3_600_000 });
   });
 
+  it('keep a run for a week, and read a schedule in UTC', () => {
+    const { keepMs, takeoversMax, schedule } = resolveJobSettings({ at: '0 2 * * *' }, 0);
+    assert.deepEqual([keepMs, takeoversMax], [7 * 86_400_000, 10]);
+    assert.equal(schedule?.dueAtMs({ plan: schedule.plan, untilMs: 0 }, 0), 2 * 3_600_000);
+  });
+
   it('keep the meaning of retries and retryMs', () => {
     assert.equal(resolveJobSettings({}, 0).retry.attempts, 1);
     assert.deepEqual(resolveJobSettings({ retries: 2, retryMs: 50 }, 0).retry, {

@@ -11,13 +11,19 @@ let sim: SimCluster;
 let registry: MemoryRegistry;
 let runs: { node: string; run: JobRun }[];
 let errors: string[];
+let warnings: string[];
 
 async function startNodes(...names: string[]): Promise<void> {
   sim = new SimCluster(1, names);
   registry = new MemoryRegistry(sim.simulator);
   runs = [];
   errors = [];
-  const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
+  warnings = [];
+  const logger = {
+    ...silentLogger,
+    error: (message: string) => void errors.push(message),
+    warn: (message: string) => void warnings.push(message),
+  };
   await sim.startAll({ registry: { backend: registry, sessionMs: 3000 }, drainMs: 500, logger });
 }
 
@@ -90,6 +96,69 @@ describe('jobs that are started', () => {
       const { state, attempt, result } = await wait(id);
       assert.deepEqual([state, attempt, result], ['done', 1, undefined]);
     }
+  });
+
+  it('begin in the order of their arrival, eight at a time, and leave the places of other jobs free', async () => {
+    await startNodes('a');
+    const ids = ['z', 'b', 'y', 'a', 'x', 'c', 'w', 'd', 'v', 'e'];
+    for (const id of ids) await start(id);
+    await define('a', {}, workLong);
+    const { jobs } = sim.node('a');
+    await jobs.define('urgent', {}, () => 'at once');
+    await sim.settle(jobs.start('urgent', { id: 'z' }));
+    assert.equal((await sim.settle(jobs.wait('urgent', 'z'))).result, 'at once');
+    assert.deepEqual(new Set(runs.map(({ run }) => run.id)), new Set(ids.slice(0, 8)));
+  });
+
+  it('are tried once without retry, and a failed id does not start again', async () => {
+    await startNodes('a');
+    await define('a', {}, () => assert.fail('no'));
+    await start('x');
+    assert.deepEqual([(await wait('x')).state, await start('x'), runs.length], ['failed', false, 1]);
+  });
+
+  it('keep their place between two tries', async () => {
+    await startNodes('a');
+    await define('a', { concurrency: 1, retry: { backoff: '5s' } }, () => assert.fail('no'));
+    for (const id of ['x', 'y']) await start(id);
+    await sim.pass(4000);
+    assert.deepEqual([runs.length, (await status('y'))?.state], [1, 'waiting']);
+  });
+
+  it('have no time limit, although wait ends after a minute', async () => {
+    await startNodes('a');
+    await define('a', {}, workLong);
+    await start('x');
+    const startMs = sim.simulator.now();
+    await assert.rejects(sim.settle(sim.node('a').jobs.wait('work', 'x'), 70_000), /has not ended/);
+    assert.equal(Math.round((sim.simulator.now() - startMs) / 1000), 60);
+    assert.deepEqual([runs.length, runs[0]?.run.isHeld], [1, true]);
+  });
+
+  it('wait while their worker is stopped, which can be defined again when its handlers have ended', async () => {
+    await startNodes('a');
+    const job = await define('a', {}, () => sleep(sim.simulator, 300));
+    await start('x');
+    await sim.until(() => runs.length === 1);
+    const stopping = job.stop();
+    await assert.rejects(define('a', {}), { code: 'in-use' });
+    await sim.settle(stopping);
+    await start('y');
+    await sim.pass(2000);
+    assert.equal((await status('y'))?.state, 'waiting');
+    await define('a', {});
+    assert.equal((await wait('y')).state, 'done');
+  });
+
+  it('can be defined while the registry is away, with a warning, and begin when it is back', async () => {
+    await startNodes('a');
+    await start('x');
+    registry.cutOff('a');
+    await define('a', {});
+    await sim.until(() => warnings.includes('a job waits for the registry'));
+    assert.equal(runs.length, 0);
+    registry.reconnect('a');
+    await sim.until(() => runs.length === 1);
   });
 
   it('are refused while too many wait', async () => {
@@ -167,6 +236,24 @@ describe('jobs with a schedule', () => {
     assert.equal(new Set(runs.map(({ run }, index) => Date.parse(run.id) - index * 1000)).size, 1);
     assert.equal(new Set(runs.map(({ node }) => node)).size, 3);
     assert.equal((await status())?.id, runs.at(-1)?.run.id);
+  });
+
+  it('run at once for start, also beside a scheduled run', async () => {
+    await startNodes('a');
+    await define('a', { at: '* * * * * *' }, workLong);
+    await sim.until(() => runs.length === 1);
+    await start('now');
+    await sim.until(() => runs[1]?.run.id === 'now', 100);
+  });
+
+  it('follow a new schedule, and end with a definition that has none', async () => {
+    await startNodes('a');
+    for (const options of [{ at: '@yearly' }, { at: '*/10 * * * * *' }, {}]) {
+      const job = await define('a', options);
+      await sim.pass(10_000);
+      await sim.settle(job.stop());
+    }
+    assert.equal(runs.length, 1);
   });
 
   it('do not overlap', async () => {

@@ -163,6 +163,24 @@ describe('keyed objects when nodes fail @slow', function () {
     for (const key of keys) assert.equal(await nodes.settle(nodes.get('b', key).add(0)), 11);
   });
 
+  it('begins empty and partial without its owner and copy, and has its state again when one returns', async () => {
+    const type = defineObject('partial', {
+      ...counter.definition,
+      reads: { both: ({ state, isPartial }) => [state, isPartial] },
+    });
+    const nodes = await new ObjectNodes(type).start('abc', { data: 'data' });
+    await nodes.settle(nodes.get('a', 'k').add(7));
+    const place = await nodes.settle(nodes.cluster.node('a').objects.explain(type, 'k'));
+    const holders = ['a', 'b', 'c'].filter((name) => name === place.owner || name === place.copy);
+    const left = ['a', 'b', 'c'].find((name) => !holders.includes(name)) ?? '';
+    for (const name of holders) nodes.cluster.kill(name, 'reset');
+    await nodes.calm();
+    assert.deepEqual(await nodes.settle(nodes.get(left, 'k').both()), [0, true]);
+    await nodes.start(holders[0] ?? '', { data: 'data' });
+    await nodes.cluster.pass(3000);
+    assert.equal((await nodes.settle(nodes.get(left, 'k').both()))[0], 7);
+  });
+
   const merges = {
     given: (left: number, right: number) => left + right,
     missing: undefined,

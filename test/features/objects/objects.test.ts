@@ -191,6 +191,74 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), ['reminder']);
   });
 
+  it('expires by a reminder that each call moves, and whose method deletes the state and the other reminders', async () => {
+    const { nodes, cluster, list, count } = await startLists(
+      (object, input) => {
+        object.state.push(input);
+        object.setReminder('second', { after: '5s' });
+        object.setReminder('first', { after: '8s', input: 'late' });
+      },
+      (object) => object.delete(),
+    );
+    for (const input of [1, 2]) {
+      await nodes.settle(list.first(input));
+      await cluster.pass(4000);
+    }
+    assert.deepEqual(await nodes.settle(list.all()), [1, 2]);
+    await cluster.pass(6000);
+    assert.equal((await count()).records, 0);
+  });
+
+  it('stays loaded for a timer, which is not tried again after a failure', async () => {
+    let calls = 0;
+    const { nodes, cluster, list, count } = await startLists(
+      (object) => object.setTimer('second', { after: '3s' }),
+      () => assert.fail(`call ${(calls += 1)}`),
+    );
+    await nodes.settle(list.first(0));
+    await cluster.pass(2500);
+    assert.equal((await count()).loaded, 1);
+    await cluster.pass(5000);
+    assert.deepEqual([calls, (await count()).loaded], [1, 0]);
+  });
+
+  it('makes one call of all missed times of a reminder', async () => {
+    const { nodes, cluster, list, owner } = await startLists((object) =>
+      object.setReminder('second', { every: '20s', input: 'x' }),
+    );
+    await nodes.settle(list.first(0));
+    cluster.network.machine(owner).loop.setWallClock(100_000);
+    await cluster.pass(21_000);
+    assert.deepEqual(await nodes.settle(list.all()), ['x']);
+  });
+
+  it('keeps what a method saved before it threw, and runs a reminder of 0s', async () => {
+    const { nodes, cluster, list } = await startLists(async (object) => {
+      object.state.push('saved');
+      object.setReminder('second', { after: '0s', input: 'reminded' });
+      await object.save();
+      object.state.push('undone');
+      throw new Error('no');
+    });
+    await assert.rejects(nodes.settle(list.first(0)), { code: 'remote' });
+    await cluster.pass(1000);
+    assert.deepEqual(await nodes.settle(list.all()), ['saved', 'reminded']);
+  });
+
+  it('gives a call 10 seconds and a method 30, also if it waits for its own object', async () => {
+    let callSelf = async (): Promise<unknown> => undefined;
+    const methods = { outer: () => callSelf(), inner: () => 1 };
+    const nodes = await new ObjectNodes(defineObject('self', { state: 0, slots: 16, methods })).start('ab');
+    const { simulator } = nodes.cluster;
+    const object = nodes.get(nodes.place('k').other, 'k');
+    callSelf = () => object.inner(undefined, { timeout: '1m' });
+    const startMs = simulator.now();
+    const seconds = (): number => Math.round((simulator.now() - startMs) / 1000);
+    await assert.rejects(nodes.settle(object.outer()), { code: 'deadline-exceeded' });
+    assert.equal(seconds(), 10);
+    assert.deepEqual([await nodes.settle(object.inner(undefined, { timeout: '1m' })), seconds()], [1, 30]);
+  });
+
   it('tries a failed reminder again with growing pauses', async () => {
     const times: number[] = [];
     const lists = await startLists(

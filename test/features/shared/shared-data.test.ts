@@ -109,6 +109,15 @@ describe('shared data', () => {
     assert.equal(local.get('kept'), 1);
   });
 
+  it('begins the time to live again at a write, and not at a read', async () => {
+    const map = on('a').map('renewed');
+    await all(map.set('written', 1, { ttl: '2s' }), map.set('read', 1, { ttl: '2s' }));
+    await sim.pass(1500);
+    await all(map.set('written', 1, { ttl: '2s' }), map.get('read'));
+    await sim.pass(1000);
+    assert.deepEqual(await all(map.get('written'), map.get('read')), [1, undefined]);
+  });
+
   it('wakes waiting takers at once, and loses no item to a cancelled one', async () => {
     const queue = on('a').queue('q');
     const takers = ['b', 'c'].map((name) => on(name).queue('q').take({ waitMs: 60_000 }));

@@ -409,3 +409,21 @@ function talkNew(socket: RSocket, words: readonly string[]): Promise<string[]> {
     });
   });
 }
+
+describe('a node without the option authenticate', () => {
+  it('refuses an RSocket client, and runs none of its calls', async () => {
+    const notes = defineService('notes', { version: '1.0.0', methods: { add: call<string, string>() } });
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    await node.start();
+    try {
+      let runs = 0;
+      node.rpc.register(notes, { add: () => `${(runs += 1)}` });
+      const server = await connectRsocket({ address: node.address });
+      await assert.rejects(server.client(notes).add('x'), /accepts no RSocket clients/);
+      await server.stop();
+      assert.equal(runs, 0);
+    } finally {
+      await node.stop();
+    }
+  });
+});

@@ -133,6 +133,14 @@ describe('a guest', () => {
     await assert.rejects(cluster.settle(reading, 5000), { code: 'link-lost' });
   });
 
+  it('does not connect again when its node is back', async () => {
+    const { cluster, guest } = await makeWorld();
+    cluster.kill('n1', 'reset');
+    await cluster.settle(cluster.start('n1'));
+    await cluster.pass(10_000);
+    await assert.rejects(cluster.settle(guest.publish('/a', 1)), { code: 'unavailable' });
+  });
+
   it('is refused without the cluster key, or with a wrong one', async () => {
     const key = new Uint8Array(32).fill(1);
     const cluster = new SimCluster(3, ['n1']);

@@ -56,6 +56,18 @@ describe('calls at their limits', () => {
     assert.deepEqual([ran, error.code, mayHaveRun(error)], [['hang a'], 'link-lost', true]);
   });
 
+  it('are repeated at another node after a lost link only if they are idempotent', async () => {
+    serve((await cluster.add('a')).rpc, 'a');
+    const client = (await cluster.add('caller')).rpc.client(counterService);
+    await simulator.runAsync(50);
+    const failures = [client.ask('hang').catch(codeOf), client.again('hang').catch(codeOf)];
+    serve((await cluster.add('b')).rpc, 'b');
+    await simulator.runAsync(50);
+    await cluster.crash('a');
+    assert.equal((await settle(Promise.all(failures), 20_000))[0], 'link-lost');
+    assert.deepEqual(ran, ['hang a', 'hang a', 'hang b']);
+  });
+
   it('go to another node when one serves its maximum of calls, whatever the method', async () => {
     serve((await cluster.add('a', { servedMax: 1 })).rpc, 'a');
     serve((await cluster.add('b')).rpc, 'b');

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ClusterError, type RegistryCommit } from '../../../../src/index.js';
+import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.js';
 import { RegistryClient } from '../../../../src/state/registry/client/registry-client.js';
 import { MemoryRegistry, Simulator } from '../../../../src/testing/index.js';
 import { testClientOptions } from '../../../../src/state/registry/sim/test-client.js';
@@ -64,6 +64,28 @@ describe('registry/client/registry-client', () => {
     await settle(held.release());
     for (const name of ['a', 'b']) memory.reconnect(name);
     assert.ok((await simulator.settle(waiting, 1000)).token > held.token);
+  });
+
+  it('keeps a lock without a limit, and lists its holder and its waiters below its name', async () => {
+    const [a, b] = [memory.client('a'), memory.client('b')];
+    const count = async (): Promise<number> => (await settle(b.list('/locks/job'))).entries.length;
+    assert.equal(await count(), 0);
+    const held = await settle(a.lock('job'));
+    const waiting = b.lock('job');
+    await simulator.runAsync(600_000);
+    assert.deepEqual([held.isHeld, await count()], [true, 2]);
+    await settle(b.delete(held.condition.path));
+    assert.ok((await settle(waiting)).token > held.token);
+  });
+
+  it('has tokens that a fence accepts until it has seen a higher one', async () => {
+    const [client, fence] = [memory.client('a'), new TokenFence()];
+    const old = await settle(client.lock('job'));
+    fence.check(old.token);
+    await settle(old.release());
+    const next = await settle(client.lock('job'));
+    for (const { token } of [old, next, next]) fence.check(token);
+    assert.throws(() => fence.check(old.token), { code: 'conflict' });
   });
 
   it('ends locks, waits and calls when it closes', async () => {

@@ -15,6 +15,18 @@ import { startVoters } from './voter-cluster.js';
 describe('registry/embedded: whole nodes', function nodes() {
   this.timeout(120_000);
 
+  it('gives the lock of a silent node to the next one after about 10 seconds', async () => {
+    const cluster = new SimCluster(1, ['voter', 'holder']);
+    const voter = await cluster.settle(cluster.start('voter', { registry: true }));
+    const holder = await cluster.settle(cluster.start('holder'));
+    await cluster.settle(holder.registry.lock('job'));
+    const startMs = cluster.simulator.now();
+    cluster.kill('holder', 'silent');
+    await cluster.settle(voter.registry.lock('job'));
+    const waitedMs = cluster.simulator.now() - startMs;
+    assert.ok(waitedMs > 8000 && waitedMs < 12_000, `${waitedMs} ms`);
+  });
+
   it('says what to add without a voter, and finds a voter that starts later', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     const { registry } = await cluster.settle(cluster.start('a'));
