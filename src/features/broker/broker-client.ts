@@ -438,6 +438,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (last !== undefined) connection.send(last);
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
+    this.#incoming?.end();
     this.#requests?.end();
     for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlisten]) cancel?.();
     const keepsWill = !dropsWill && !dropLostWill(this.#deps);

@@ -1,5 +1,5 @@
 import { emptyBytes } from '../../core/bytes.js';
-import { after } from '../../core/clock.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../core/clock.js';
 import { Message } from '../../io/mqtt/machine/message.js';
 import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';
 import { isPayloadAsSaid, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
@@ -60,6 +60,8 @@ export class IncomingMessages {
   #lastTurn: Promise<unknown> | undefined;
   /** Most clients use the same topic again. */
   #validTopic: string | undefined;
+  /** It is not cancelled by an acknowledgement, so a connection needs at most one timer in a minute. */
+  #cancelWatch: CancelTimer | undefined;
 
   constructor(deps: ClientPartDeps) {
     this.#deps = deps;
@@ -69,6 +71,11 @@ export class IncomingMessages {
   /** Nothing more may be read now. Common clients ignore their quota at QoS 1, so they are read more slowly instead. */
   get isFull(): boolean {
     return this.#isHeld || (this.#pending?.length ?? 0) > this.#deps.context.limits.inFlightMax;
+  }
+
+  /** The connection has ended. */
+  end(): void {
+    this.#cancelWatch?.();
   }
 
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
@@ -116,7 +123,7 @@ export class IncomingMessages {
 
   #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
     const { entry, device } = this.#deps;
-    const { qos, packetId, retain } = packet;
+    const { qos, packetId } = packet;
     const message = this.#toMessage(packet, topic);
     const decoded = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
     const isPlain = decoded === 'topic-invalid' && !this.#mustTakeTurns;
@@ -125,14 +132,14 @@ export class IncomingMessages {
       if (isPlain) device?.onPlainMessage(message, outcome);
       return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
     }
-    this.#answerLater({ qos, packetId, code: undefined, topic, retain, isPlain }, this.#freeIfRefused(packet, outcome));
+    this.#answerLater(this.#createAnswer(packet, topic, isPlain), this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
   /** Rights and limits are those of the topic on which the message will be published. */
   #delay(packet: PublishPacket, whole: string): 'more' | 'wait' {
     const { context, entry } = this.#deps;
-    const { qos, packetId, retain } = packet;
+    const { packetId } = packet;
     const delayed = findDelayedTopic(whole, context.clock.wallMs());
     if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, whole);
     // A client that may have no session has proved too little to leave messages behind.
@@ -141,8 +148,7 @@ export class IncomingMessages {
     const outcome =
       this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic, true), delayMs, packetId);
     if (typeof outcome === 'number') return this.#refuse(packet, outcome, whole);
-    const answer = { qos, packetId, code: undefined, topic: whole, retain, isPlain: false };
-    this.#answerLater(answer, this.#freeIfRefused(packet, outcome));
+    this.#answerLater(this.#createAnswer(packet, whole, false), this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -160,9 +166,7 @@ export class IncomingMessages {
     }
     if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
     const published = entry.publish(message, packetId);
-    if (typeof published !== 'number') {
-      return Promise.all([decoded, published]).then(([outcome, code]) => joinOutcomes(outcome, code, terms));
-    }
+    if (typeof published !== 'number') return joinLater(decoded, published, terms);
     if (typeof decoded === 'string') return joinOutcomes(decoded, published, terms);
     return decoded.then((outcome) => joinOutcomes(outcome, published, terms));
   }
@@ -245,13 +249,12 @@ export class IncomingMessages {
   }
 
   #refuse(packet: PublishPacket, code: number, topic: string): 'more' | 'wait' {
-    const { qos, packetId, retain } = packet;
+    const { qos, packetId } = packet;
     if (!this.#mayBeOpenInSlot(qos) || code === codes.busy) {
       this.#report(topic, code);
       return this.#answer(qos, packetId, code);
     }
-    const answer = { qos, packetId, code: undefined, topic, retain, isPlain: false };
-    this.#answerLater(answer, this.#deps.entry.refuse(packetId, code));
+    this.#answerLater(this.#createAnswer(packet, topic, false), this.#deps.entry.refuse(packetId, code));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -289,11 +292,27 @@ export class IncomingMessages {
     });
   }
 
+  #createAnswer({ qos, packetId, retain }: PublishPacket, topic: string, isPlain: boolean): AwaitedAnswer {
+    return { qos, packetId, code: undefined, topic, retain, isPlain, cameAt: this.#deps.context.clock.now() };
+  }
+
+  /** Each step of a message has its own deadline, but some steps follow each other, and some wait for earlier messages. */
+  #watch(): void {
+    const { context, close } = this.#deps;
+    const cameAt = this.#pending?.[0]?.cameAt;
+    this.#cancelWatch = undefined;
+    if (cameAt === undefined) return;
+    const dueAt = after(cameAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
+    if (context.clock.now() >= dueAt) close(codes.busy, 'its message was not stored in time; it must send it again');
+    else this.#cancelWatch = context.clock.setTimer(dueAt, () => this.#watch());
+  }
+
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
     if (answer.qos === 0) this.#isHeld = true;
     else if (this.#pending === undefined) this.#pending = [answer];
     else this.#pending.push(answer);
+    if (this.#cancelWatch === undefined) this.#watch();
     if (this.#awaited?.outcome === outcome) {
       this.#awaited.answers.push(answer);
       return;
@@ -352,11 +371,16 @@ export class IncomingMessages {
   }
 }
 
+/** Longest time from a message to its acknowledgement. */
+const acknowledgeMsMax = 60_000;
+
 interface PendingAnswer {
   readonly qos: Qos;
   readonly packetId: number;
   /** `undefined` until the message is stored. */
   code: number | undefined;
+  /** Missing if the code was known at once. Such an answer is never the first one that waits. */
+  readonly cameAt?: MonotonicMs;
 }
 
 interface AwaitedAnswer extends PendingAnswer {
@@ -378,6 +402,16 @@ function joinOutcomes(outcome: MessageOutcome, code: number, { level }: ClientTe
   if (code !== codes.noSubscribers) return code;
   if (outcome === 'payload-invalid') return codes.payloadInvalid;
   return outcome === 'taken' ? codes.success : code;
+}
+
+/** A message that must come again does not wait for its other ways. */
+async function joinLater(
+  decoded: MessageOutcome | Promise<MessageOutcome>,
+  published: Promise<number>,
+  terms: ClientTerms,
+): Promise<number> {
+  const outcome = await decoded;
+  return outcome === 'retry' ? codes.busy : joinOutcomes(outcome, await published, terms);
 }
 
 /** The properties that subscribers get; `undefined` if there are none. */

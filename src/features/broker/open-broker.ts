@@ -123,7 +123,8 @@ async function openDevices(
     local: settings.listeners[0].address,
     isShared: true,
     start: async (accept) => {
-      devices = createBrokerDevices(accept, options.protocol, node.parts.logger);
+      const { protocol, acknowledgeTimeoutMs } = options;
+      devices = { ...createBrokerDevices(accept, protocol, node.parts.logger), acknowledgeTimeoutMs };
     },
     // The broker has disconnected its clients by then.
     stop: () => Promise.resolve(),

@@ -10,8 +10,10 @@ export function joinOutcomes(left: Outcome, right: Outcome): Outcome {
   return typeof left === 'number' && typeof right === 'number' ? joinCodes(left, right) : joinLater(left, right);
 }
 
+/** The left way is the bus, whose takers give up earlier than a slot does. */
 async function joinLater(left: Outcome, right: Outcome): Promise<number> {
-  return joinCodes(await left, await right);
+  const first = await left;
+  return first === codes.busy ? first : joinCodes(first, await right);
 }
 
 function joinCodes(left: number, right: number): number {

@@ -34,6 +34,8 @@ export interface BrokerDevices {
   readonly hasJson?: boolean;
   /** See `DeviceProtocol.isPrivateTopic`. */
   readonly isPrivateTopic?: (topic: string) => boolean;
+  /** The option of the gateway. The broker waits at least this long for the outcome of a message. */
+  readonly acknowledgeTimeoutMs?: number | undefined;
   /** Neither the gateway nor a subscriber wanted a message. */
   readonly reportUnwanted: (topic: string) => void;
 }

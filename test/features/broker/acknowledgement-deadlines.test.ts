@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { sleep } from '../../../src/core/time/waiting.js';
+import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import type { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import type { MessageOutcome } from '../../../src/features/devices/api/device.js';
+import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { connect, nodes, startBrokers } from './cluster-fixture.js';
+
+interface SlowGateway extends Pick<BrokerDevices, 'acknowledgeTimeoutMs'> {
+  readonly afterMs: number;
+  readonly outcome: MessageOutcome;
+  readonly isChecking?: boolean;
+}
+
+/** Brokers whose gateways give each message the same outcome. */
+async function startSlow(names: readonly string[], gateway: SlowGateway): Promise<SimBrokers> {
+  const brokers = new SimBrokers(1, names, {}, names.length > 1 ? withCopies(names) : { data: 'data' });
+  brokers.openDevices = async ({ parts }) => ({
+    acknowledgeTimeoutMs: gateway.acknowledgeTimeoutMs,
+    accept: (client) =>
+      client.listen({
+        onMessage: () => sleep(parts.clock, gateway.afterMs).then(() => gateway.outcome),
+        onSubscribe: () => 'granted',
+        onUnsubscribe: () => undefined,
+        onClosed: () => undefined,
+        isChecking: () => gateway.isChecking === true,
+      }),
+    findCommandsIn: () => undefined,
+    reportUnwanted: () => undefined,
+  });
+  return brokers.startAll();
+}
+
+/** A client of the node `a`, which has just lost the others. So no slot of the sessions answers. */
+async function connectAlone(brokers: SimBrokers): Promise<SimMqttClient> {
+  const { cluster } = brokers;
+  const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
+  for (const name of ['b', 'c']) cluster.kill(name, 'reset');
+  await cluster.until(() => cluster.node('a').members().length === 1);
+  return client;
+}
+
+/** Seconds until the connection ends without the acknowledgement of a new message. */
+async function countSeconds(
+  { cluster }: SimBrokers,
+  client: SimMqttClient,
+  flags = { retain: false },
+): Promise<number> {
+  const sentAt = cluster.simulator.now();
+  client.publish('t', 'x', 1, flags);
+  await cluster.until(() => client.state === 'away', 120_000);
+  assert.deepEqual([client.openCount, client.lastDisconnect?.reasonCode], [1, 0x89]);
+  return Math.round((cluster.simulator.now() - sentAt) / 1000);
+}
+
+describe('the wait for the acknowledgement of an MQTT message', () => {
+  it('ends after 20 s without its stream, although the sessions are away too', async () => {
+    const brokers = await startBrokers({}, withCopies(nodes));
+    await brokers.cluster.settle(brokers.cluster.node('a').streams.define('all', { topics: ['/mqtt/t'] }));
+    assert.equal(await countSeconds(brokers, await connectAlone(brokers)), 20);
+  });
+
+  it('ends when the gateway gives up, although the sessions are away too', async () => {
+    const brokers = await startSlow(nodes, { afterMs: 20_000, outcome: 'retry' });
+    assert.equal(await countSeconds(brokers, await connectAlone(brokers)), 20);
+  });
+
+  it('ends after a minute, although each of its steps stays within its own time', async () => {
+    const brokers = await startSlow(['a'], { afterMs: 29_000, outcome: 'taken', isChecking: true });
+    const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
+    brokers.cluster.disk('a').hang();
+    assert.equal(await countSeconds(brokers, client, { retain: true }), 60);
+  });
+
+  it('has a whole minute for each message of a connection that always waits for one', async () => {
+    const brokers = await startSlow(['a'], { afterMs: 55_000, outcome: 'taken' });
+    const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
+    for (const payload of ['1', '2', '3']) {
+      client.publish('t', payload, 1);
+      await brokers.cluster.pass(50_000);
+    }
+    await brokers.cluster.pass(70_000);
+    assert.deepEqual([client.state, client.acknowledged.size], ['connected', 3]);
+  });
+
+  it('is longer if acknowledgeTimeout asks for that', async () => {
+    const brokers = await startSlow(['a'], { afterMs: 200_000, outcome: 'taken', acknowledgeTimeoutMs: 90_000 });
+    const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });
+    assert.equal(await countSeconds(brokers, client), 90);
+  });
+});
