@@ -74,6 +74,8 @@ function reportState(host: RegistryHost, now: RegistryState): void {
   }
   if (now === 'suspended' || now === 'reconnected') logger.info(`the connection to the registry is ${now}`);
   if (now !== 'lost') return;
+  // Voters that stop together lose their majority before the last one has ended.
+  if (host.stopAsked.cancelled) return logger.info('the session with the registry has ended while this node stops');
   if (host.options.registry.onLost !== 'stop') {
     return logger.warn('the session with the registry is lost, with its locks: the node waits for the registry');
   }

@@ -79,7 +79,7 @@ export class SessionKeeper {
       const session = new TimedSession(clock, granted, sentAt);
       this.#session = session;
       session.lost.addEventListener('abort', () => this.#change(['connected', 'suspended', 'reconnected'], 'lost'));
-      void this.#keepAlive(session);
+      void this.#keepAlive(session, sentAt);
       await this.#options.restore(session);
       if (!session.isValid) throw new ClusterError('unavailable', 'the registry is too slow for the session time');
       this.#change(['connecting'], 'connected');
@@ -106,14 +106,15 @@ export class SessionKeeper {
     this.#session = undefined;
   }
 
-  async #keepAlive(session: TimedSession): Promise<void> {
+  async #keepAlive(session: TimedSession, askedAt: number): Promise<void> {
     const { backend, clock, logger } = this.#context;
     const heartbeatMs = Math.min(this.#options.heartbeatMs, session.sessionMs / 3);
     const change = (from: readonly RegistryState[], to: RegistryState): void => {
       if (session.isValid) this.#change(from, to);
     };
     const suspend = (): void => change(['connected', 'reconnected'], 'suspended');
-    await sleep(clock, heartbeatMs);
+    // The time of the session has been running while its opening waited for a leader.
+    await sleep(clock, Math.max(0, askedAt + heartbeatMs - clock.now()));
     while (session.isValid) {
       const sentAt = clock.now();
       // Renewals that come together share one round of the voters.

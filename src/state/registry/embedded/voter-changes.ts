@@ -8,6 +8,8 @@ import type { VoterDeps } from './voter-deps.js';
 
 /** A voter that has not answered for this long counts as down. */
 const silentMs = 1000;
+/** A removal waits this long for silent voters: they may be slow, and a new leader has heard of few. The command waits 10 s. */
+const patienceMs = 5000;
 /** Time for one change of the list of voters. */
 export const changeMsMax = 60_000;
 
@@ -17,6 +19,13 @@ const replacedText = 'a voter had lost its data and has joined as a new voter';
 
 /** A change that is tried at each tick. It returns true when it is committed, and throws if it is refused. */
 type Step = () => boolean;
+
+interface Removal {
+  /** Needed while two voters have the address. */
+  readonly id?: string;
+  /** Until then, too many silent voters are no reason to refuse. */
+  readonly waitsUntil?: number;
+}
 
 /** What a leader does about the list of voters: it adds and removes them on request, and replaces a voter that has lost its disk. */
 export class VoterChanges {
@@ -40,7 +49,8 @@ export class VoterChanges {
   }
 
   request(caller: Caller, { type, id, subject: address }: Query): void {
-    const changing = type === 'add' ? this.#add(address) : this.#repeat(() => this.#remove(address));
+    const waitsUntil = this.#deps.clock.now() + patienceMs;
+    const changing = type === 'add' ? this.#add(address) : this.#repeat(() => this.#remove(address, { waitsUntil }));
     changing.then(
       () => caller.result(id, 1),
       (error: unknown) => caller.fail(id, ClusterError.from(error, 'internal')),
@@ -75,7 +85,7 @@ export class VoterChanges {
       if (id === oldId) return;
       await this.#repeat(() => !isListed() || this.#admit({ id, address }) || this.#waitsForRoom(id));
       const needsRoom = isListed() && this.#waitsForRoom(id);
-      await this.#repeat(() => this.#remove(address, oldId));
+      await this.#repeat(() => this.#remove(address, { id: oldId }));
       if (needsRoom) await this.#admitDropped({ id, address });
       logger.warn(replacedText, { address });
     } catch (error) {
@@ -155,14 +165,18 @@ export class VoterChanges {
     return false;
   }
 
-  #remove(address: string, id?: string): boolean {
+  #remove(address: string, { id, waitsUntil = -Infinity }: Removal): boolean {
     const machine = this.#machine;
     const { voters, votersIndex } = machine.log;
     const voter = voters.find((one) => one.address === address && one.id === (id ?? one.id));
     if (voter === undefined) return votersIndex <= machine.commit;
     if (voters.length === 1) throw refusal(`${address} is the last voter: add another one first`);
-    if (voters.filter((one) => one !== voter && this.#isAlive(one)).length <= (voters.length - 1) / 2) {
-      throw refusal(`without ${address} there would be no majority: first remove the voters that are down`);
+    const silent = voters.filter((one) => one !== voter && !this.#isAlive(one)).map((one) => one.address);
+    if (silent.length >= (voters.length - 1) / 2) {
+      if (this.#deps.clock.now() < waitsUntil) return false;
+      const cause = `the leader gets no answer from ${silent.join(', ')}`;
+      const todo = 'First start or remove the voters that are down. If they run, check their CPU load and their disks';
+      throw refusal(`without ${address} there would be no majority, because ${cause}. ${todo}`);
     }
     // The next leader removes this one, so no election interrupts the clients.
     if (voter.id === machine.self) machine.transfer(this.#deps.clock.now());

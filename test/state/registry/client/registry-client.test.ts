@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { sleep } from '../../../../src/core/time/waiting.js';
 import { ClusterError, type RegistryCommit, TokenFence } from '../../../../src/index.js';
 import { RegistryClient } from '../../../../src/state/registry/client/registry-client.js';
 import { MemoryRegistry, Simulator } from '../../../../src/testing/index.js';
@@ -38,6 +39,23 @@ describe('registry/client/registry-client', () => {
     await settle(backend.commit(late[0] ?? assert.fail()));
     assert.ok((await settle(client.lock('job', { waitMs: 0 }))).isHeld);
     await assert.rejects(settle(client.lock('job', { wait: '0.2s' })), /not granted within 200 ms/);
+  });
+
+  it('keeps a session whose opening has waited for an election, although its first renewal is slow', async () => {
+    const options = testClientOptions('a', simulator, 10_000);
+    const backend = memory.connect(options);
+    const client = new RegistryClient(
+      {
+        ...backend,
+        openSession: (sessionMs) => sleep(simulator, 4800).then(() => backend.openSession(sessionMs)),
+        renewSession: (id) => sleep(simulator, 1500).then(() => backend.renewSession(id)),
+      },
+      { ...options, heartbeatMs: 2000 },
+    );
+    const states: string[] = [];
+    client.state$.subscribe((state) => void states.push(state));
+    await settle(sleep(simulator, 20_000));
+    assert.deepEqual(states, ['connecting', 'connected']);
   });
 
   it('says why a lock was not granted, unless another holder was the reason', async () => {

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { readField } from '../../../../src/core/errors.js';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { findOpening } from '../../../../src/host/opening-ports.js';
 import {
   ClusterError,
+  type ClusterNode,
   createNode,
   type NodeOptions,
   ProcessMetrics,
@@ -11,6 +13,10 @@ import {
 import { askStatus, awaitStatus } from '../../../../src/state/registry/embedded/ask-status.js';
 import { SimCluster } from '../../../../src/testing/index.js';
 import { startVoters } from './voter-cluster.js';
+
+function waitUntilLost({ registry }: ClusterNode): Promise<void> {
+  return new Promise((resolve) => void registry.state$.subscribe((state) => state === 'lost' && resolve()));
+}
 
 describe('registry/embedded: whole nodes', function nodes() {
   this.timeout(120_000);
@@ -119,6 +125,45 @@ describe('registry/embedded: whole nodes', function nodes() {
       await cluster.pass(1000);
     }
     assert.equal((await cluster.settle(registry.get('/k')))?.revision, 3);
+  });
+
+  it('removes a voter while another one pauses, and names a voter that stays silent', async () => {
+    const { cluster, names, voters, guest } = await startVoters(5);
+    const operator = guest.createBackend(voters, 10_000);
+    const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
+    const followers = names.filter((_, at) => readField(states[at], 'role') === 'follower');
+    const [first = '', second = '', third = ''] = followers;
+    for (const name of [first, second]) cluster.network.machine(name).loop.pause(3000);
+    await cluster.pass(1500);
+    await cluster.settle(operator.changeVoters('remove', `${third}:7700`));
+    cluster.kill(first, 'reset');
+    await cluster.settle(operator.changeVoters('add', `${third}:7700`));
+    cluster.kill(second, 'reset');
+    await cluster.pass(1500);
+    await assert.rejects(cluster.settle(operator.changeVoters('remove', `${third}:7700`)), {
+      code: 'rejected',
+      message: new RegExp(`no majority, because the leader gets no answer from ${first}:7700, ${second}:7700`),
+    });
+  });
+
+  it('removes its leader, although the next leader has not heard from a slow voter yet', async () => {
+    const { cluster, names, voters, guest } = await startVoters(3);
+    const operator = guest.createBackend(voters, 10_000);
+    const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
+    const leader = names.find((_, at) => readField(states[at], 'role') === 'leader');
+    cluster.network.machine(names.find((name) => name !== leader) ?? '').loop.pause(900);
+    await cluster.pass(400);
+    await cluster.settle(operator.changeVoters('remove', `${leader}:7700`));
+  });
+
+  it('does not warn of a session that ends while its node stops', async () => {
+    const lines: string[] = [];
+    const note = (text: string): void => void lines.push(text);
+    const { cluster, names } = await startVoters(3, { logger: { ...silentLogger, warn: note, error: note } });
+    const last = cluster.node('v2');
+    last.parts.onStop('slow', () => waitUntilLost(last));
+    await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
+    assert.deepEqual(lines, []);
   });
 
   it('is ready after its removal from the voters, although a voter that was removed earlier still names it', async () => {
