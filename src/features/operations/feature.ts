@@ -6,6 +6,7 @@ import { takers } from '../../state/takers/feature.js';
 import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
 import { withdrawOwnLoss } from './lose-node.js';
+import { logWrongSwitch } from './read-keeping.js';
 
 /** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
 export const operations = defineFeature({
@@ -13,5 +14,8 @@ export const operations = defineFeature({
   uses: [takers, registry, placement, streams, files],
   operations: () => import('./operations.js'),
   onLinked: serveOperations,
-  onRunning: withdrawOwnLoss,
+  onRunning: (host) => {
+    withdrawOwnLoss(host);
+    logWrongSwitch(host);
+  },
 });

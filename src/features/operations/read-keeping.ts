@@ -11,16 +11,26 @@ import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js
 
 /** Nodes that start together have found each other after this time. */
 const settleMs = 30_000;
+/** The voters may only be away. A node that gets the option then could begin a second registry. */
+const noRegistryText =
+  'the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one';
 
-/** Lets `status` list the weak points of this node. A wrong switch is also logged, because `status` needs a registry. */
+/** Lets `status` list the weak points of this node. */
 export function watchKeeping(node: FeatureHost): void {
   concernsOf(node).watch(() => findWeakPoints(readKeeping(node)));
+}
+
+/** Logs a wrong switch, because `status` needs a registry. The node MUST run: before that it does not know its registry. */
+export function logWrongSwitch(node: FeatureHost): void {
   if (copiesOf(node) === undefined) return;
   const { clock, logger } = node.parts;
   const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
     const { hasRegistry, dataNodes } = readKeeping(node);
     if (!hasRegistry) {
-      logger.error('the option copies needs a registry, and no member has one: give the option registry');
+      logger.error(noRegistryText);
+      node
+        .api(registry)
+        .whenPresent(() => logger.info('this node has found the registry that the option copies needs'));
     }
     const groups = findDisagreement(dataNodes);
     if (groups !== undefined) logger.warn(`the nodes disagree about the option copies: it is ${groups}`);

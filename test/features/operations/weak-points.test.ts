@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
+import { type Logger, silentLogger } from '../../../src/core/logger.js';
 import { operate } from '../../../src/features/operations/operations-contract.js';
 import { concernsOf, mergeWeakPoints } from '../../../src/host/concerns.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
@@ -15,6 +16,17 @@ async function startAll(optionsOf: (name: string) => NodeOptions): Promise<SimCl
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { ...stored, ...optionsOf(name) }))));
   await cluster.pass(5000);
   return cluster;
+}
+
+function createLogged(): { cluster: SimCluster; logger: Logger; lines: string[] } {
+  const lines: string[] = [];
+  const noteAs = (level: string) => (text: string) => void lines.push(`${level}: ${text}`);
+  const logger = { ...silentLogger, error: noteAs('error'), warn: noteAs('warn'), info: noteAs('info') };
+  return { cluster: new SimCluster(1, names), logger, lines };
+}
+
+function isAboutRegistry(line: string): boolean {
+  return line.includes('option copies needs');
 }
 
 async function defineData(cluster: SimCluster): Promise<void> {
@@ -118,6 +130,29 @@ describe('what one failure can lose', () => {
       '    give all nodes with a data folder the same value, and restart them in turn',
     ]);
     await cluster.until(() => warnings.some((text) => text.includes('disagree about the option copies')));
+  });
+
+  it('has no missing registry in the log of a voter whose start is slow', async () => {
+    const { cluster, logger, lines } = createLogged();
+    await cluster.settle(cluster.start('a', { ...stored, copies: 3 }));
+    const starting = cluster.start('b', { ...stored, copies: 3, logger });
+    await cluster.until(() => lines.includes('info: link up'));
+    cluster.network.machine('b').loop.stall(31_000, 'immediate');
+    await cluster.settle(starting);
+    await cluster.pass(31_000);
+    assert.deepEqual(lines.filter(isAboutRegistry), []);
+  });
+
+  it('names voters that start later as a cause of a missing registry, and logs that it has found them', async () => {
+    const { cluster, logger, lines } = createLogged();
+    await cluster.settle(cluster.start('a', { data: 'data', copies: 3, logger }));
+    await cluster.pass(31_000);
+    await cluster.settle(cluster.start('b', { data: 'data', copies: 3, registry: true }));
+    await cluster.pass(5000);
+    assert.deepEqual(lines.filter(isAboutRegistry), [
+      'error: the option copies needs a registry, and this node has found none: start the voters, and check the seeds. Give the option registry only if the cluster has never had one',
+      'info: this node has found the registry that the option copies needs',
+    ]);
   });
 
   it('has a single node, its only voter, and a switch without a registry', async () => {
