@@ -22,8 +22,6 @@ const roundMs = 2000;
 const settleMs = 30_000;
 const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
 const notErased: Obstacle = ['their old values have not been erased from the disk yet', wait];
-/** A part that starts needs a round or two to look at its secrets. A longer wait means that it has found some to convert. */
-const quietRoundsMax = 3;
 const mendLinks = 'these nodes have no link to this one: mend their certificates or the network, or stop them';
 
 /** Encrypts what is plain or has an earlier key, and then erases the old values from the logs of this node. */
@@ -42,7 +40,8 @@ export class SecretConverter {
   #isRunning = false;
   /** The node has started with an empty folder and one key, and nothing has shown a secret without that key. So waiting is no risk. */
   #isClean: boolean;
-  #quietRounds = 0;
+  /** The last round had an obstacle that waiting does not remove. In a single round, that can be a member that is just starting. */
+  #hadFault = false;
   #clearConcern: (() => void) | undefined;
 
   constructor(host: FeatureHost, parts: ConverterParts) {
@@ -88,7 +87,9 @@ export class SecretConverter {
     const wasConverted = this.#wasConverted;
     this.#wasConverted = false;
     agreement.store();
-    const disagreement = findDisagreement(key, agreement.findOthers());
+    const others = agreement.findOthers();
+    if (others.different.length > 0 && this.#hadFault) this.#isClean = false;
+    const disagreement = findDisagreement(key, others);
     if (disagreement !== undefined) {
       this.#agreedAt = undefined;
       agreement.setConverted(undefined);
@@ -153,9 +154,11 @@ export class SecretConverter {
     const help = '1 when all secrets are encrypted with the data key of this node, and it has erased their old values';
     const { metrics } = this.#host.parts;
     metrics.gauge('scalebus_secrets_encrypted', help, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
-    this.#quietRounds = obstacle === notErased ? 0 : this.#quietRounds + 1;
-    if (obstacle?.[1] !== wait || this.#quietRounds > quietRoundsMax) this.#isClean = false;
-    if (obstacle === undefined || this.#isClean) return this.#clearConcern?.();
+    const isFault = obstacle !== undefined && obstacle[1] !== wait;
+    const isQuiet = this.#isClean && !(isFault && this.#hadFault);
+    this.#hadFault = isFault;
+    if (obstacle === undefined) this.#isClean = false;
+    if (obstacle === undefined || isQuiet) return this.#clearConcern?.();
     const [message, usual] = obstacle;
     const remedy = usual === wait && this.#parts.keys.ids.length === 1 ? 'wait until this is gone on all nodes' : usual;
     const subject = `secrets of node ${this.#host.name}`;

@@ -7,7 +7,7 @@ import { concernsOf } from '../../../src/host/concerns.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { absenceMs, secretsTable } from '../../../src/state/secrets/key-agreement.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
 const clusterKey = 'the cluster key, which has 32 characters';
@@ -156,6 +156,38 @@ describe('the data key @slow', () => {
       return vault.hasErased('a');
     }, 60_000);
     assert.deepEqual([[...seen], vault.find('PLANTED')], [[], []]);
+  });
+
+  it('raises no concern on new nodes that start one after the other, and wait for their registry', async () => {
+    const names = ['a', 'b', 'x'];
+    const vault = new Vault(1, names);
+    const seen = new Set<string>();
+    const note = (): boolean => {
+      for (const name of vault.running.filter((one) => vault.node(one).state === 'running')) {
+        const listed = concernsOf(vault.node(name)).list();
+        for (const { subject, message } of listed) if (subject.startsWith('secrets')) seen.add(message);
+      }
+      return false;
+    };
+    for (const name of names) {
+      await vault.simulator.runUntil(note, 15_000);
+      await vault.settle(vault.start(name, { ...withCopies(names), key: clusterKey, dataKey: first }));
+    }
+    await vault.until(() => note() || vault.node('a').registry.state === 'connected');
+    await vault.applyAccount('PLANTED-1');
+    await vault.until(() => note() || names.every((name) => vault.hasErased(name)));
+    assert.deepEqual([[...seen], vault.find('PLANTED')], [[], []]);
+  });
+
+  it('raises a concern on a new node that takes over devices with plain secrets', async () => {
+    const vault = await Vault.of({ a: {} });
+    for (let id = 0; id < 16; id += 1) {
+      await vault.settle(vault.node('a').devices.put(`boiler/b${id}`, { secrets: { password: 'PLANTED-1' } }));
+    }
+    await vault.restart('a', { dataKey: first });
+    await vault.settle(vault.begin('b', { dataKey: first }));
+    const ofB = concernsOf(vault.node('b'));
+    await vault.until(() => ofB.list().some(({ subject }) => subject === 'secrets of node b'), 15_000);
   });
 
   it('raises a concern at once on a folder that has had no key, and names no earlier keys', async () => {

@@ -62,7 +62,9 @@ export class OwnedSecrets implements SecretHolder {
       } finally {
         if (!isDone) this.#converted.delete(slot);
       }
-      if (!isDone) return false;
+      if (isDone) continue;
+      this.#keys.oldValues.tell();
+      return false;
     }
     return this.#openSlots().length === 0;
   }
