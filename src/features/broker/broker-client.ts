@@ -430,6 +430,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'stop';
   }
 
+  #endWaits(): void {
+    this.#incoming?.end();
+    this.#requests?.end();
+    for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlisten]) cancel?.();
+  }
+
   #end({ code, why, how, properties = {}, dropsWill = false }: ClientEnd): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -438,9 +444,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (last !== undefined) connection.send(last);
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
-    this.#incoming?.end();
-    this.#requests?.end();
-    for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlisten]) cancel?.();
+    this.#endWaits();
     const keepsWill = !dropsWill && !dropLostWill(this.#deps);
     const will = keepsWill ? toWholeWill(connect.will, willPairs) : undefined;
     this.#device?.end(code, dropsWill && code === undefined, will);
