@@ -1,10 +1,12 @@
 import { base64ToBytes } from '../core/base64.js';
-import { isMap } from '../core/data.js';
-import { textToTime, timeToDate } from '../core/date-text.js';
+import { BoundedMap } from '../core/collections/bounded-map.js';
+import { isDate, isMap } from '../core/data.js';
+import { textToTime, timeToDate, timeToText } from '../core/date-text.js';
 import { isLongInteger } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
 import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
 import type { Sliced } from '../core/time/slices.js';
+import { zoneToOffsets } from '../core/time/zone-offsets.js';
 import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
 import { valueAt } from './value-at.js';
 
@@ -17,6 +19,8 @@ export const dataFunctions: readonly (readonly [name: string, run: (...values: u
   ['distanceM', distanceM],
   ['inPolygon', inPolygon],
   ['json', json],
+  ['isoTime', (time) => timeToText(toTimeMs(time, 'isoTime'))],
+  ['isoTime', isoTimeInZone],
 ];
 
 /** Functions that get the values of the language, by their signatures. `number` is the type that their numbers have for the compiler. */
@@ -39,9 +43,29 @@ export const ownTimestamp = 'timestampOfAnyForm';
 
 /** The library refuses long fractions, reads a time without a zone as local, and takes every number for seconds. */
 function timestamp(value: unknown): Date {
+  return timeToDate(toTimeMs(value, 'timestamp'));
+}
+
+function toTimeMs(value: unknown, functionName: string): number {
+  if (typeof value === 'object' && value !== null && isDate(value)) return value.getTime();
   const timeMs = typeof value === 'string' ? textToTimestamp(value) : countToTimestamp(value);
-  if (timeMs !== undefined && timeMs >= -62_135_596_800_000 && timeMs <= 253_402_300_799_999) return timeToDate(timeMs);
-  throw new RangeError('timestamp() requires a string in ISO 8601 format, or a time since 1970');
+  if (timeMs !== undefined && timeMs >= -62_135_596_800_000 && timeMs <= 253_402_300_799_999) return timeMs;
+  throw new RangeError(`${functionName}() requires a string in ISO 8601 format, or a time since 1970`);
+}
+
+/** Opening a zone takes long, and its name can come from an event. */
+const openZones = new BoundedMap<string, (timeMs: number) => number>(64);
+
+/** Such as `2026-01-05T11:00:00.000+01:00`. */
+function isoTimeInZone(time: unknown, zone: unknown): string {
+  if (typeof zone !== 'string') throw new TypeError('isoTime() needs the name of a time zone, such as "Europe/Berlin"');
+  const timeMs = toTimeMs(time, 'isoTime');
+  const offsetAt = openZones.get(zone) ?? zoneToOffsets(zone);
+  openZones.set(zone, offsetAt);
+  // The offsets of some early years have seconds, which ISO 8601 cannot write.
+  const offsetMs = Math.round(offsetAt(timeMs) / 60_000) * 60_000;
+  const offset = (offsetMs < 0 ? '-' : '+') + timeToText(Math.abs(offsetMs)).slice(11, 16);
+  return timeToText(timeMs + offsetMs).replace('Z', offset);
 }
 
 function textToTimestamp(text: string): number | undefined {

@@ -39,6 +39,7 @@ export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
   ...named('contains indexOf lastIndexOf', search),
   ...named('matches matchesPattern', match),
   ...named('timestamp timestampOfAnyForm', readTime),
+  ['isoTime', (values) => readTime(values) + inZone(values)],
   ...named('json', ([text]) => errorSteps + lengthOf(text) * 2),
   ...named('fromBase64', forEachCharacter(1)),
   ...named('fromHex', forEachCharacter(3)),

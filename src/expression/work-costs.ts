@@ -153,6 +153,7 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ['lastIndexOf', ([text, part]) => callSteps + lengthOf(text) * (0.1 + lengthOf(part) / 200)],
   ['join', (values, most) => asForTenant('join', 1)(values, most) + 3 * lengthOf(values[0])],
   ...['valueAt', 'duration', 'timestampOfAnyForm'].map((name) => [name, asForTenant(name, 1)] as const),
+  ['isoTime', asForTenant('isoTime', 3)],
   ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', asForTenant('getDate', 3)),
   ...named('getHours getMinutes getSeconds getMilliseconds', asForTenant('getDate', 3)),
 ]);

@@ -64,6 +64,30 @@ describe('the functions of expressions', () => {
     assert.equal(inRule('json("[1795292668348461057]")[0]'), '1795292668348461057');
   });
 
+  it('write a time as a text, in UTC or in a zone', () => {
+    const [winter, summer] = ['2026-01-05T10:00:00.250Z', '2026-07-05T23:30:00.000Z'];
+    const event = { ms: Date.parse(winter), seconds: Date.parse(summer) / 1000, text: '2026-01-05 11:00:00.25+01:00' };
+    const results = {
+      'isoTime(value.ms)': winter,
+      'isoTime(value.seconds)': summer,
+      'isoTime(value.text)': winter,
+      'isoTime(timestamp(value.ms) + duration("1h"))': '2026-01-05T11:00:00.250Z',
+      'isoTime(value.ms, "UTC")': '2026-01-05T10:00:00.250+00:00',
+      'isoTime(value.ms, "Europe/Berlin")': '2026-01-05T11:00:00.250+01:00',
+      'isoTime(value.seconds, "Europe/Berlin")': '2026-07-06T01:30:00.000+02:00',
+      'isoTime(value.ms, "America/St_Johns")': '2026-01-05T06:30:00.250-03:30',
+      'isoTime("1880-01-01", "Europe/Berlin")': '1880-01-01T00:53:00.000+00:53',
+      'isoTime(value.ms, "Europe/Berlin").substring(11, 16)': '11:00',
+      'timestamp(value.ms).getHours("Europe/Berlin")': 11,
+      'timestamp(value.seconds).getDayOfWeek("UTC")': 0,
+      'timestamp(value.seconds).getDayOfWeek("Europe/Berlin")': 1,
+    };
+    for (const [text, result] of Object.entries(results)) assert.equal(inRule(text, {}, event), result, text);
+    assert.throws(() => inRule('isoTime("soon")'), /isoTime\(\) requires/);
+    assert.throws(() => inRule('isoTime(value.ms, "Berlin")', {}, event), /time zone.*Berlin/);
+    assert.throws(() => inRule('isoTime(value.ms, 1)', {}, event), /name of a time zone/);
+  });
+
   it('calculate with a long integer as with a number, and keep its digits elsewhere', async () => {
     const event = { n: '1767607200000000000', id: '8901260222780000001', short: '7' };
     const results = {
