@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { call, type ClusterNode, createNode, defineService, type Logger } from 'scalebus';
 import { must } from '../../src/core/assert.js';
 import { findAddress } from '../../src/core/address.js';
@@ -95,6 +97,36 @@ describe('nodes with certificates, over TCP', () => {
       await eventually('the end of the concern', () => find() === undefined);
     });
   }
+
+  it('take an edge only with TLS, and with a certificate that has the name of its account', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-edge-tls-'));
+    const key = 'the key of every edge';
+    const open = async (name: string, more: object): Promise<ClusterNode> => {
+      const node = createNode({ name, label: name, port: 0, seeds: [], data: join(folder, name), logger, ...more });
+      running.push(node);
+      await node.start();
+      return node;
+    };
+    try {
+      const accounts = Object.fromEntries(
+        ['b.example', 'hall', 'plain'].map((name) => [name, { key, serve: ['hello'] }]),
+      );
+      const hub = await open('node-a', { tls: tlsOf('node-a'), accounts });
+      const edges = [
+        await open('plain', { edge: { hub: [hub.address], key } }),
+        await open('misnamed', { edge: { hub: [hub.address], key, name: 'hall' }, tls: tlsOf('node-b') }),
+        await open('node-b', { edge: { hub: [hub.address], key, name: 'b.example' }, tls: tlsOf('node-b') }),
+      ];
+      for (const edge of edges) edge.rpc.register(hello, { say: () => edge.name });
+      await eventually('the service of an edge', () => hub.rpc.instances(hello).length > 0);
+      await warned(/only one side uses TLS/);
+      await warned(/certificate does not contain its name/);
+      assert.deepEqual([await hub.rpc.client(hello).say(''), hub.rpc.instances(hello).length], ['node-b', 1]);
+    } finally {
+      await Promise.all(running.splice(0).map((node) => node.stop()));
+      rmSync(folder, { recursive: true });
+    }
+  });
 
   it('log nothing when a load balancer checks the port', async () => {
     const { address } = await start('node-a', 'node-a', []);

@@ -118,7 +118,9 @@ export class LinkAcceptor {
     const { faults } = this.#deps;
     // No certificate can have the random name of a guest. TLS has checked its authority.
     const isNameless = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
-    if (!isNameless && !isCertifiedAs(link, peer.name, this.#options)) {
+    // The link of an edge can be called `account/node`, and all nodes of that edge may share the certificate of their account.
+    const names = [peer.name, peer.account ?? peer.name];
+    if (!isNameless && !names.some((name) => isCertifiedAs(link, name, this.#options))) {
       faults.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
       hello.refuse('unauthorized');
     } else if (message.name === this.#deps.hello.self.name) {
