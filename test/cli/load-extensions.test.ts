@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { transform } from 'esbuild';
 import { loadExtensions } from '../../src/cli/load-extensions.js';
+import { readNamedBlock } from '../docs/snippets.js';
 
 describe('modules that extend a node of the command line', () => {
   let folder = '';
@@ -25,6 +27,14 @@ describe('modules that extend a node of the command line', () => {
     const started: number[] = [];
     await start(started as never);
     assert.deepEqual(started, [1, 2]);
+  });
+
+  it('take the object of the guide', async () => {
+    const { code } = await transform(readNamedBlock('docs/guide/extending.md', 'extension'), { loader: 'ts' });
+    const { functions, start } = await loadExtensions([write('guide.mjs', code)]);
+    const patterns: string[] = [];
+    await start({ bus: { subscribe: (pattern: string) => patterns.push(pattern) } } as never);
+    assert.deepEqual([functions['fahrenheit']?.(35 as never), patterns], [95, ['/alarm/**']]);
   });
 
   it('are empty without modules', async () => {

@@ -96,6 +96,52 @@ describe('scalebus rule', () => {
     );
   });
 
+  it('gives a trial bytes below /mqtt and from Base64, and never lets its time go back', async () => {
+    const file = save('name: r\nfrom: /mqtt/a\nselect: [value.hex(), nowMs]\nto: /out');
+    assert.match(await run(0, 'try', file, '--event', '/mqtt/a {}'), /publish \/out \["7b7d",/);
+    const lines = [2000, 1000].map((atMs) => JSON.stringify({ atMs, topic: '/mqtt/a', value: { base64: '/w==' } }));
+    const output = await run(0, 'try', file, '--replay', save(lines.join('\n'), 'day'));
+    assert.deepEqual(output.match(/\["ff",\d+\]/g), ['["ff",2000]', '["ff",2000]']);
+  });
+
+  it('answers calls and commands of a trial with null and HTTP with 200, and only checks without events', async () => {
+    const file = save(`name: r\nfrom: /in\nsteps:
+  - { name: a, call: { service: s, method: m } }
+  - { name: b, command: { product: p, device: d, name: x } }
+  - { name: c, http: { url: 'http://erp.test' } }
+  - { to: /out, select: [a, b, c.status] }`);
+    assert.match(await run(0, 'try', file, '--event', '/in 1'), /publish \/out \[null,null,200\]/);
+    assert.doesNotMatch(await run(0, 'try', file), /publish/);
+    assert.match(
+      await run(1, 'try', save('name: r\nfrom: /in\nto: /out/{value.x}'), '--event', '/in {}'),
+      /No such key/,
+    );
+  });
+
+  it('runs the filters and functions of --load, and only shows its actions', async () => {
+    const module = `export const functions = { twice: (value) => value * 2 };
+export const steps = {
+  odd: { role: 'filter', read: () => 0, compile: () => ({ kind: 'odd', handle: (one, output) => void (one.value % 2 === 1 && output(one)) }) },
+  act: { read: () => 0, compile: () => () => { throw new Error('it has run'); } },
+};`;
+    const file = save('name: r\nfrom: /in\nodd: 1\nselect: twice(value)\nact: 1');
+    const output = await run(0, 'try', file, '--load', save(module, 'own.mjs'), '--event', '/in 2', '--event', '/in 3');
+    assert.match(output, /act \(not run\) 6\nr: in 2 = filtered 1 \+ out 1/);
+  });
+
+  it('checks the names of a rule against --product', async () => {
+    const product = save('kind: product\nname: boiler\nproperties: { temperature: number }', 'boiler.yaml');
+    const file = save('name: r\nfrom: /device/boiler/*/message/**\nwhere: value.properties.temperatur > 1\nto: /out');
+    await run(0, 'try', file);
+    assert.match(await run(2, 'try', file, '--product', product), /did you mean temperature/);
+  });
+
+  it('names only the mistake in the YAML until that is repaired', async () => {
+    const text = 'name: r\nfrom: /in\nwehre: 1\nto: /out\nselect: [1';
+    assert.doesNotMatch(await run(2, 'try', save(text)), /did you mean where/);
+    assert.match(await run(2, 'try', save(`${text}]`)), /did you mean where/);
+  });
+
   it('says what is wrong with events', async () => {
     assert.match(await run(1, 'try', save(cool), '--event', '/room/a {}'), /No such key: temperature/);
     assert.match(await run(0, 'try', save(cool), '--event', '/Room/a "\u202e"'), /\\u202e[^]*differs in letter case/);

@@ -23,6 +23,8 @@ describe('a bridge file', function () {
 
   const mistakes: readonly (readonly [string, RegExp])[] = [
     ['server: mqtt-quic://t0', /no QUIC/],
+    ['server: wss://t0', /a scheme of one type/],
+    ['server: amqp://t0', /a scheme of one type/],
     ['server: t0:1883', /with its scheme/],
     ['server: tcp://me:hunter2@t0:99999', /^(?!.*hunter2).*a port from/],
     ['backup_server: [kafka://t1]', /one type/],
@@ -30,7 +32,7 @@ describe('a bridge file', function () {
     ['connect_timeout: 5', /with a unit/],
     ['max_send_queue_len: 5', /queue.messages/],
     ['password: { env: OTHER }', /begin with BRIDGE_/],
-    ['password: { file: ../other }', /only files in/],
+    ['password: { file: ../other }', /only files in \S*run.secrets.bridges;/],
     ['forwards: [{ from: /a, where: "valu > 1" }]', /forwards\[0\].where: expected/],
     ['forwards: [{ local_topic: a/+, remote_topic: "b/#" }]', /no # to fill/],
     ['forwards: []', /at least one/],

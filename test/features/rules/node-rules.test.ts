@@ -29,6 +29,31 @@ describe('rules on a node', () => {
     await rules.stop();
   });
 
+  it('are checked against the product that the node knows when they start', async () => {
+    const node = createNode({
+      host: '127.0.0.1',
+      port: 0,
+      seeds: [],
+      logger: false,
+      registry: true,
+      data: join(folder, 'data'),
+    });
+    await node.start();
+    try {
+      const apply = async (properties: string): Promise<void> => {
+        const text = `kind: product\nname: boiler\nproperties: { ${properties} }`;
+        await node.resources.wait((await node.resources.apply([{ file: 'f', text }])).revision);
+      };
+      writeFileSync(file, 'name: r\nfrom: /device/boiler/*/message/**\nwhere: value.properties.rssi < 0\nto: /out');
+      await apply('t: number');
+      await assert.rejects(startRules(node, [file]), /found "rssi"/);
+      await apply('t: number, rssi: number');
+      await startRules(node, [file]);
+    } finally {
+      await node.stop();
+    }
+  });
+
   it('are read in UTF-16, and refused in an older encoding with the place of the first wrong byte', async () => {
     const cluster = new SimCluster(8, ['n1']);
     const node = await cluster.settle(cluster.start('n1'), 20_000);

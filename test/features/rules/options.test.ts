@@ -101,6 +101,7 @@ describe('retry in a rule', () => {
     ['{ attempts: 4, backoff: 2s, backoff_max: 5s }', [0, 2000, 6000, 11_000]],
     ['{ attempts: 2, backoff: 5m }', [0, 300_000]],
     ['{ attempts: 1 }', [0]],
+    ['{ backoff: 45s }', [0, 45_000, 105_000]],
     ['{ times: 3, wait: 40s }', [0, 40_000, 100_000, 160_000]],
     ['2', [0, 1000, 3000]],
   ];

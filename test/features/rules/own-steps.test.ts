@@ -6,6 +6,8 @@ import { compileRules } from '../../../src/features/rules/rule-compiler.js';
 import { faultToText } from '../../../src/features/rules/rule-fault.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import { Simulator } from '../../../src/testing/simulator.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { runRuleText } from './cluster-rules.js';
 import { PlainCluster } from '../devices/plain-bus.js';
 
 const collected: unknown[] = [];
@@ -106,6 +108,52 @@ describe('a rule with steps and functions of the program', () => {
     await simulator.settle(runner.stop(), 5000);
     const [stats] = runner.stats();
     assert.deepEqual([stats?.counters.failed, stats?.lastError?.message], [1, '[handler-failed] the disk is full']);
+  });
+
+  it('runs the built-in filters first and its own in the order of the program, and no action after one has thrown', async () => {
+    const ran: string[] = [];
+    const filter = (name: string) =>
+      defineRuleStep({
+        role: 'filter',
+        read: () => 0,
+        compile: () => ({
+          kind: name,
+          handle: (message, output) => {
+            ran.push(`${name} ${String(message.value)}`);
+            if (message.value === 2) throw new Error('broken');
+            output(message);
+          },
+        }),
+      });
+    const cluster = new SimCluster(1, ['a']);
+    const node = await cluster.settle(cluster.start('a'));
+    const text = 'name: r\nfrom: /in\nb: 1\na: 1\nwhere: value > 0\nto: /out';
+    const { runner } = await cluster.settle(runRuleText(node, text, { a: filter('a'), b: filter('b') }));
+    node.bus.subscribe('/out', () => void ran.push('out'));
+    for (const value of [0, 1, 2]) node.bus.publish('/in', value);
+    await cluster.pass(100);
+    assert.deepEqual([ran, runner.stats()[0]?.counters.failed], [['a 1', 'b 1', 'out', 'a 2'], 1]);
+  });
+
+  it('reads a step once, hands on its result, and treats its failure like that of a built-in one', async () => {
+    let reads = 0;
+    const own = defineRuleStep({
+      read: () => (reads += 1),
+      compile: () => ({
+        kind: 'own',
+        handle: (message, output) => (message.value === 1 ? output({ ...message, value: 7 }) : assert.fail('broken')),
+      }),
+    });
+    const cluster = new SimCluster(1, ['a']);
+    const node = await cluster.settle(cluster.start('a'));
+    const text = `name: r\nfrom: /in\nsteps: [{ name: n, own: 1 }, { to: /out/result, select: n }]
+to: /out/beside\nonFailure: { to: /out/failure }`;
+    await cluster.settle(runRuleText(node, text, { own }));
+    const outputs = new Set<string>();
+    node.bus.subscribe('/out/*', ({ topic, value }) => void outputs.add(`${topic.slice(5)} ${String(value)}`));
+    for (const value of [1, 2]) node.bus.publish('/in', value);
+    await cluster.pass(100);
+    assert.deepEqual([reads, outputs], [1, new Set(['result 7', 'beside 1', 'beside 2', 'failure 2'])]);
   });
 
   it('cannot have a step with the name of another field', () => {

@@ -33,6 +33,23 @@ const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
     '/hot/b2 {"celsius":85,"site":null}',
     '/hot/b1 {"celsius":95,"site":"north"}',
   ],
+  'site-power': [
+    [
+      ...[5, 7].map((watts) => ({ ...report('meter/a', { watts }), atMs: 0 })),
+      report('meter/b', { watts: 1 }),
+      { ...report('meter/b', { watts: 2 }), atMs: 90_000 },
+    ],
+    '/power/north {"watts":7}',
+    '/power/north {"watts":1}',
+    '/total/north {"watts":8}',
+    '/power/north {"watts":2}',
+    '/total/north {"watts":2}',
+  ],
+  debounce: [
+    [0, 100_000, 200_000, 400_000].map((atMs) => ({ ...mqtt('room/a/motion', ''), atMs })),
+    '/mqtt/room/a/light "OFF"',
+    '/mqtt/room/a/light "OFF"',
+  ],
   refill: [
     [report('tank/t', { level: 5 })],
     'warehouse/stock {"tank":"t"}',
@@ -84,13 +101,28 @@ describe('the guides to rules, steps, SQL and Node-RED', () => {
   );
   const sql = readFileSync('docs/reference/from/sql.md', 'utf8');
 
-  const devices = readTrialDevices({ 'boiler/b1': { settings: { limit: '90' }, labels: { site: 'north' } } });
+  const north = { labels: { site: 'north' } };
+  const devices = readTrialDevices({
+    'boiler/b1': { settings: { limit: '90' }, ...north },
+    'meter/a': north,
+    'meter/b': north,
+  });
 
   it('have a schedule that fires on working days', async () => {
     const nowMs = Date.parse('2026-01-09T00:00:00Z');
     assert.deepEqual(
       await outputsOf(readNamedBlock('docs/guide/rules.md', 'morning'), [], { nowMs, waitMs: 4 * 86_400_000 }),
       ['09', '12'].map((day) => `/shift/begins {"timeMs":${Date.parse(`2026-01-${day}T06:00:00Z`)}}`),
+    );
+  });
+
+  it('have a schedule that polls every five minutes', async () => {
+    const answers = { login: { body: { access_token: 't' } }, weather: { body: 7 } };
+    const text = readNamedBlock('docs/guide/rule-steps.md', 'poll');
+    const lines = await outputsOf(text, [], { answers, nowMs: 1, waitMs: 600_000 });
+    assert.deepEqual(
+      lines.filter((line) => line.startsWith('/weather')),
+      ['/weather/berlin 7', '/weather/berlin 7'],
     );
   });
 
@@ -103,7 +135,7 @@ describe('the guides to rules, steps, SQL and Node-RED', () => {
     );
   });
 
-  for (const { text, name = '' } of blocks.filter((block) => block.info === 'yaml' && block.name !== 'morning')) {
+  for (const { text, name = '' } of blocks.filter((block) => block.info === 'yaml' && !/^at:/m.test(block.text))) {
     it(`have a rule ${name} that does what they say`, async () => {
       const [events, ...expected] = cases[name] ?? assert.fail('add a case');
       const lines = await outputsOf(text, events, { answers: { stock: { liters: 500 } }, devices });

@@ -81,6 +81,23 @@ describe('the commands of the guide to alarms', function guide() {
   });
 });
 
+describe('the commands of the guide to testing rules', function guide() {
+  this.timeout(buildTimeoutMs);
+  const reader = new GuideReader('rule-tools');
+
+  it('try a rule on typed events, and on those that were recorded at a node', async () => {
+    await reader.save('cool.yaml', reader.block('cool'));
+    const printed = await reader.type(reader.block('try'));
+    assert.equal(printed.replaceAll(/^[\d:.]{12}/gm, '10:00:00.000'), reader.block('printed'));
+    const [record, replay] = reader.lines('record', 2);
+    await reader.node('scalebus node');
+    const recorder = await reader.listen(record);
+    await reader.type(`scalebus pub /room/c '{"temperature":32}'`);
+    await reader.repeat(replay, /command \/device\/fan\/c\/command\/start/);
+    await recorder.end();
+  });
+});
+
 describe('the commands of the guide to monitoring', function guide() {
   this.timeout(buildTimeoutMs);
   const reader = new GuideReader('monitoring');

@@ -1,7 +1,7 @@
 /** What a bridge does with the tables of a real database. */
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { type EndRig, guideFile, startMs } from '../../features/bridges/ends/end-rig.js';
+import { type EndRig, guideFile, guideTable, startMs } from '../../features/bridges/ends/end-rig.js';
 import { eventually } from '../../integration/process-fixture.js';
 import type { SqlServer } from './sql-server.js';
 
@@ -134,6 +134,52 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
     assert.deepEqual(await db.query('SELECT device FROM latest'), [{ device: 'b2' }]);
   });
 
+  it('runs the file of the guide for MQTT messages, and reads their fields with decode', async () => {
+    rig.setEnv('BRIDGE_DB_PASSWORD', '123456');
+    const { fields } = guideFile('sql', 'messages', 0);
+    await rig.start({ ...fields, server: db.login.server });
+    const payload = Buffer.from([0xff, 0]);
+    await rig.node.bus.publishConfirmed('/mqtt/room/1', payload, { level: 'handled' });
+    await rig.settled(1);
+    const stored = await db.query('SELECT topic, payload FROM messages WHERE at IS NOT NULL');
+    assert.deepEqual(stored, [{ topic: '/mqtt/room/1', payload }]);
+    const table = await db.newTable('t float8');
+    await start({ table, decode: 'json', columns: { t: 'value.temperature' } });
+    await rig.send('/out/a', Buffer.from('{"temperature":21}'));
+    await rig.settled(2);
+    assert.deepEqual(await db.query(`SELECT t FROM ${table}`), [{ t: 21 }]);
+  });
+
+  it('runs the file of the guide that is written for the other database', async () => {
+    const name = db.isPostgresql ? 'mysql' : 'postgresql';
+    const table = guideTable('sql', name)
+      .replaceAll(' BINARY', '')
+      .replace('datetime(3)', timeType)
+      .replace('double', 'float8');
+    await db.query(table.replaceAll(' text', ' varchar(99)').replace('timestamptz', timeType));
+    rig.setEnv('BRIDGE_DB_PASSWORD', '123456');
+    await rig.start({ ...guideFile('sql', name, 0).fields, server: db.login.server });
+    await rig.report('b1', { temperature: 20 });
+    await rig.settled(1);
+    assert.deepEqual(await rig.node.devices.history('boiler/b1', { bridge: 'test', to: startMs + 1 }), [
+      { timeMs: startMs, properties: { temperature: 20 } },
+    ]);
+  });
+
+  it('creates a table whose types all follow from their use, and never adds a column to it', async () => {
+    const table = db.newName();
+    await start({ table, valueColumn: 'data', createTable: true });
+    await rig.send('/out/a', { n: 1 });
+    await rig.settled(1);
+    const columns = { added: 'has(value.n) ? value.n : null' };
+    await start({ table, valueColumn: 'data', columns, createTable: { added: 'integer' } });
+    await rig.send('/out/a', {});
+    await rig.fails(/added/);
+    await db.query(`ALTER TABLE ${table} ADD added int`);
+    await rig.settled(2);
+    assert.deepEqual(await db.query(`SELECT added FROM ${table}`), [{ added: null }, { added: null }]);
+  });
+
   it('creates one table for several parts, which stores a repetition once and serves the history', async () => {
     const table = db.newName();
     await start(
@@ -211,6 +257,21 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
 
 /** Adds the tests of what only PostgreSQL has. */
 export function checkPostgresqlTables(rig: EndRig, db: SqlServer): void {
+  it('counts a read-only backup as failed, and writes to it after it was promoted', async () => {
+    await db.query('CREATE DATABASE replica');
+    await db.query('ALTER DATABASE replica SET default_transaction_read_only = on');
+    const forwards = [{ from: '/out/**', table: 'kept', valueColumn: 'data', createTable: true }];
+    const [server, backupServer] = ['missing', 'replica'].map((name) => db.login.server.replace(/\w+$/, name));
+    await rig.start({ ...db.login, server, backupServer, forwards, backoffMax: '500ms' });
+    await rig.send('/out/a', 1);
+    await rig.until(
+      ({ parts, counters }) =>
+        /this server is read-only/.test(parts[0]?.servers[1]?.error ?? '') && counters.waiting === 1,
+    );
+    await db.query('ALTER DATABASE replica RESET default_transaction_read_only');
+    await rig.settled(1);
+  });
+
   it('writes lists into arrays of each kind, and reads them for the history', async () => {
     await db.query("CREATE TYPE mode AS ENUM ('on', 'off'); CREATE DOMAIN moment AS timestamptz");
     const types = {

@@ -68,6 +68,24 @@ describe('the HTTP end', () => {
     { fails: true },
   );
 
+  it('posts the value of each message alone if its batches have one line', async () => {
+    const got: unknown[] = [];
+    const port = await serve((body, { method, headers }) => [got.push([method, headers['content-type'], body]) && 204]);
+    await rig.start({
+      server: `http://127.0.0.1:${port}`,
+      format: 'ndjson',
+      batch: { messages: 1 },
+      headers: { 'content-type': 'application/json' },
+      forwards: [{ from: '/out/**', value: { own: 'value' } }],
+    });
+    await rig.send('/out/a', 1, 2);
+    await rig.settled(2);
+    assert.deepEqual(
+      got,
+      [1, 2].map((own) => ['POST', 'application/json', `{"own":${own}}\n`]),
+    );
+  });
+
   it('signs the batches of the guide, and sends them only to a trusted server', async () => {
     rig.setEnv('BRIDGE_WEBHOOK_SECRET', `whsec_${btoa('the key')}`);
     const port = await serve((body, { headers }) => {

@@ -117,6 +117,16 @@ describe('the service for rules', () => {
     assert.deepEqual([counters['paused'], counters['out']], [20, 5]);
   });
 
+  it('forgets a pause and the counters when all nodes of the rule have stopped', async () => {
+    await cluster.settle(rules.pause({ name: 'hot', paused: true }));
+    await publish(20, { t: 31 });
+    for (const name of ['a', 'b']) await cluster.settle(cluster.stop(name));
+    await cluster.settle(runRuleText(await cluster.settle(cluster.start('a')), hot));
+    await publish(5, { t: 31 });
+    const { counters } = await cluster.settle(rules.info({ name: 'hot' }));
+    assert.deepEqual([counters['paused'], counters['out']], [0, 5]);
+  });
+
   it('taps all nodes within a limit, outlives one of them, and leaves no watcher @slow', async () => {
     const seen: RuleActivity[] = [];
     const reading = (async (): Promise<void> => {

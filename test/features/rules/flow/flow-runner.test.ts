@@ -68,6 +68,30 @@ const flows: readonly (readonly [title: string, actions: string, ...outputs: str
     '0 a [1,2]',
   ],
   [
+    'take the failure paths of the step, of its lists and of the rule, in this order',
+    `steps: [{ steps: [{ ${broken}, onFailure: { to: /o/a } }], onFailure: { to: /o/b } }]\nonFailure: { to: /o/c }`,
+    '0 a [1,2]',
+    '0 b [1,2]',
+    '0 c [1,2]',
+  ],
+  [
+    'are tried three times by the default of retry, except the one that says once',
+    `retry: {}\nsteps: [{ parallel: [{ ${broken}, onFailure: { to: /o/a } }, { ${broken}, retry: { attempts: 1 }, onFailure: { to: /o/b } }] }]`,
+    '0 b [1,2]',
+    '3 a [1,2]',
+  ],
+  [
+    'send their own select, or else that of the rule',
+    'select: 1\nsteps: [{ to: /o/a, select: 2 }, { to: /o/b }]',
+    '0 a 2',
+    '0 b 1',
+  ],
+  [
+    'have as their result what they publish or store, and null after a delay',
+    'steps: [{ name: a, to: /x, select: 1 }, { name: b, set: { map: m, key: 1, value: 2 } }, { name: c, delay: 1ms }, { to: /o/a, select: [a, b, c] }]',
+    '0 a [1,2,null]',
+  ],
+  [
     'append to a stream',
     'steps: [{ name: m, stream: kept }, { name: n, stream: { name: kept, topic: /t } }, { to: /o/a, select: n - m }]',
     '0 a 1',
@@ -111,6 +135,32 @@ describe('the steps of a rule', () => {
       );
     });
   }
+
+  it('give up after 10 s, and count a handled failure', async () => {
+    const node = cluster.node('a');
+    const never = (): Promise<void> => new Promise(() => undefined);
+    node.rpc.register(defineService('s', { version: '1.0.0', methods: { hang: call() } }), { hang: never });
+    node.bus.respond('/device/p/gone/command/x', never);
+    const steps = [broken, 'call: { service: s, method: hang }'].map((step) => `{ ${step}, onFailure: { to: /out } }`);
+    const { runner } = await cluster.settle(runRuleText(node, `name: r\nfrom: /in\nparallel: [${steps.join()}]`));
+    const out = node.bus.subscribe('/out', () => undefined);
+    node.bus.publish('/in', 1);
+    await cluster.pass(9900);
+    assert.equal(out.stats.received, 0);
+    await cluster.pass(200);
+    assert.deepEqual([out.stats.received, runner.stats()[0]?.counters.actionsFailed], [2, 2]);
+  });
+
+  it('send only its input with a command', async () => {
+    const node = cluster.node('a');
+    const inputs: unknown[] = [];
+    node.bus.respond('/device/p/gone/command/x', ({ value }) => inputs.push(value ?? null));
+    const steps = `[{ ${broken} }, { ${broken.replace('x }', 'x, input: 3 }')} }]`;
+    await cluster.settle(runRuleText(node, `name: r\nfrom: /in\nselect: 2\nsteps: ${steps}`));
+    node.bus.publish('/in', 1);
+    await cluster.pass(100);
+    assert.deepEqual(inputs, [null, 3]);
+  });
 
   it('do not inherit the deadline of a call that published their event', async () => {
     const node = cluster.node('a');

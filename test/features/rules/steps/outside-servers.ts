@@ -32,10 +32,14 @@ export function startWebServer(statuses: number[]): Promise<KeepingServer<KeptRe
   return listen(server, got);
 }
 
-/** Keeps all lines, and refuses the receiver `nobody`. */
-export function startMailServer(): Promise<KeepingServer<string>> {
+/** Keeps all lines, and refuses the receiver `nobody`. It may offer an extension that it does not have. */
+export function startMailServer(extension = 'test'): Promise<KeepingServer<string>> {
   const got: string[] = [];
-  const answers: Record<string, string> = { EHLO: '250-test\r\n250 AUTH PLAIN', AUTH: '235 ok', DATA: '354 go on' };
+  const answers: Record<string, string> = {
+    EHLO: `250-test\r\n250-${extension}\r\n250 AUTH PLAIN`,
+    AUTH: '235 ok',
+    DATA: '354 go on',
+  };
   const server = createServer((socket) => {
     let isData = false;
     // The lines have closed, and with them their handler, when an answer meets a client that has gone.

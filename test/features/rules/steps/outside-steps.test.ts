@@ -7,6 +7,7 @@ import { createNode } from '../../../../src/node/create-node.js';
 import { actionServicesOf } from '../../../../src/features/rules/cluster/action-services.js';
 import { startRules } from '../../../../src/features/rules/node-rules.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 import { runRuleText } from '../cluster-rules.js';
 import { outputsOf } from '../trial-fixture.js';
 import { type KeepingServer, type KeptRequest, startMailServer, startWebServer } from './outside-servers.js';
@@ -169,6 +170,63 @@ describe('steps that reach other servers', () => {
     assert.match(String(await run(`notify: { mail: { ${fields} }, text: hot }`)), /did not take the mail/);
     assert.ok(mail.got.includes('STARTTLS'), mail.got.join());
     assert.doesNotMatch(mail.got.join(), /AUTH|RCPT/);
+  });
+
+  it('use TLS for a mail from the start with smtps, and after STARTTLS if the server offers it', async () => {
+    const offering = await startMailServer('STARTTLS');
+    const step = (server: string): string =>
+      `notify: { mail: { server: '${server}', from: a@x.test, to: b@x.test }, text: hot }`;
+    try {
+      for (const server of [`smtps://${mail.host}`, `smtp://${offering.host}`]) {
+        assert.match(String(await run(step(server))), /did not take the mail/);
+      }
+      assert.doesNotMatch(mail.got.join(), /EHLO/);
+      assert.match(offering.got.join(), /^(?!.*RCPT).*STARTTLS/s);
+    } finally {
+      offering.close();
+    }
+  });
+
+  it('send texts and bytes as they are', async () => {
+    for (const value of ['"a"=1', Uint8Array.of(97, 61)]) await run(`http: { url: 'http://${web.host}' }`, value);
+    assert.deepEqual(
+      web.got.map(({ body }) => body),
+      ['"a"=1', 'a='],
+    );
+  });
+
+  it('have the text as the result of notify, and null if it was held back', async () => {
+    const step = `notify: { webhook: 'http://${web.host}', text: hot, every: 1h }`;
+    assert.deepEqual([await run(step), await run(step)], ['hot', null]);
+  });
+
+  it('log in with the form of the guide, with a secret that is read at each use, and use the token', async () => {
+    const text = readNamedBlock('docs/guide/rule-steps.md', 'poll')
+      .replace(/at: .*/, 'from: /in')
+      .replaceAll('https://api.example.com', `http://${web.host}`)
+      .replace('RULE_API_LOGIN', 'RULE_TEST_TOKEN')
+      .replace('access_token', 'ticket');
+    await runRuleText(node, text);
+    for (const secret of ['old', 'new']) {
+      process.env['RULE_TEST_TOKEN'] = secret;
+      const end = new Promise((resolve) => node.bus.subscribe('/weather/berlin', ({ value }) => resolve(value)));
+      node.bus.publish('/in', 1);
+      assert.deepEqual(await end, { ticket: 7 });
+      assert.deepEqual(
+        web.got
+          .splice(0)
+          .map(({ line, headers, body }) => [line, headers.authorization, headers['content-type'], body]),
+        [
+          ['POST /token', `Basic ${secret}`, 'application/x-www-form-urlencoded', 'grant_type=client_credentials'],
+          ['GET /weather', 'Bearer 7', undefined, ''],
+        ],
+      );
+    }
+  });
+
+  it('look for the file of a secret in /run/secrets/rules', async () => {
+    const step = `http: { url: 'http://${web.host}', headers: { token: { file: missing-in-this-test } } }`;
+    assert.match(String(await run(step)), /\/run\/secrets\/rules/);
   });
 
   it('repeat a request after the status 408', async () => {

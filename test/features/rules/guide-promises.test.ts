@@ -1,0 +1,179 @@
+/** Statements of the guides to rules and alarms that no example block shows. */
+import assert from 'node:assert/strict';
+import { textToBytes } from '../../../src/core/text.js';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
+import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
+import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { runBlock } from '../../docs/run-block.js';
+import { readNamedBlock } from '../../docs/snippets.js';
+import { runRuleText } from './cluster-rules.js';
+import { head, LocalRule } from './state/local-rule.js';
+import { outputsOf } from './trial-fixture.js';
+
+const alarms = 'docs/guide/alarms.md';
+const minuteMs = 60_000;
+const report = (device: string, properties: object, atMs = 0): TrialEvent => ({
+  topic: `/device/${device}/message/property/report`,
+  value: { properties },
+  atMs,
+});
+
+describe('a rule, as its guide says', () => {
+  it('filters an event without a field in place of failing, if it asks with has', async () => {
+    const rule = await LocalRule.start(`${head}where: has(value.t) && value.t > 80\nto: /out/x`);
+    rule.send('a', {}, { t: 81 });
+    assert.deepEqual(
+      [await rule.pass(1), rule.stats.counters.filtered, rule.stats.counters.failed],
+      [[{ t: 81 }], 1, 0],
+    );
+  });
+
+  it('ends a window at a round time', async () => {
+    const rule = await LocalRule.start(`${head}window: 5m\nto: /out/x`, { startsAt: '2026-01-05T10:03:00Z' });
+    rule.send('a', 1);
+    assert.deepEqual([await rule.pass(2 * minuteMs - 1), await rule.pass(1)], [[], [{ count: 1 }]]);
+  });
+
+  it('averages over the devices of a site', async () => {
+    const text = `name: r\nfrom: /device/m/{device}/message/**\neach: labels.site\nwindow: 1m
+aggregate: { mean: { avg: value.properties.t } }\nto: /out/{key}`;
+    const devices = readTrialDevices({ 'm/a': { labels: { site: 'x' } }, 'm/b': { labels: { site: 'x' } } });
+    const events = [report('m/a', { t: 1 }), report('m/b', { t: 3 })];
+    assert.deepEqual(await outputsOf(text, events, { devices }), ['/out/x {"mean":2}']);
+  });
+
+  it('keeps the QoS, the retain flag and the user properties of an MQTT message that it republishes', async () => {
+    const rule = await LocalRule.start('name: r\nfrom: /mqtt/raw\nselect: json(value)\nto: /mqtt/clean');
+    const headers = { 'mqtt-qos': '1', 'mqtt-retain': '1', unit: 'C' };
+    const got: unknown[] = [];
+    rule.bus.subscribe('/mqtt/*', (event) => void got.push([event.topic, event.headers]));
+    rule.bus.publish('/mqtt/raw', textToBytes('1'), { headers });
+    await rule.pass(1);
+    assert.deepEqual(
+      new Set(got),
+      new Set([
+        ['/mqtt/raw', headers],
+        ['/mqtt/clean', { ...headers, 'rule-hops': '1' }],
+      ]),
+    );
+  });
+});
+
+describe('an alarm, as its guide says', () => {
+  it('is raised by for after three bad readings in a row, and after one that nothing follows', async () => {
+    const rule = await LocalRule.start(`${head}alarm: { raise: value, for: 25s }`);
+    const changes: string[][] = [];
+    rule.send('stops', true);
+    for (const isBad of [true, true, false, true, true, true]) {
+      rule.send('a', isBad);
+      changes.push(await rule.changes(10_000));
+    }
+    assert.deepEqual(changes, [[], [], ['stops raised'], [], [], ['a raised']]);
+  });
+
+  it('is raised and acknowledged by itself for each error bit', async () => {
+    const ofBit = (bit: number): string =>
+      `${head.replace('r', `r${bit}`)}alarm: { raise: 'bits(value, ${bit}, 1) > 0' }`;
+    const events = [
+      { topic: '/in/a', value: 0b1001 },
+      { topic: '/alarm/r3/a/acknowledge', value: {}, request: true },
+    ];
+    const lines = await outputsOf([0, 2, 3].map(ofBit).join('\n---\n'), events);
+    assert.deepEqual(lines.map((line) => line.replace(/\{.*"change":"(\w+)".*/, '$1')).toSorted(), [
+      '/alarm/r0/a raised',
+      '/alarm/r3/a raised',
+      '/alarm/r3/a seen',
+    ]);
+  });
+
+  it('is raised only by a report at night, and lasts into the day', async () => {
+    const nowMs = Date.parse('2026-01-05T23:00+01:00');
+    const events = [true, true, true, false].map((open, at) =>
+      report('door/d', { open }, nowMs + ([0, 90, 480, 490][at] ?? 0) * minuteMs),
+    );
+    const lines = await outputsOf(readNamedBlock(alarms, 'door-at-night'), events, { nowMs });
+    assert.deepEqual(
+      lines.map((line) => line.replace(/.*"change":"(\w+)".*"atMs":(\d+).*/, '$1 $2')),
+      [`raised ${nowMs + 90 * minuteMs}`, `cleared ${nowMs + 490 * minuteMs}`],
+    );
+  });
+
+  it('is announced with the fields of the example', async () => {
+    const nowMs = 1_767_607_200_000;
+    const text = `${readNamedBlock(alarms, 'leak')}\nselect: value.properties`;
+    const [line = ''] = await outputsOf(text, [report('leak/k1', { wet: true }, nowMs)], { nowMs, waitMs: 0 });
+    assert.deepEqual(JSON.parse(line.replace('/alarm/leak/k1 ', '')), JSON.parse(readNamedBlock(alarms, 'event')));
+  });
+
+  it('runs a step with if only for the change that it names', async () => {
+    const rule = await LocalRule.start(
+      `${head}alarm: { raise: value }\nsteps: [{ if: alarm.change == "raised", to: /out/x, select: alarm.key }]`,
+    );
+    rule.send('a', true, false);
+    assert.deepEqual(
+      (await rule.pass(1)).filter((output) => typeof output === 'string'),
+      ['a'],
+    );
+  });
+
+  it('sends a mail to the owner of its device, with a readable time', async () => {
+    const text = `name: r\nfrom: /device/leak/{device}/message/**\neach: device\nalarm: { raise: true }
+notify:
+  mail: { server: 'smtp://mail.test', from: a@x.test, to: '{labels.owner}' }
+  text: '{isoTime(alarm.raisedMs, "Europe/Berlin")}'`;
+    const [nowMs, time] = [1_767_607_200_000, '2026-01-05T11:00:00.000+01:00'];
+    const devices = readTrialDevices({ 'leak/k': { labels: { owner: 'ann@x.test' } } });
+    const lines = await outputsOf(text, [report('leak/k', {}, nowMs)], { devices, nowMs });
+    assert.equal(lines.at(-1), `ann@x.test {"subject":"${time}","text":"${time}"}`);
+  });
+
+  for (const [repeat = '', ...expected] of [
+    ['', 'raised minor', 'severity critical', 'cleared critical'],
+    [', repeat: 40m', 'raised minor', 'severity critical', 'cleared critical', 'repeated minor'],
+  ]) {
+    it(`notifies once in every for each severity and for its end${repeat}`, async () => {
+      const text = `${head}alarm: { raise: value > 0, severity: { critical: value > 1, minor: true }${repeat} }
+notify: { webhook: 'http://chat.test', text: '{alarm.change} {alarm.severity}', body: text, every: 15m }`;
+      const events = [1, 2, 0, 1].map((value, at) => ({ topic: '/in/a', value, atMs: at * minuteMs }));
+      const lines = await outputsOf(text, events);
+      assert.deepEqual(
+        lines.flatMap((line) => /^POST \S+ "(.*)"/.exec(line)?.slice(1) ?? []),
+        expected,
+      );
+    });
+  }
+
+  it('is acknowledged and muted by the programs of the guide, and leaves the list when it clears', async () => {
+    const cluster = new SimCluster(1, ['a', 'desk']);
+    await cluster.startAll();
+    const [node, desk] = [cluster.node('a'), clusterAlarms(cluster.node('desk'))];
+    await cluster.settle(runRuleText(node, readNamedBlock(alarms, 'leak')));
+    const send = (wet: boolean, ...ids: string[]): Promise<void> => {
+      for (const id of ids) node.bus.publish(`/device/leak/${id}/message/property/report`, { properties: { wet } });
+      return cluster.pass(2000);
+    };
+    const list = async (): Promise<unknown[]> =>
+      (await cluster.settle(desk.list())).alarms.map(({ key, by, muted }) => [key, by, muted !== undefined]);
+    const run = async (name: string, own: object = {}): Promise<void> => {
+      const given = { createNode: () => ({ start: () => undefined }), clusterAlarms: () => ({ ...desk, ...own }) };
+      const text = `const run = async () => {\n${readNamedBlock(alarms, name)}\n};`;
+      await cluster.settle((await runBlock<() => Promise<void>>(text, given, 'run'))());
+    };
+    await send(true, 'k1', 'k2', 'k3');
+    await send(false, 'k3');
+    await run('acknowledge-all');
+    let during: unknown;
+    await run('mute-in-program', {
+      unmute: async (id: string) => {
+        during = (await desk.list()).alarms.map(({ muted }) => muted?.id === id);
+        await desk.unmute(id);
+      },
+    });
+    assert.deepEqual(during, [true, true]);
+    assert.deepEqual(await list(), [
+      ['k1', 'ann', false],
+      ['k2', 'ann', false],
+    ]);
+  });
+});
