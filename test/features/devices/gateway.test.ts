@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createGateway } from '../../../src/features/devices/api/gateway.js';
+import { createGateway, type NodeGatewayOptions } from '../../../src/features/devices/api/gateway.js';
 import { createMqttGateway } from '../../../src/features/broker/mqtt-gateway.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { FakeComponent } from './fake-client.js';
@@ -49,6 +49,21 @@ describe('a gateway on a node', () => {
     assert.equal(own.closed, undefined);
     const isRefused = [own, other, own].map((one) => one.say(`meter/${one.clientId}/report`, {}) === 'overloaded');
     assert.deepEqual(isRefused, [false, false, true]);
+  });
+
+  it('gives the parts of the node to a function that makes its component', async () => {
+    const { node } = await running();
+    const given: unknown[] = [];
+    const component: NodeGatewayOptions['component'] = ({ clock, deviceConnections, logger }) => {
+      given.push(
+        clock === node.parts.clock,
+        deviceConnections === node.parts.deviceConnections,
+        logger === node.parts.logger,
+      );
+      return new FakeComponent();
+    };
+    await createGateway(node, { component }).start();
+    assert.deepEqual(given, [true, true, true]);
   });
 
   it('stops when its node stops', async () => {

@@ -156,6 +156,42 @@ to: /out/beside\nonFailure: { to: /out/failure }`;
     assert.deepEqual([reads, outputs], [1, new Set(['result 7', 'beside 1', 'beside 2', 'failure 2'])]);
   });
 
+  it('reads each kind of value for a step, and gives it key, select and a token that ends with the rule', async () => {
+    const got: unknown[] = [];
+    const own = defineRuleStep({
+      read: (field) => {
+        const fields = field.fields('a map', ['if', 'topic', 'time', 'word', 'list', 'map']);
+        return {
+          functions: [fields.required('if').condition('a condition'), fields.required('topic').topic('a topic')],
+          fixed: [
+            fields.required('time').duration('a time'),
+            fields.required('word').choice(['up', 'down']),
+            fields
+              .required('list')
+              .items('a list')
+              .map((item) => item.literal('a text')),
+            fields
+              .required('map')
+              .entries('a map')
+              .map(([name]) => name),
+          ],
+        };
+      },
+      compile: ({ functions, fixed }, { key, select, cancel }) => {
+        cancel.listen(() => void got.push('cancelled'));
+        return (message) => void got.push(...[...functions, key, select].map((run) => run?.(message)), ...fixed);
+      },
+    });
+    const cluster = new SimCluster(1, ['a']);
+    const node = await cluster.settle(cluster.start('a'));
+    const step = "{ if: value > 1, topic: '/t/{value}', time: 2s, word: down, list: [a, b], map: { c: 1 } }";
+    const text = `name: r\nfrom: /in\nkey: topic\nselect: value * 2\nown: ${step}`;
+    const started = await cluster.settle(runRuleText(node, text, { own }));
+    node.bus.publish('/in', 3);
+    await cluster.settle(started.stop());
+    assert.deepEqual(got, [true, '/t/3', '/in', 6, 2000, 'down', ['a', 'b'], ['c'], 'cancelled']);
+  });
+
   it('cannot have a step with the name of another field', () => {
     for (const name of ['where', 'name', 'a b']) {
       const steps = { [name]: defineRuleStep({ read: () => 1, compile: () => () => undefined }) };
