@@ -60,6 +60,13 @@ describe('the tarball', function tarball() {
     );
   });
 
+  it('leaves out the decisions, which only maintainers read', () => {
+    assert.deepEqual(
+      files.filter((path) => path.startsWith('docs/decisions')),
+      [],
+    );
+  });
+
   it('has the code of a node once', () => {
     const dist = join(installed, 'dist');
     const holders = readdirSync(dist, { recursive: true, encoding: 'utf8' })
