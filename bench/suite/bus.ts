@@ -37,6 +37,7 @@ const chosen: readonly (readonly [Shape, Payload])[] = [
   ['1:1', 16],
   ['1:1', 200],
   ['1:1', 4096],
+  ['1:1', 16_384],
   ['1:10', 'iot'],
   ['10:1', 'iot'],
   ['group', 'iot'],
@@ -63,7 +64,7 @@ const smoke: readonly (readonly [Shape, Payload])[] = [
 export const busBench: Bench = {
   name: 'bus',
   summary: 'events between processes: 1:1, 1:10, 10:1, groups, confirmations',
-  cases: 10,
+  cases: 11,
   takes: ['payload', 'concurrency'],
   async run(run) {
     const cases = busCases(run);
@@ -87,7 +88,7 @@ export const busBench: Bench = {
 
 /** Forms of ours that say something in a case. */
 function variantsOf({ name, confirm, payload }: BusCase): readonly string[] {
-  if (payload === 4096) return ['scalebus-heap'];
+  if (payload !== 'iot' && payload >= 4096) return ['scalebus-heap'];
   // The level `written` waits for no answer, so staying awake has no effect.
   if (confirm === 'delivered' || confirm === 'handled') return ['scalebus-awake'];
   return name === compared ? ['scalebus-msgpackr'] : [];
@@ -104,10 +105,15 @@ function busCases({ options }: Run): BusCase[] {
   const some = left.length > 0 ? left : [['1:1', options.payload ?? 'iot'] as const];
   return some.map(([shape, payload]) => {
     const settings = shapes[shape];
-    const concurrency = options.concurrency ?? settings.concurrency;
+    const concurrency = options.concurrency ?? Math.min(settings.concurrency, windowOf(payload));
     const name = `${shape} ${payloadText(payload)}`;
     return { ...settings, concurrency, payload, name, rivals: name === compared ? ['nats', 'moleculer'] : [] };
   });
+}
+
+/** A node drops events when more than 8 MiB wait for one peer, so long events get the bytes of 512 events of 4 KiB. */
+function windowOf(payload: Payload): number {
+  return payload === 'iot' ? Infinity : Math.ceil((512 * 4096) / payload);
 }
 
 /** The processes of one measurement, ready to flood. */
