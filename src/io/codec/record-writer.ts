@@ -155,9 +155,8 @@ export class RecordWriter {
   #longText(text: string): void {
     const textMax = text.length * 3;
     const headBytes = textMax < 0x100 ? 2 : textMax < 0x1_0000 ? 3 : 5;
-    if (this.#bytes.length - this.#at < headBytes + textMax) this.#reserve(headBytes + textMax);
     const at = this.#at;
-    const length = textInto(text, this.#bytes.subarray(at + headBytes, at + headBytes + textMax));
+    const length = this.#putText(text, headBytes);
     if (headBytes === 2) {
       this.#bytes[at] = 0xd9;
       this.#bytes[at + 1] = length;
@@ -169,6 +168,18 @@ export class RecordWriter {
       this.#view.setUint32(at + 1, length);
     }
     this.#at = at + headBytes + length;
+  }
+
+  /** Returns the bytes of the text. Most texts take a third of the most, so the writer grows only for a text that needs it. */
+  #putText(text: string, headBytes: number): number {
+    const start = this.#at + headBytes;
+    if (this.#bytes.length - start >= text.length + characterBytesMax) {
+      const length = textInto(text, this.#bytes.subarray(start));
+      // The encoder stops early only if the next character does not fit.
+      if (this.#bytes.length - start - length >= characterBytesMax) return length;
+    }
+    this.#reserve(headBytes + text.length * 3);
+    return textInto(text, this.#bytes.subarray(start));
   }
 
   #structure(value: object, depth: number, place: Place): boolean {
@@ -247,6 +258,7 @@ const firstRecordToken = 0x40;
 const shortTextMax = 31;
 /** The most bytes of a number or a short text. */
 const smallValueBytes = 40;
+const characterBytesMax = 4;
 const arrayItemsMax = 0xffff;
 /** Failures in a row before the fast path is tried only now and then. */
 const failuresMax = 64;

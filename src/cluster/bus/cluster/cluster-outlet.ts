@@ -17,7 +17,7 @@ import type { BusCore } from '../bus-core.js';
 import { BusMetrics } from '../bus-metrics.js';
 import type { ResolvedClusterBusOptions } from '../options.js';
 import { Deliverer } from './deliverer.js';
-import { EventEncoder } from '../lanes/event-encoder.js';
+import { EventEncoder, releaseEncoded } from '../lanes/event-encoder.js';
 import type { GroupInterest } from '../machine/interest-row.js';
 import { InterestWriter, type InterestOwner } from './interest-writer.js';
 import { LaneAcceptor } from './lane-acceptor.js';
@@ -177,7 +177,9 @@ export class ClusterOutlet implements Outlet {
     } catch (error) {
       this.#onUnsendable(message.topic, error);
     }
-    return this.#sendWide({ peers, lanes }, event, message);
+    const result = this.#sendWide({ peers, lanes }, event, message);
+    if (event !== undefined) releaseEncoded(event);
+    return result;
   }
 
   sendPlain(route: Route, topic: string, value: unknown, extras?: PlainExtras): number {
@@ -195,6 +197,7 @@ export class ClusterOutlet implements Outlet {
     }
     let nodes = 0;
     for (const peer of own.peers) if (this.#offer(peer, peer.shared, event)) nodes += 1;
+    releaseEncoded(event);
     this.#meter.sent.add(nodes);
     if (nodes < own.peers.length) this.#meter.refused.add(own.peers.length - nodes);
     return nodes;

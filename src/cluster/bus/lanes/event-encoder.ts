@@ -6,7 +6,7 @@ import { TopicNumbers } from '../machine/topic-numbers.js';
 import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';
 import { findKnownBytes, packKnown } from '../../../io/codec/known-bytes.js';
 import { writePacked } from '../../../io/codec/msgpack-forms.js';
-import { BodySlab } from './body-slab.js';
+import { type BodyChunk, BodySlab } from './body-slab.js';
 import { noHeaders } from '../event.js';
 import type { OutEvent } from './out-event.js';
 import type { Outgoing } from '../outlet.js';
@@ -20,6 +20,7 @@ export interface NumberedTopic {
 /**
  * Encodes events as records. An event is encoded once for all lanes, into the memory where it waits for its
  * acknowledgement. If some peers run an older build, a second, simpler form is encoded for them.
+ * The caller holds the memory of each event until it calls `releaseEncoded`.
  */
 export class EventEncoder {
   readonly #values: LaneEncoder;
@@ -46,13 +47,14 @@ export class EventEncoder {
   }
 
   #encodePlainBy(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
-    const writer = this.#slab.take();
+    const chunk = this.#slab.take();
+    const { writer } = chunk;
     const start = writer.length;
     writer.u8(recordKind.event);
     const bodyStart = writer.beginBlock();
     writePlainHead(writer, topicId, topic);
     const rest = write(values, value, undefined, writer);
-    return this.#finish(writer, {
+    return this.#finish(chunk, {
       values,
       start,
       bodyStart,
@@ -69,16 +71,18 @@ export class EventEncoder {
     const topicId = broadcast ? 0 : this.#numbers.number(topic);
     const headers = message.headers === noHeaders ? undefined : message.headers;
     const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
-    const writer = this.#slab.take();
+    const chunk = this.#slab.take();
+    const { writer } = chunk;
     const start = writer.length;
     writer.u8(recordKind.event);
     const bodyStart = writer.beginBlock();
     writeEventHead(writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
     const rest = write(values, message.value, message.packed, writer);
-    return this.#finish(writer, { values, start, bodyStart, rest, topic, topicId, confirm, later: message.later });
+    return this.#finish(chunk, { values, start, bodyStart, rest, topic, topicId, confirm, later: message.later });
   }
 
-  #finish(writer: ByteWriter, begun: Begun): OutEvent {
+  #finish(chunk: BodyChunk, begun: Begun): OutEvent {
+    const { writer } = chunk;
     const { rest } = begun;
     const length = writer.length - begun.bodyStart;
     const all = length + (rest?.length ?? 0);
@@ -89,6 +93,7 @@ export class EventEncoder {
     else endBeforeRest(writer, begun, all);
     const end = writer.length;
     const event = {
+      chunk,
       bytes: writer.buffer,
       start: begun.start,
       // The writer may have moved a long body.
@@ -104,9 +109,16 @@ export class EventEncoder {
       confirm: begun.confirm,
       later: begun.later,
     };
-    this.#slab.give(writer, end - begun.start);
+    chunk.hold();
+    this.#slab.give(chunk, end - begun.start);
     return event;
   }
+}
+
+/** Ends the hold of the caller of an encoder, once, after all lanes got the event. */
+export function releaseEncoded(event: OutEvent): void {
+  event.chunk.release();
+  event.basic?.chunk.release();
 }
 
 interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'rest' | 'topic' | 'topicId' | 'confirm' | 'later'> {

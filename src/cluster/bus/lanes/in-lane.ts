@@ -81,6 +81,7 @@ export class InLane {
   #cancelAck: CancelTimer | undefined;
   #ackDueAt: MonotonicMs | undefined;
   #ackNow = false;
+  #unackedBytes = 0;
   #isAckWaiting = false;
   readonly #waiting: Uint8Array[] = [];
   /** Results of handlers that are sent together. */
@@ -130,6 +131,7 @@ export class InLane {
     return {
       onNext: (payload) => {
         if (!this.#isOpen) return;
+        this.#unackedBytes += payload.dataLength;
         if (payload.dataLength < longValueBytes && this.#held.isEmpty) {
           this.#endFrame(readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records));
           onFrame();
@@ -210,7 +212,8 @@ export class InLane {
       this.#host.onMalformed(this);
       return;
     }
-    if (this.window.unacknowledged >= ackEventsMax || this.#ackNow) this.#sendAck();
+    const isMuch = this.window.unacknowledged >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
+    if (isMuch || this.#ackNow) this.#sendAck();
     else if (this.window.unacknowledged > 0) this.#ackLater();
   }
 
@@ -352,6 +355,7 @@ export class InLane {
     this.#cancelAck?.();
     this.#cancelAck = undefined;
     this.#ackNow = false;
+    this.#unackedBytes = 0;
     this.#isAckWaiting = this.#stream.credit === 0;
     if (!this.#isOpen || this.#isAckWaiting) return;
     const number = this.window.takeAck();
@@ -399,6 +403,9 @@ export interface InLaneSetup {
 
 /** A shorter value is decoded in one step, by the fastest way. */
 const longValueBytes = 262_144;
+
+/** An acknowledgement is due after this many bytes too, so that the sender can use their memory again soon. */
+const ackBytesMax = 524_288;
 
 /** Most answers that wait for credit. Beyond that, confirmations end by their deadline. */
 const answersMax = 1024;

@@ -2,9 +2,12 @@ import { ByteWriter } from '../../../core/bytes.js';
 import { recordKind } from '../machine/bus-frame.js';
 import type { LaneEncoder } from '../../../io/codec/api.js';
 import type { ConfirmListener, Outgoing } from '../outlet.js';
+import type { BodyChunk } from './body-slab.js';
 
 /** One event for one lane. All lanes share the bytes of its record, from `start` to `end`. */
 export interface OutEvent {
+  /** `bytes` stay as they are only while this is held. */
+  readonly chunk: BodyChunk;
   readonly bytes: Uint8Array;
   readonly start: number;
   /** Where the body begins, behind kind and length. */

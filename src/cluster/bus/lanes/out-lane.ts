@@ -84,7 +84,7 @@ export class OutLane implements LaneStreamOwner {
     this.node = options.node;
     this.epoch = options.epoch;
     this.key = options.key;
-    this.#window = new SendWindow(options.window);
+    this.#window = new SendWindow(options.window, releaseChunk);
     this.#frames = new LaneFrames(this.#window, options.batchMax, (event) => this.#countResent(event));
     this.#confirms = new LaneConfirms(options.node);
     this.#written = new WrittenWatch(host.clock, this.#confirms);
@@ -123,6 +123,7 @@ export class OutLane implements LaneStreamOwner {
   accept(event: OutEvent): boolean {
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
     const number = isClosed ? undefined : this.#window.accept(event, this.#bytesOf(event));
+    if (number !== undefined) event.chunk.hold();
     if (event.later !== undefined) event.later(this.#flushWaiting);
     else if (!this.#isFlushing) this.#flushLater();
     if (number === undefined) {
@@ -356,6 +357,10 @@ export class OutLane implements LaneStreamOwner {
     }
     if (this.#confirms.size > 0 && this.#link !== undefined) this.#written.handedOver(this.#link, this.#window.sent);
   }
+}
+
+function releaseChunk(event: OutEvent): void {
+  event.chunk.release();
 }
 
 /** This many events may always be on their way: the peer acknowledges a quarter of them at a time. */

@@ -8,6 +8,7 @@
  */
 export class SendWindow<T> {
   readonly #limits: SendWindowLimits;
+  readonly #onRemoved: ((item: T) => void) | undefined;
   /**
    * A ring buffer, indexed with `& mask`. It holds the events from `head` to `tail`; those from `next` were not sent on
    * this connection.
@@ -27,8 +28,10 @@ export class SendWindow<T> {
   /** Events up to this number are already reported as unknown. */
   #reportedTo = 0;
 
-  constructor(limits: SendWindowLimits) {
+  /** `onRemoved` gets each event that is acknowledged or forgotten, once. `abandon` does not call it. */
+  constructor(limits: SendWindowLimits, onRemoved?: (item: T) => void) {
     this.#limits = limits;
+    this.#onRemoved = onRemoved;
   }
 
   /** The last number given to an event. */
@@ -174,10 +177,12 @@ export class SendWindow<T> {
 
   #dropHead(): void {
     const place = this.#head & this.#mask;
+    const item = this.#items[place];
     this.#bytes -= this.#sizes[place] ?? 0;
     this.#items[place] = undefined;
     this.#head += 1;
     if (this.#next < this.#head) this.#next = this.#head;
+    if (item !== undefined) this.#onRemoved?.(item);
   }
 
   #numberAt(index: number): number {

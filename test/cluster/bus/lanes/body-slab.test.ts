@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { BodySlab } from '../../../../src/cluster/bus/lanes/body-slab.js';
+import { collectGarbage } from '../../../collect-garbage.js';
 
 describe('memory of events that wait', () => {
   it('is shared by short events in chunks of 8 KiB', () => {
@@ -11,14 +12,28 @@ describe('memory of events that wait', () => {
     );
   });
 
-  it('is never written again', () => {
+  it('is written again only after its last holder has released it', () => {
     const slab = new BodySlab();
-    const writer = slab.take();
-    writer.bytes(new Uint8Array(100).fill(1));
-    const { buffer } = writer;
-    slab.give(writer, 100);
-    write(slab, 100, 500);
+    const chunk = slab.take();
+    chunk.writer.bytes(new Uint8Array(100).fill(1));
+    const { buffer } = chunk.writer;
+    chunk.hold();
+    chunk.hold();
+    slab.give(chunk, 100);
+    write(slab, 100, 500, false);
+    chunk.release();
+    write(slab, 100, 500, false);
     assert.ok(buffer.subarray(0, 100).every((byte) => byte === 1));
+    chunk.release();
+    assert.ok(write(slab, 100, 500, false).has(buffer));
+  });
+
+  it('is lost with a full collection when nobody holds it', async () => {
+    const slab = new BodySlab();
+    const chunk = slab.take();
+    chunk.release();
+    await collectGarbage();
+    assert.notEqual(slab.take(), chunk);
   });
 
   it('grows with the events up to 64 KiB, so that several fit without moving, and shrinks again', () => {
@@ -29,7 +44,7 @@ describe('memory of events that wait', () => {
     assert.ok(long.size <= 7, `${long.size} chunks`);
     write(slab, 100_000, 2);
     const [longest] = write(slab, 100_000, 1);
-    assert.ok(longest !== undefined && longest.length < 101_000);
+    assert.ok(longest !== undefined && longest.length <= 102_400);
     const after = [...write(slab, 100, 20_000)];
     assert.equal(after.at(-1)?.length, 8192);
   });
@@ -51,13 +66,14 @@ describe('memory of events that wait', () => {
 });
 
 /** Writes events and returns the chunks that contain them. */
-function write(slab: BodySlab, eventBytes: number, count: number): Set<Uint8Array> {
+function write(slab: BodySlab, eventBytes: number, count: number, isHeld = true): Set<Uint8Array> {
   const chunks = new Set<Uint8Array>();
   for (let index = 0; index < count; index += 1) {
-    const writer = slab.take();
-    writer.bytes(new Uint8Array(eventBytes));
-    chunks.add(writer.buffer);
-    slab.give(writer, eventBytes);
+    const chunk = slab.take();
+    chunk.writer.bytes(new Uint8Array(eventBytes));
+    chunks.add(chunk.writer.buffer);
+    if (isHeld) chunk.hold();
+    slab.give(chunk, eventBytes);
   }
   return chunks;
 }

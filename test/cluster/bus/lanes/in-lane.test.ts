@@ -67,6 +67,12 @@ describe('bus/in-lane', () => {
     assert.deepEqual(items.slice(3), [['handled 3', 'ack 3'], ['end']]);
   });
 
+  it('acknowledges after 512 KiB, although the events are few', () => {
+    const { sink, items } = openLane(new Simulator({ seed: 1 }));
+    for (let number = 1; number <= 70; number += 1) sink.onNext(frameOf(1, number, 'a'.repeat(16_384), 0));
+    assert.deepEqual(items, [['resume'], ['ack 32'], ['ack 64']]);
+  });
+
   it('limits the results that wait for the sender, and keeps the first ones', () => {
     const sim = new Simulator({ seed: 1 });
     const { sink, items, stream } = openLane(sim);
@@ -125,15 +131,15 @@ function openLane(
   return { sink: lane.sink(() => undefined), items, stream };
 }
 
-/** Events whose sender waits for the handlers. */
-function frameOf(count: number, first = 1, value?: string): PayloadView {
+/** By default, events whose sender waits for the handlers. */
+function frameOf(count: number, first = 1, value?: string, confirm: 0 | 2 = 2): PayloadView {
   const frame = new ByteWriter();
   beginFrame(frame, 1);
   writeNumberRecord(frame, recordKind.base, first);
   const head = { topicId: 0, topic: '/n', broadcast: false, headers: undefined, key: undefined, ttlMs: undefined };
   for (let index = 0; index < count; index += 1) {
     const body = new ByteWriter();
-    writeEventHead(body, { ...head, confirm: 2 });
+    writeEventHead(body, { ...head, confirm });
     body.bytes(createMsgpackCodec().encode(value ?? index));
     writeRecord(frame, recordKind.event, body.view());
   }

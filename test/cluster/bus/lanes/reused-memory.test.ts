@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
+import type { LaneCodec } from '../../../../src/io/codec/api.js';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { mediumValues } from '../../medium-values.js';
+import { TestCluster } from '../three-nodes.js';
+
+describe('events of 4 to 16 KiB', () => {
+  for (const [kind, make] of Object.entries(mediumValues)) {
+    for (const length of [4096, 16_384]) {
+      it(`need new memory on the publisher for less than half of their bytes: ${kind}, ${length}`, async () => {
+        const buffers = new Set<Uint8Array>();
+        const cluster = new TestCluster(1, { codecOf: () => watchedCodec(buffers) });
+        await cluster.add('a', 'b');
+        let count = 0;
+        cluster.bus('b').subscribe('/n', () => void (count += 1));
+        await cluster.sim.runAsync(100);
+        // One turn of the real event loop, in which no collection takes the free chunks.
+        for (let index = 0; index < 2000; index += 1) {
+          cluster.bus('a').publish('/n', make(length, index), index % 2 === 0 ? undefined : { key: 'k' });
+          if (index % 10 === 9) cluster.sim.run(5);
+        }
+        await cluster.sim.runAsync(100);
+        assert.equal(count, 2000);
+        const newBytes = [...buffers].reduce((sum, buffer) => sum + buffer.length, 0);
+        assert.ok(newBytes < 1000 * length, `${newBytes} bytes`);
+        await cluster.stop();
+      });
+    }
+
+    it(`stay as they are for a peer that gets them again, while another one acknowledges them: ${kind}`, async () => {
+      const cluster = new TestCluster(2);
+      await cluster.add('a', 'b', 'c');
+      const got = ['b', 'c'].map((name) => {
+        const values: unknown[] = [];
+        cluster.bus(name).subscribe('/n', ({ value }) => void values.push(value));
+        return values;
+      });
+      await cluster.sim.runAsync(100);
+      const values = Array.from({ length: 600 }, (_, index) => make(4096 + ((index * 977) % 12_288), index));
+      for (const [index, value] of values.entries()) {
+        assert.equal(cluster.bus('a').publish('/n', value).dropped, 0);
+        if (index % 200 === 50) cluster.hub.drop('a', 'c');
+        if (index % 10 === 9) await cluster.sim.runAsync(index % 200 === 199 ? 1000 : 2);
+      }
+      await cluster.sim.runAsync(1000);
+      assert.deepEqual(got, [values, values]);
+      await cluster.stop();
+    });
+  }
+});
+
+/** Notes the memory into which events are encoded. */
+function watchedCodec(buffers: Set<Uint8Array>): LaneCodec {
+  const codec = createMsgpackCodec();
+  const createEncoder = codec.createEncoder.bind(codec);
+  codec.createEncoder = (capabilities) => {
+    const encoder = createEncoder(capabilities);
+    const encodeInto = must(encoder.encodeInto?.bind(encoder), 'an encoder that writes in place');
+    encoder.encodeInto = (value, writer) => {
+      buffers.add(writer.buffer);
+      encodeInto(value, writer);
+      buffers.add(writer.buffer);
+    };
+    return encoder;
+  };
+  return codec;
+}
