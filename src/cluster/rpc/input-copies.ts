@@ -1,7 +1,6 @@
+import { lentBytesMax } from '../../io/codec/api.js';
 import { ByteBlock, sharedBytesMax } from './byte-block.js';
 
-/** A link sends longer inputs by reference, so they do not come back. */
-const reusedBytesMax = 16_384;
 /** When the unused copies take more memory than this, all of them are left to the garbage collector. */
 const spareBytesMax = 2_097_152;
 /** About the heap of one `Uint8Array`. */
@@ -20,7 +19,7 @@ export class InputCopies {
   copy(bytes: Uint8Array): Uint8Array {
     const { length } = bytes;
     // Not `slice`: that of a Buffer is no copy.
-    if (length > reusedBytesMax) return new Uint8Array(bytes);
+    if (length > lentBytesMax) return new Uint8Array(bytes);
     const copy = this.#take(length);
     copy.set(bytes);
     return copy;
@@ -28,7 +27,7 @@ export class InputCopies {
 
   /** Takes a result of `copy` back, at most once. Nothing may read it afterwards. */
   release(copy: Uint8Array): void {
-    if (copy.length > reusedBytesMax) return;
+    if (copy.length > lentBytesMax) return;
     if (this.#spareBytes > spareBytesMax) {
       this.#spare.clear();
       this.#lastRoomBytes = -1;

@@ -1,11 +1,13 @@
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { Sliced } from '../../core/time/slices.js';
-import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../io/codec/api.js';
+import { type Codec, type LaneCodec, type LaneDecoder, type LaneEncoder, lentBytesMax } from '../../io/codec/api.js';
 import { isSelfContained } from '../../io/codec/msgpack-forms.js';
 import { packAroundPart } from '../../io/codec/packed-parts.js';
 import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
+import { sharedBytesMax } from './byte-block.js';
 import { flagDefinitions } from './call-metadata.js';
+import { InputCopies } from './input-copies.js';
 import { findAccountValueHeapMax } from '../../core/limits.js';
 
 /**
@@ -72,6 +74,8 @@ export class LinkCodec implements Codec, StreamSink {
   /** The number that it will have when the current request is answered; 0 without a request. */
   #offered = 0;
   #failures = 0;
+  /** How many more values are encoded into lent memory. Short values alone are faster without it. */
+  #lentLeft = 0;
 
   constructor(link: Link, lane: LaneCodec, encoder: LaneEncoder, heapBytesMax?: number) {
     this.name = lane.name;
@@ -82,11 +86,30 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   encode(value: unknown): Uint8Array {
+    const isLent = this.#lentLeft > 0;
+    const bytes = this.#encode(value, isLent);
+    return isMedium(bytes) || (isLent && bytes.length <= sharedBytesMax) ? copies.copy(bytes) : bytes;
+  }
+
+  /** Like `encode`, but the next call may overwrite a result of up to `lentBytesMax`. */
+  encodeLent(value: unknown): Uint8Array {
+    return this.#encode(value, this.#lentLeft > 0);
+  }
+
+  /** Takes a result of `encode` back, at most once. Nothing may read it afterwards. */
+  release(bytes: Uint8Array): void {
+    if (isMedium(bytes)) copies.release(bytes);
+  }
+
+  #encode(value: unknown, isLent: boolean): Uint8Array {
     const packed = packAroundPart(value);
     if (packed !== undefined) return packed;
     if (this.#failures >= failuresMax) return this.#lane.encode(value);
-    const bytes = this.#encoder.encode(value);
-    if (this.#encoder.needed <= this.#confirmed) return bytes;
+    const encoder = this.#encoder;
+    const bytes = isLent && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
+    if (isMedium(bytes)) this.#lentLeft = lentValues;
+    else if (isLent) this.#lentLeft -= 1;
+    if (encoder.needed <= this.#confirmed) return bytes;
     if (this.#offered === 0) this.#offer();
     return this.#lane.encode(value);
   }
@@ -174,6 +197,17 @@ export class LinkCodec implements Codec, StreamSink {
     if (typeof opened === 'string') this.#offered = 0;
   }
 }
+
+/** Too long to share a block, and short enough that a link copies it. */
+function isMedium({ length }: Uint8Array): boolean {
+  return length > sharedBytesMax && length <= lentBytesMax;
+}
+
+/** After a medium value, this many more are expected to be like it. */
+const lentValues = 16;
+
+/** Shared by all links, so that their number does not multiply the unused memory. */
+const copies = new InputCopies();
 
 /** After this number of failures no more definitions are sent. A peer that answers `invalid` counts as all of them. */
 const failuresMax = 8;

@@ -3,6 +3,7 @@ import { isBytes } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { Codec } from '../../io/codec/api.js';
+import { heapPace } from '../../io/codec/heap-pace.js';
 import { ByteBlock, sharedBytesMax } from './byte-block.js';
 import { InputCopies } from './input-copies.js';
 import { LinkCodec } from './link-values.js';
@@ -32,6 +33,7 @@ export function isRawValue(codec: Codec, value: unknown): value is Uint8Array {
 /** Gives a result of `encode` back to its codec, at most once. Nothing may read it afterwards. */
 export function releaseData(codec: Codec, data: Uint8Array): void {
   if (codec instanceof RawCodec) codec.sent.release(data);
+  else if (codec instanceof LinkCodec) codec.release(data);
 }
 
 class RawCodec implements Codec {
@@ -66,7 +68,10 @@ class RawCodec implements Codec {
    */
   copyOf(payload: PayloadView): Uint8Array {
     const { bytes, dataStart: start, dataEnd: end } = payload;
-    if (end - start > sharedBytesMax) return bytes.slice(start, end);
+    if (end - start > sharedBytesMax) {
+      heapPace.count(end - start);
+      return bytes.slice(start, end);
+    }
     const block = this.#received;
     if (bytes !== payload.chunk) {
       this.#view = undefined;

@@ -48,9 +48,14 @@ export interface LaneEncoder {
    * the caller removes what was written.
    */
   encodeInto?(value: unknown, writer: ByteWriter): void;
+  /** Optional: like `encode`, but the next call may overwrite a result of up to `lentBytesMax`. */
+  encodeLent?(value: unknown): Uint8Array;
   /** Optional: true if a lane may send the built-in MessagePack with records in place of the result of `encode`. */
   readonly takesPacked?: boolean;
 }
+
+/** 16 KiB and room for the rest of a message. A link sends longer payloads by reference. */
+export const lentBytesMax = 16_896;
 
 /** The receiving side of a `LaneCodec`. */
 export interface LaneDecoder {

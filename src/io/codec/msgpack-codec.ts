@@ -4,8 +4,18 @@ import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 import { malformed, toPackable } from './data-codec.js';
 import { canGenerate } from './generate.js';
+import { heapPace } from './heap-pace.js';
 import { packKnown } from './known-bytes.js';
-import { type ByteRange, common, inlineByte, type MsgpackForms, pack, plainByte, unpack } from './msgpack-forms.js';
+import {
+  type ByteRange,
+  common,
+  inlineByte,
+  type MsgpackForms,
+  pack,
+  packBriefly,
+  plainByte,
+  unpack,
+} from './msgpack-forms.js';
 import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.js';
 import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.js';
 import { packPlainInSlices } from './sliced-writer.js';
@@ -45,6 +55,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   readonly capabilities: readonly string[] = [shapesCapability];
   readonly #isGenerating: boolean;
   readonly #hasShapes: boolean;
+  readonly #copiesBuffers: boolean;
   readonly #plain: Packr;
   readonly #inline = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
   readonly #scanner = new MsgpackScanner();
@@ -53,6 +64,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     this.#plain = new Packr({ ...common, useRecords: false, mapsAsObjects: true, copyBuffers });
     this.#isGenerating = isGenerating;
     this.#hasShapes = hasShapes;
+    this.#copiesBuffers = copyBuffers;
   }
 
   encode(value: unknown): Uint8Array {
@@ -69,6 +81,10 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
 
   pack(value: unknown): Uint8Array {
     return hasMap(value) ? pack(this.#inline, value, inlineByte) : pack(this.#plain, value, plainByte);
+  }
+
+  packBriefly(value: unknown): Uint8Array {
+    return hasMap(value) ? this.pack(value) : packBriefly(this.#plain, value, plainByte);
   }
 
   decode(bytes: Uint8Array): unknown {
@@ -94,6 +110,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   #unpack(packr: Packr, mode: ScanMode, range: ByteRange): unknown {
     const fault = this.#scanner.scan(range.bytes, range.start, range.end, mode);
     if (fault !== undefined) throw malformed(this.name, fault);
+    if (this.#copiesBuffers) heapPace.count(this.#scanner.arrayBytes);
     return unpack(packr, range);
   }
 }

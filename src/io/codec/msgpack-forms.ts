@@ -8,6 +8,8 @@ import { malformed } from './data-codec.js';
 export interface MsgpackForms extends Codec {
   /** `encode` for a value that was checked to be data. */
   pack(value: unknown): Uint8Array;
+  /** Like `pack`, but the result is valid only until the next call of this codec. */
+  packBriefly(value: unknown): Uint8Array;
   /** Decodes a self-contained value that lies inside other bytes. */
   decodeRange(bytes: Uint8Array, start: number, end: number): unknown;
 }
@@ -48,6 +50,14 @@ export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
   }
 }
 
+/** Like `pack`, but the next value overwrites the result, so it needs no new memory. */
+export function packBriefly(packr: Packr, value: unknown, form: number): Uint8Array {
+  const packed = packLent(packr, value, RESERVE_START_SPACE + 1);
+  const bytes = packed.subarray(packed.start, packed.end);
+  bytes[0] = form;
+  return bytes;
+}
+
 /** msgpackr keeps the memory of its longest result for all later ones, unless it gets other memory. Returns the result. */
 export function leaveLong<Bytes extends Uint8Array>(packr: Packr, packed: Bytes): Bytes {
   if (packed.length > keptBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(8192));
@@ -82,9 +92,9 @@ function writeLent(packed: Lent, writer: ByteWriter): void {
   writer.range(packed, packed.start ?? 0, packed.end ?? packed.length);
 }
 
-function packLent(packr: Packr, value: unknown): Lent {
+function packLent(packr: Packr, value: unknown, mode = 0): Lent {
   try {
-    return leaveLong(packr, packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE));
+    return leaveLong(packr, packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE | mode));
   } catch (error) {
     throw ClusterError.from(error, 'invalid-value');
   }

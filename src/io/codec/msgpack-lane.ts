@@ -4,8 +4,9 @@ import type { CheckWide } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import { isWellFormed } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
-import type { LaneDecoder, LaneEncoder } from './api.js';
+import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
 import { checkWidth, malformed, toPackable } from './data-codec.js';
+import { heapPace } from './heap-pace.js';
 import { isHeavyText, packKnown } from './known-bytes.js';
 import {
   type ByteRange,
@@ -49,6 +50,7 @@ export class SharedEncoder implements LaneEncoder {
   readonly #shapes: ShapeCache | undefined;
   readonly #records = new RecordWriter();
   #block: ByteWriter | undefined;
+  #lent: ByteWriter | undefined;
   /** True while a value is written: one of its getters may call this encoder again. */
   #isWriting = false;
   /** The value that was checked last has an object with very many fields. */
@@ -63,7 +65,7 @@ export class SharedEncoder implements LaneEncoder {
       ? new ShapeCache({
           define: (bytes) => this.#definitions.push(bytes),
           check: toPackable,
-          pack: (value) => codec.pack(value),
+          pack: (value) => codec.packBriefly(value),
         })
       : undefined;
     const structures: string[][] = [];
@@ -105,7 +107,22 @@ export class SharedEncoder implements LaneEncoder {
 
   encodeInto(value: unknown, writer: ByteWriter): void {
     const known = this.#packKnown(value);
-    if (known !== undefined) return writePacked(known, writer);
+    if (known === undefined) this.#writeAny(value, writer);
+    else writePacked(known, writer);
+  }
+
+  encodeLent(value: unknown): Uint8Array {
+    const known = this.#packKnown(value);
+    if (known !== undefined) return known;
+    const writer = this.#lent ?? new ByteWriter(blockBytes);
+    this.#lent = undefined;
+    writer.reset();
+    this.#writeAny(value, writer);
+    if (writer.length <= lentBytesMax && writer.buffer.length <= keptBytesMax) this.#lent = writer;
+    return writer.view();
+  }
+
+  #writeAny(value: unknown, writer: ByteWriter): void {
     if (this.#write(value, writer)) return;
     if (isRaw(value)) {
       writeRaw(value, writer);
@@ -308,6 +325,7 @@ export class SharedDecoder implements LaneDecoder {
   #unpack(range: ByteRange): unknown {
     const fault = this.#scanner.scan(range.bytes, range.start, range.end, this.#mode);
     if (fault !== undefined) throw malformed(this.#codec.name, fault);
+    heapPace.count(this.#scanner.arrayBytes);
     return unpack(this.#packr, range);
   }
 

@@ -6,6 +6,8 @@ import { dataDepthMax } from '../../core/data.js';
  * which the lane defined before or the value defines itself (0xd4 0x72 id, keys, first values).
  */
 export class MsgpackScanner {
+  /** The bytes of all byte arrays and extensions in the last value. Nearly all of these decode to memory outside the heap. */
+  arrayBytes = 0;
   readonly #open = new Int32Array(dataDepthMax + 2);
   #bytes: Uint8Array = noBytes;
   #at = 0;
@@ -31,6 +33,7 @@ export class MsgpackScanner {
   /** Returns what is wrong, or `undefined`. */
   scan(bytes: Uint8Array, start: number, end: number, mode: ScanMode): string | undefined {
     this.#heapBytes = 0;
+    this.arrayBytes = 0;
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
@@ -76,7 +79,9 @@ export class MsgpackScanner {
     if (token >= 0xc7 && token <= 0xc9) return this.#extension(length);
     if (token === 0xdc || token === 0xdd) return this.#enter(length);
     if (token === 0xde || token === 0xdf) return this.#map(length);
-    return this.#leaf(length, token <= 0xc6 ? builtInCost : textCost);
+    if (token > 0xc6) return this.#leaf(length, textCost);
+    this.arrayBytes += length;
+    return this.#leaf(length, builtInCost);
   }
 
   #leaf(length: number, cost: number): string | undefined {
@@ -175,6 +180,7 @@ export class MsgpackScanner {
       this.#at += 1;
       return this.#enter(1);
     }
+    this.arrayBytes += length;
     return extensionFault(type, length) ?? this.#skip(length);
   }
 

@@ -1,4 +1,5 @@
 import type { ByteWriter } from '../../core/bytes.js';
+import { heapPace } from './heap-pace.js';
 import { plainByte } from './msgpack-forms.js';
 
 /**
@@ -52,6 +53,7 @@ export class RawReader {
     let length = 0;
     for (let at = start + 2; at < from; at += 1) length = length * 256 + (bytes[at] ?? 0);
     if (length !== end - from) return undefined;
+    heapPace.count(length);
     if (length > largeBlockBytes / sharesMin) return new Uint8Array(bytes.subarray(from, end));
     const blocks = length > smallBlockBytes / sharesMin ? this.#large : this.#small;
     return blocks.copy(bytes, from, length);

@@ -66,7 +66,7 @@ export class TailWriter {
   #viewed: Uint8Array | undefined;
   #view: DataView = this.#number;
 
-  /** `pack` encodes a value that was checked to be data, in a self-contained form. */
+  /** `pack` encodes a value that was checked to be data, in a self-contained form. Its result is copied at once. */
   constructor(pack: (value: unknown) => Uint8Array) {
     this.#pack = pack;
   }

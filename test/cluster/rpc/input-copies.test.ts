@@ -4,7 +4,7 @@ import { InputCopies } from '../../../src/cluster/rpc/input-copies.js';
 
 describe('copies of inputs', () => {
   it('keep their bytes while others are released and used again', () => {
-    const lengths = fc.constantFrom(0, 1, 100, 101, 1024, 1025, 2000, 2048, 16_384, 16_385);
+    const lengths = fc.constantFrom(0, 1, 100, 101, 1024, 1025, 2000, 2048, 16_384, 16_896, 16_897);
     fc.assert(
       fc.property(fc.array(fc.tuple(lengths, fc.boolean()), { maxLength: 60, size: 'max' }), (steps) => {
         const copies = new InputCopies();

@@ -3,9 +3,10 @@ import type { Clock } from '../../../core/clock.js';
 import type { ErrorOrigin } from '../../../core/error-body.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
-import type { Codec } from '../../../io/codec/api.js';
+import { type Codec, lentBytesMax } from '../../../io/codec/api.js';
 import { encodeLater } from '../../../io/codec/codec-queue.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
+import { LinkCodec } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
 import { decodeData, isRawValue } from '../raw-codec.js';
 import { readError, writeError } from '../remote-error.js';
@@ -63,22 +64,35 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   item(value: unknown): void {
-    const data = value instanceof Encoded ? value.data : this.#codec.encode(value);
-    checkItemSize(this.#stream, 'an item of the answer', data);
-    this.#stream.next(emptyBytes, data);
+    const data = this.#lendOrEncode('an item of the answer', value);
+    if (data !== undefined) this.#stream.next(emptyBytes, data);
   }
 
   answer(value: unknown): void {
-    const stream = this.#stream;
-    if (stream.nextLent !== undefined && isRawValue(this.#codec, value)) {
-      checkItemSize(stream, 'the answer', value);
-      stream.nextLent(value);
-    } else {
-      const data = value instanceof Encoded ? value.data : this.#codec.encode(value);
-      checkItemSize(stream, 'the answer', data);
-      stream.nextAndComplete(emptyBytes, data);
-    }
+    const data = this.#lendOrEncode('the answer', value);
+    if (data !== undefined) this.#stream.nextAndComplete(emptyBytes, data);
     this.#counted?.end();
+  }
+
+  /** Sends a value at once if it needs no memory of its own. Otherwise returns its bytes, which the caller sends. */
+  #lendOrEncode(what: string, value: unknown): Uint8Array | undefined {
+    const stream = this.#stream;
+    const codec = this.#codec;
+    let data: Uint8Array;
+    let isLent = stream.nextLent !== undefined;
+    if (isLent && isRawValue(codec, value)) {
+      data = value;
+    } else if (isLent && codec instanceof LinkCodec && !(value instanceof Encoded)) {
+      data = codec.encodeLent(value);
+      isLent = data.length <= lentBytesMax;
+    } else {
+      data = value instanceof Encoded ? value.data : codec.encode(value);
+      isLent = false;
+    }
+    checkItemSize(stream, what, data);
+    if (!isLent) return data;
+    stream.nextLent?.(data);
+    return undefined;
   }
 
   complete(): void {

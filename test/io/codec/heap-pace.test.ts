@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { GCProfiler, getHeapStatistics } from 'node:v8';
+import { createRawCodec, decodeData } from '../../../src/cluster/rpc/raw-codec.js';
+import { PayloadView } from '../../../src/core/payload-view.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+
+const length = 16_384;
+const count = 2000;
+
+describe('pace of the heap', () => {
+  const values = {
+    bytes: new Uint8Array(length),
+    'bytes in an object': { data: new Uint8Array(length) },
+    'a Buffer in a list': [Buffer.alloc(length)],
+    'a typed array': new Float64Array(length / 8),
+  };
+  for (const [kind, value] of Object.entries(values)) {
+    it(`fills the young space for ${kind} of a lane`, () => {
+      const codec = createMsgpackCodec();
+      for (const bytes of [codec.encode(value), codec.createEncoder(new Set()).encode(value)]) {
+        const decoder = codec.createDecoder();
+        assertPaced(() => decoder.decode(bytes, 0, bytes.length));
+      }
+    });
+  }
+
+  it('fills the young space for the bytes of a raw call', () => {
+    const codec = createRawCodec();
+    const payload = new PayloadView().set(new Uint8Array(length), 0, 0, length);
+    assertPaced(() => decodeData(codec, payload));
+  });
+
+  it('adds nothing for a text, which is in the heap itself', () => {
+    const codec = createMsgpackCodec();
+    const bytes = codec.encode('a'.repeat(length));
+    assert.ok(countHeapBytes(() => codec.decode(bytes)) < 1.4 * length);
+  });
+});
+
+function assertPaced(decode: () => unknown): void {
+  const heapBytes = countHeapBytes(decode);
+  assert.ok(heapBytes > length / 2 && heapBytes < 2 * length, `${heapBytes} bytes of the heap for each value`);
+}
+
+/** The bytes that one call takes from the heap. */
+function countHeapBytes(run: () => unknown): number {
+  const profiler = new GCProfiler();
+  const before = getHeapStatistics().used_heap_size;
+  profiler.start();
+  for (let index = 0; index < count; index += 1) run();
+  let bytes = getHeapStatistics().used_heap_size - before;
+  for (const { beforeGC, afterGC } of profiler.stop().statistics) {
+    bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
+  }
+  return bytes / count;
+}
