@@ -5,7 +5,7 @@ import { mediumValues } from '../medium-values.js';
 
 const service = defineService('echo', {
   version: '1.0.0',
-  methods: { echo: call<unknown, unknown>(), items: stream<string, unknown>() },
+  methods: { echo: call<unknown, unknown>(), items: stream<string>() },
 });
 
 describe('calls with values of some KiB', () => {
