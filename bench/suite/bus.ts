@@ -53,6 +53,8 @@ const otherNats = ['nats-batched', 'nats-msgpackr'];
 const otherMoleculer = ['moleculer-notepack', 'moleculer-cbor'];
 /** The case that the goals compare. */
 const compared = '1:1 iot';
+/** Other systems are as far behind in these cases as in that one. */
+const likeCompared = new Set(['1:1 16 B', 'group iot']);
 const smoke: readonly (readonly [Shape, Payload])[] = [
   ['1:1', 'iot'],
   ['1:10', 'iot'],
@@ -107,7 +109,8 @@ function busCases({ options }: Run): BusCase[] {
     const settings = shapes[shape];
     const concurrency = options.concurrency ?? Math.min(settings.concurrency, windowOf(payload));
     const name = `${shape} ${payloadText(payload)}`;
-    return { ...settings, concurrency, payload, name, rivals: name === compared ? ['nats', 'moleculer'] : [] };
+    const rivals = name === compared ? ['nats', 'moleculer'] : [];
+    return { ...settings, concurrency, payload, name, rivals, hasNoPeersOnPage: likeCompared.has(name) };
   });
 }
 
