@@ -75,7 +75,7 @@ export const brokerLimits = fields({
   topicAliasMax: count({ usual: 32, least: 0, most: 65_535 }),
   /** Longest keep-alive period of MQTT 5 clients. The default is the most that MQTT allows. */
   keepAliveMaxMs: duration({ usual: '65535s' }),
-  /** Longest silence of a client without keep-alive. */
+  /** Longest silence of an MQTT 3 client without keep-alive. */
   idleMs: duration({ usual: '1h' }),
   /** Packets that a client may send in a second, without acknowledgements. A faster client is read more slowly. 0 and -1 mean no limit. */
   packetsPerSecondMax: orNoLimit(count({ usual: 0, least: -1 }), { highest: 0 }),
