@@ -44,6 +44,26 @@ describe('ConsumerMachine', () => {
     assert.deepEqual([machine.inFlight, machine.open, machine.position, machine.wanted], [3, 4, 1, 4]);
   });
 
+  it('takes an event back only from the member that has it, only once, and keeps the order of its key', () => {
+    const out = new Effects();
+    const machine = new ConsumerMachine(rules, 1);
+    machine.addCredit(1, 5);
+    machine.offer(1, 'a', 1);
+    machine.offer(2, 'a');
+    machine.deliver(0, out);
+    machine.addCredit(2, 5);
+    for (const other of [2, undefined]) machine.giveBack(1, other);
+    machine.deliver(0, out);
+    assert.deepEqual(out.take(), ['1#2 to 1']);
+    machine.giveBack(1, 1);
+    machine.giveBack(1, 1);
+    assert.deepEqual(machine.state().open[0], { sequence: 1, attempt: 1 });
+    machine.deliver(0, out);
+    machine.done(1, out);
+    machine.deliver(0, out);
+    assert.deepEqual(out.take(), ['1#2 to 2', 'forget 1', '2#1 to 2']);
+  });
+
   it('delivers the events of one key one at a time, in order, also after a failure', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
