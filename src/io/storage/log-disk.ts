@@ -85,7 +85,8 @@ export class LogDisk implements WriterEffects {
     this.#log.shared.metrics.writtenBytes.add(bytes - at);
     if (at === 0) {
       this.#unnamed.add(segment);
-      this.#log.segments.add({ name: segment.name, first: segment.first, life: segment.life, bytes }, segment.seed);
+      const { name, first, life, seed } = segment;
+      this.#log.segments.add({ name, first, life, bytes }, seed, true);
     }
     this.#log.segments.grow(segment.name, bytes);
     if (this.#events.hasReaders()) this.#log.segments.keepRecent(segment.name, at, parts);
@@ -103,6 +104,7 @@ export class LogDisk implements WriterEffects {
         if (segment.replaces) await segments.publish(segment.name);
         await segments.syncNames();
         segment.replaces = false;
+        segments.noteSynced(segment.name);
       });
     } catch (cause) {
       this.#events.syncFailed(this.#toFault('syncing a log failed', cause));

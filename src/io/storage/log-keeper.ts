@@ -1,3 +1,4 @@
+import type { LogWriter } from './machine/log-writer.js';
 import { type KeptSegment, retainedFrom } from './machine/retention.js';
 import type { LogHold, LogRetention } from './log.js';
 import type { Segment, SegmentFiles } from './segment-files.js';
@@ -13,15 +14,18 @@ export class LogKeeper {
   readonly #log: LogContext;
   readonly #files: SegmentFiles;
   readonly #retention: LogRetention;
+  readonly #writer: Pick<LogWriter, 'storedNext'>;
+  #isRemovalWaiting = false;
   #holds: Set<Hold> | undefined;
   /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
   #endedMs: WeakMap<Segment, number> | undefined;
   #first: number;
   #isFull = false;
 
-  constructor(log: LogContext, first: number) {
+  constructor(log: LogContext, first: number, writer: Pick<LogWriter, 'storedNext'>) {
     this.#log = log;
     this.#files = log.segments;
+    this.#writer = writer;
     this.#retention = log.options.retention;
     this.#first = first;
   }
@@ -34,6 +38,11 @@ export class LogKeeper {
   /** True when the log has reached `bytesMax` and may delete nothing. */
   get isFull(): boolean {
     return this.#isFull;
+  }
+
+  /** True if a file has only waited for the last one, which is safe now. */
+  get isRemovalDue(): boolean {
+    return this.#isRemovalWaiting && this.#isLastFileSafe();
   }
 
   hold(from: number): LogHold {
@@ -106,7 +115,17 @@ export class LogKeeper {
 
   #moveTo(first: number): void {
     this.#first = Math.max(this.#first, first);
-    this.#files.removeBefore(this.#first);
+    const lastFirst = this.#files.all.at(-1)?.first ?? Number.POSITIVE_INFINITY;
+    // Without a file that survives a crash, the log would begin again at 1 and with another id.
+    this.#isRemovalWaiting = this.#first >= lastFirst && !this.#isLastFileSafe();
+    this.#files.removeBefore(this.#isRemovalWaiting ? lastFirst - 1 : this.#first);
+  }
+
+  /** With an age limit, even a slow log often has all its records in a new file. So that file needs a sync, whatever the durability. */
+  #isLastFileSafe(): boolean {
+    const last = this.#files.all.at(-1);
+    if (last?.lacksSync !== true) return true;
+    return this.#retention.ageMs === undefined && last.first < this.#writer.storedNext;
   }
 
   /** A segment's newest record is older than the next segment. That of the last segment is the newest of the log. */

@@ -31,7 +31,7 @@ export class LogStore implements Logs {
     this.#claim(name);
     try {
       const { files, logger, checksum } = this.#context;
-      const found = await openLog({ name, folder, files, logger, checksum }, options.damage);
+      const found = this.#mendTime(await openLog({ name, folder, files, logger, checksum }, options.damage), options);
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
       const opened = isAtRest(found) ? found : await this.#makeSafe(name, found, options);
       // Other logs know from their snapshots where they must begin.
@@ -106,6 +106,12 @@ export class LogStore implements Logs {
       // New records go to a new file: a sync of the old one may have failed, and the attempt may have left a file with its life.
       return { ...opened, segment: undefined, life: opened.life + 1 };
     }
+  }
+
+  /** The age of a record counts from its arrival. If a crash has taken that time, the record may have come a moment ago. */
+  #mendTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
+    if (found.hasOrigins !== true || retention.ageMs === undefined) return found;
+    return { ...found, timeMs: Math.max(found.timeMs, this.#context.clock.wallMs()) };
   }
 
   #reportLoss(name: string, loss: LogLoss): void {

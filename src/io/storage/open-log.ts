@@ -20,6 +20,8 @@ export interface OpenedLog {
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
+  /** See `SegmentEnd.hasOrigins`. Not set after a closing mark, which has the time of this node. */
+  readonly hasOrigins?: boolean;
   /** The file to go on in; a new one is made without. */
   readonly segment: WriterSegment | undefined;
   readonly loss: LogLoss | undefined;
@@ -68,7 +70,8 @@ async function findEnds(place: OpeningPlace, files: SegmentFiles, damage: Damage
     segment?.takeMark(0);
     return { ...closing, files, segment, ...(await identify(files, closing)), synced: closing.next, loss: undefined };
   }
-  const end = findLogEnd(await searchEnds(place, files, damage), damage !== 'skip');
+  const ends = await searchEnds(place, files, damage);
+  const end = { ...findLogEnd(ends, damage !== 'skip'), hasOrigins: ends.some((one) => one.hasOrigins === true) };
   const damaged = end.damaged[0];
   if (damage === 'refuse' && damaged !== undefined) refuseDamaged(place.name, damaged);
   const isWhole = end.lostBytes === 0 && damaged === undefined;

@@ -24,6 +24,8 @@ export interface Segment extends SegmentFile {
   seed: number | undefined;
   /** Somebody else has deleted or replaced its file. */
   isMissing: boolean;
+  /** True until the first sync of a new file. A power failure can take its name and its header. */
+  lacksSync: boolean;
 }
 
 /** What follows the name of a file that is not complete. */
@@ -95,11 +97,17 @@ export class SegmentFiles {
   }
 
   /** A new file takes over from its first sequence on. */
-  add(file: SegmentFile, seed: number): void {
+  add(file: SegmentFile, seed: number, lacksSync = false): void {
     const replaced = this.#segments.filter(({ first }) => first >= file.first);
     this.#replaced = [...this.#replaced, ...replaced];
     this.#segments = this.#segments.filter(({ first }) => first < file.first);
-    this.#segments.push({ ...toSegment(file), seed });
+    this.#segments.push({ ...toSegment(file), seed, lacksSync });
+  }
+
+  /** See `Segment.lacksSync`. */
+  noteSynced(name: string): void {
+    const segment = this.#segments.findLast((one) => one.name === name);
+    if (segment !== undefined) segment.lacksSync = false;
   }
 
   /** Keeps the note from now on. `lostFrom`: the files before the oldest one are missing, and began there. */
@@ -416,7 +424,7 @@ export interface FoundSegments {
 function toSegment(file: SegmentFile): Segment {
   const { name, first, life, bytes } = file;
   const unknown = { head: undefined, index: undefined, endedAt: undefined, seed: undefined };
-  return { name, first, life, bytes, ...unknown, isDraft: false, isMissing: false };
+  return { name, first, life, bytes, ...unknown, isDraft: false, isMissing: false, lacksSync: false };
 }
 
 /** True for the error about a file or folder that does not exist. */

@@ -53,7 +53,7 @@ export class SegmentLog implements Log, ReadableLog {
     const start = { id: this.id, next, life, term, timeMs, segment, durability, segmentBytes, waitingBytesMax };
     this.#writer = new LogWriter(start, shared.pool, shared.checksum);
     this.#waiters = new LogWaiters(this.#writer, durability);
-    this.#keeper = new LogKeeper(log, opened.first);
+    this.#keeper = new LogKeeper(log, opened.first, this.#writer);
     log.segments.onAbsent = () => this.checkFiles();
   }
 
@@ -342,7 +342,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#moreWaits.length > 0) this.#wakeReaders();
     if (this.#readyWaits.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
     if (this.#log.options.durability === 'interval') this.#syncLater();
-    if (this.files.all.length === this.#segmentCount) return;
+    if (this.files.all.length === this.#segmentCount && !this.#keeper.isRemovalDue) return;
     this.#segmentCount = this.files.all.length;
     this.retain(false);
   }

@@ -11,8 +11,13 @@ import { Simulator } from '../../../src/testing/simulator.js';
 
 /** A simulated disk with a copy of a real folder: opening it takes no real time and changes no real file. */
 export class SimFolder {
-  readonly simulator: Simulator = new Simulator({ seed: 1 });
-  readonly disk: SimDisk = new SimDisk(this.simulator, this.simulator.random);
+  readonly simulator: Simulator;
+  readonly disk: SimDisk;
+
+  constructor(seed = 1) {
+    this.simulator = new Simulator({ seed });
+    this.disk = new SimDisk(this.simulator, this.simulator.random);
+  }
 
   copy(folder: string): void {
     for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
@@ -33,7 +38,8 @@ export class SimFolder {
       clock: this.simulator,
       logger: silentLogger,
       metrics: noMetrics,
-      secrets: { randomBytes: (length) => new Uint8Array(length) },
+      // Each process makes other ids.
+      secrets: { randomBytes: (length) => new Uint8Array(length).fill(this.disk.life) },
       checksum: crc32,
     });
   }

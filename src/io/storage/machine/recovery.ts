@@ -1,3 +1,4 @@
+import { batchFlags } from './layout.js';
 import type { FileWindow, SegmentWalk } from './segment-walk.js';
 
 /** Records that cannot be read, by their sequences. */
@@ -20,6 +21,8 @@ export interface SegmentEnd {
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
+  /** Some records came from another log. They have its times, so `timeMs` does not say when they were stored here. */
+  readonly hasOrigins?: boolean;
   /** Bytes behind the last readable batch. */
   readonly restBytes: number;
 }
@@ -30,6 +33,7 @@ export class SegmentSearch {
   readonly #range: SequenceRange;
   readonly #gaps: SequenceRange[] = [];
   #hasRecords = false;
+  #hasOrigins = false;
 
   /** `range`: from the first sequence of the segment to that of the next one. */
   constructor(walk: SegmentWalk, range: SequenceRange) {
@@ -44,8 +48,12 @@ export class SegmentSearch {
       const step = walk.step(window);
       if (step === 'end') return true;
       if (step === 'more') return false;
-      if (step === 'batch') this.#hasRecords = true;
-      else this.#gaps.push({ first: walk.gapFrom, next: walk.expected });
+      if (step === 'gap') {
+        this.#gaps.push({ first: walk.gapFrom, next: walk.expected });
+        continue;
+      }
+      this.#hasRecords = true;
+      this.#hasOrigins ||= (walk.header.flags & batchFlags.origin) !== 0;
     }
   }
 
@@ -57,6 +65,7 @@ export class SegmentSearch {
       limit,
       next: Math.min(expected, limit),
       hasRecords: this.#hasRecords,
+      hasOrigins: this.#hasOrigins,
       gaps: this.#gaps,
       synced,
       life,

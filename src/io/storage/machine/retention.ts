@@ -10,7 +10,7 @@ export interface KeptSegment {
 
 /** What retention decides about. */
 export interface RetentionState {
-  /** Oldest first; the last one is being written and always stays. */
+  /** Oldest first; the last one is being written. Its file stays, even if its records are too old. */
   readonly segments: readonly KeptSegment[];
   readonly first: number;
   readonly next: number;
