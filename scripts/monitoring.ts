@@ -11,7 +11,7 @@ export interface ListedMetric {
 
 /** The metrics of the page, in its order. */
 export function readMetrics(page: string): readonly ListedMetric[] {
-  return readRows(page).flatMap(({ section, cells: [first = '', labels = '', description = ''] }) =>
+  return readRows(page).flatMap(({ section, cells: [first = '', , labels = '', description = ''] }) =>
     Array.from(first.matchAll(/`(scalebus_\w+)`/g), ([, name = '']) => ({
       section,
       name,

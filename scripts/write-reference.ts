@@ -1,4 +1,4 @@
-/** `npm run reference`: writes the commands, the codes of errors and the options that are limits into the reference. */
+/** `npm run reference`: writes the commands, the codes of errors, the metrics and the limits into the reference. */
 import { writeFileSync } from 'node:fs';
 import { fillParts, pagesWithParts } from './reference/generated-parts.js';
 

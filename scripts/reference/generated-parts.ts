@@ -9,6 +9,7 @@ import {
 } from './command-tables.js';
 import { createErrorTable } from './error-table.js';
 import { createLimitOptionTable } from './limit-options.js';
+import { metricTables } from './metric-tables.js';
 
 const parts: Readonly<Record<string, Readonly<Record<string, () => string | Promise<string>>>>> = {
   'docs/reference/commands.md': {
@@ -19,6 +20,7 @@ const parts: Readonly<Record<string, Readonly<Record<string, () => string | Prom
   },
   'docs/reference/errors.md': { codes: createErrorTable },
   'docs/reference/limits.md': { options: createLimitOptionTable },
+  'docs/reference/metrics.md': metricTables,
 };
 
 /** The pages that have such parts. */

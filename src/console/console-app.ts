@@ -44,6 +44,7 @@ import { heapCosts } from '../cluster/access/machine/quotas.js';
 import { throwRefusal, type Usage } from '../cluster/access/usage.js';
 import { toTenantNode } from './tenant-node.js';
 import { notForTenants } from '../host/operations/tenant-call.js';
+import { consoleMetrics } from './console-metrics.js';
 
 /** What the console is made from. */
 export interface ConsoleParts extends GuardParts {
@@ -107,7 +108,7 @@ export class ConsoleApp {
       return failed;
     });
     const status = String('run' in answer ? 200 : answer.status);
-    metrics.counter('scalebus_http_requests_total', 'Requests that the console has answered', { status }).add();
+    consoleMetrics.requests.in(metrics, { status }).add();
     return answer;
   }
 

@@ -4,6 +4,7 @@ import { WindowLimit } from '../core/time/rate-limit.js';
 import type { BusApi } from '../cluster/bus/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import { traceTopicHeader } from '../io/metrics/tracing.js';
+import { telemetryMetrics } from './telemetry-metrics.js';
 
 /** What a feed takes from its node. */
 export interface FeedDeps {
@@ -45,9 +46,7 @@ export class FollowFeed {
 
   #omit(): void {
     this.#omitted += 1;
-    this.#deps.metrics
-      .counter('scalebus_telemetry_omitted_total', 'Spans and log lines that followers did not get')
-      .add();
+    telemetryMetrics.omitted.in(this.#deps.metrics).add();
   }
 }
 

@@ -4,6 +4,7 @@ import { LimitedLog } from '../core/limited-log.js';
 import type { StateStore } from '../io/storage/state-store.js';
 import { concernsOf } from './concerns.js';
 import { perNode } from './host-of.js';
+import { accessMetrics } from '../cluster/access/access-metrics.js';
 
 const recheckMs = 1000;
 const remedy =
@@ -28,7 +29,7 @@ export const usageOf = perNode('usage', (host): Usage => {
   };
   const onRefusal = (refusal: UsageRefusal): void => {
     const { limit, why } = refusal;
-    metrics.counter('scalebus_quota_refusals_total', 'Work that a quota or the heap guard refused', { limit }).add();
+    accessMetrics.quotaRefusals.in(metrics, { limit }).add();
     log.warn('a client has reached a limit', { reason: why });
     if (limit === 'heap' && !hasConcern) raise(refusal);
   };
@@ -41,9 +42,7 @@ export const usageOf = perNode('usage', (host): Usage => {
   // Refusals must not use up the lines for this.
   const closedLog = new LimitedLog(logger, clock, 5);
   const onClosed = (owner: string): void => {
-    metrics
-      .counter('scalebus_heap_connections_closed_total', 'Connections closed because the heap was nearly full')
-      .add();
+    accessMetrics.heapClosed.in(metrics).add();
     closedLog.warn(closedText, { login: nameOf(owner), remedy });
     const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
     if (!hasConcern) raise({ owner, limit: 'heap', why });

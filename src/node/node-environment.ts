@@ -28,6 +28,7 @@ import { createLinkConnections } from '../io/tls/link-connections.js';
 import { findUnreadBytesMax, UnreadBytes } from '../io/transport/unread-bytes.js';
 import { LimitedLog } from '../core/limited-log.js';
 import { readHeap, readHeapLimit, readMemory, watchHeap } from '../io/nodejs/read-heap.js';
+import { transportMetrics } from '../io/transport/transport-metrics.js';
 
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
@@ -78,7 +79,7 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
 function createUnreadBytes(log: LimitedLog, metrics: Metrics): UnreadBytes {
   const bytesMax = findUnreadBytesMax(readHeapLimit());
   return new UnreadBytes(bytesMax, (bytes) => {
-    metrics.counter('scalebus_slow_clients_closed_total', 'Clients closed because too much waited for all').add();
+    transportMetrics.slowClientsClosed.in(metrics).add();
     log.warn(slowClientText, { bytes, bytesMax });
   });
 }

@@ -1,36 +1,66 @@
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { readMetrics } from '../../scripts/monitoring.js';
+import { readMetricDeclarations } from '../../scripts/reference/metric-tables.js';
+import { listSourceFiles } from '../../scripts/reference/source-files.js';
+
+/** A metric, the type that has the values of one of its labels, and the members of that type that are no such value. */
+const valueTypes = [
+  ['link_events_total', 'LinkCount', ''],
+  ['table_events_total', 'TableCounts', ''],
+  ['strangers_dropped_total', 'StrangerEnd', ''],
+  ['bus_faults_total', 'BusFaultKind', ''],
+  ['stream_index_forgotten_total', 'IndexKind', ''],
+  ['objects_events_total', 'ObjectCounts', ''],
+  ['registry_state', 'RegistryState', ''],
+  ['devices_events_total', 'DirectoryEvent', ''],
+  ['gateway_events_total', 'GatewayCounters', 'devices commandsPending'],
+  ['network_events_total', 'MqttCounters', 'connections clients'],
+  ['rule_events_total', 'RuleCounters', 'out'],
+  ['bridge_messages', 'BridgeCounters', 'dropped'],
+  ['bridge_dropped', 'BridgeDropReason', ''],
+  ['bridge_received_total', 'BridgeReceiveCounters', ''],
+  [
+    'mqtt_events_total',
+    'BrokerCounters',
+    'clients sessions sessionsAway subscriptions retained retainedBytes delayed delayedBytes',
+  ],
+] as const;
 
 describe('the reference of metrics', () => {
-  const source = readdirSync('src', { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => readFileSync(`src/${name}`, 'utf8'))
+  const source = listSourceFiles('src')
+    .map((path) => readFileSync(path, 'utf8'))
     .join('\n');
-  const page = readFileSync('docs/reference/metrics.md', 'utf8');
-  const rows = Array.from(page.matchAll(/^\| `(scalebus_[a-z_]+)`/gm), ([, name = '']) => name).toSorted();
+  const rows = readMetrics(readFileSync('docs/reference/metrics.md', 'utf8'));
+  const names = rows.map(({ name }) => name).toSorted();
+  const declarations = readMetricDeclarations('src');
 
-  it('has a row for each series of the source, and no other', () => {
+  it('has a row for each series that the source names, and no other', () => {
     const literal = Array.from(source.matchAll(/'(scalebus_[a-z_]+)'/g), ([, name = '']) => name);
-    const ofBus = Array.from(
-      source.matchAll(/ = count\('([a-z_]+)',/g),
-      ([, name = '']) => `scalebus_bus_${name}_total`,
-    );
-    assert.ok(ofBus.length > 10, ofBus.join());
-    assert.deepEqual(rows, [...new Set([...literal, ...ofBus])].toSorted());
+    assert.deepEqual(names, [...new Set(literal)].toSorted());
   });
 
-  it('knows every series that is made, by a name with the prefix', () => {
-    const made = Array.from(
-      source.matchAll(/\.(?:counter|gauge|histogram)\(\s*['`]([^'`]*)/g),
-      ([, name = '']) => name,
-    );
-    assert.ok(made.length > 10, made.join());
-    for (const name of made) assert.match(name, /^scalebus_/);
+  it('has one declaration for each row', () => {
+    assert.deepEqual(declarations.map(({ name }) => name).toSorted(), names);
   });
 
-  it('names each event of links', () => {
-    const kinds = /export type LinkCount =([^;]*);/.exec(source)?.[1]?.match(/[a-z-]+/g) ?? [];
-    assert.ok(kinds.length > 10);
-    for (const kind of kinds) assert.ok(page.includes(`\`${kind}\``), kind);
+  it('has counters, and only these, whose names end with _total', () => {
+    for (const { name, kind } of declarations) assert.equal(kind, name.endsWith('_total') ? 'counter' : 'gauge', name);
   });
+
+  it('knows every series, because none is made without a declaration', () => {
+    assert.equal(/\.(?:counter|gauge|histogram)\(\s*['`].*/.exec(source)?.[0], undefined);
+  });
+
+  for (const [metric, type, others] of valueTypes) {
+    it(`names each value of ${type} in the row of ${metric}`, () => {
+      const union = new RegExp(`^export type ${type} =([^;]*);`, 'm').exec(source)?.[1];
+      const fields = new RegExp(`^export interface ${type} \\{([^]*?)^\\}`, 'm').exec(source)?.[1];
+      const values = union?.match(/(?<=')[\w-]+(?=')/g) ?? fields?.match(/(?<=^ {2}(?:readonly )?)\w+(?=\??:)/gm) ?? [];
+      assert.ok(values.length > 1, `the source has no ${type}`);
+      const description = rows.find(({ name }) => name === `scalebus_${metric}`)?.description ?? '';
+      const missing = values.filter((one) => !others.split(' ').includes(one) && !description.includes(`\`${one}\``));
+      assert.deepEqual(missing, []);
+    });
+  }
 });

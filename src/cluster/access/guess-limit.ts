@@ -10,6 +10,7 @@ import type { Random } from '../../core/random.js';
 import { bytesToText } from '../../core/text.js';
 import { KeyLimit, RateLimit, WindowLimit } from '../../core/time/rate-limit.js';
 import type { Metrics } from '../../io/metrics/api.js';
+import { accessMetrics } from './access-metrics.js';
 
 /** One attempt to log in with a secret. */
 export interface LoginTry {
@@ -254,8 +255,7 @@ export class GuessLimit {
   }
 
   #count(way: string, result: 'wrong' | 'held'): void {
-    const help = 'Logins with a wrong secret, and logins that were held back after too many of those';
-    this.#parts.metrics.counter('scalebus_logins_refused_total', help, { way, result }).add();
+    accessMetrics.loginsRefused.in(this.#parts.metrics, { way, result }).add();
   }
 
   #audit(login: LoginTry, result: RefusedLogin['result']): void {

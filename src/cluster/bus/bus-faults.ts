@@ -2,19 +2,18 @@ import type { EventBus } from './event-bus.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusFaultKind } from './api.js';
 import type { Counter, Metrics } from '../../io/metrics/api.js';
+import { busMetrics } from './bus-metrics.js';
 
 /** Logs and counts the errors of a bus that no caller can catch, such as an error in a handler. */
 export function logBusFaults(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {
   const counters = new Map<BusFaultKind, Counter>();
   bus.onFault(({ kind, subscription, topic, error }) => {
-    const counter = counters.get(kind) ?? metrics.counter('scalebus_bus_faults_total', help, { kind });
+    const counter = counters.get(kind) ?? busMetrics.faults.in(metrics, { kind });
     counters.set(kind, counter);
     counter.add();
     logger.error(texts[kind], { topic, subscription, error });
   });
 }
-
-const help = 'Errors of the bus that no caller can catch, by kind.';
 
 const texts: Readonly<Record<BusFaultKind, string>> = {
   handler: 'an event handler threw: catch the error in the handler',

@@ -1,4 +1,52 @@
 import type { Counter, Metrics } from '../../io/metrics/api.js';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of the bus. */
+export const busMetrics = {
+  sent: declareCounter('scalebus_bus_events_sent_total', 'Copies of events accepted for other nodes'),
+  received: declareCounter('scalebus_bus_events_received_total', 'Events received from other nodes'),
+  /** The receipt counts them as `dropped`. */
+  refused: declareCounter('scalebus_bus_events_refused_total', 'Copies dropped because too many waited for a node'),
+  /** `onFault` reports them. */
+  unsendable: declareCounter(
+    'scalebus_bus_events_unsendable_total',
+    'Events whose value cannot be sent to other nodes',
+  ),
+  /** `onUndelivered` reports them. */
+  unsent: declareCounter(
+    'scalebus_bus_events_unsent_total',
+    'Events accepted and never sent, because their node is gone',
+  ),
+  /** `onUndelivered` reports them. */
+  deliveryUnknown: declareCounter('scalebus_bus_delivery_unknown_total', 'Events sent and never acknowledged'),
+  /** `onGap` reports them. */
+  gaps: declareCounter('scalebus_bus_gaps_total', 'Ranges of events that were lost on the way here'),
+  groupless: declareCounter(
+    'scalebus_bus_events_groupless_total',
+    'Events that arrived at a node without a member of their group',
+  ),
+  unwanted: declareCounter(
+    'scalebus_bus_events_unwanted_total',
+    'Events that arrived without a subscription here any more',
+  ),
+  forbidden: declareCounter(
+    'scalebus_bus_events_forbidden_total',
+    'Events and requests from other nodes that the access hook refused',
+  ),
+  /** The subscription was full or had ended. */
+  dropped: declareCounter('scalebus_bus_events_dropped_total', 'Events that subscriptions of this node dropped'),
+  /** `onFault` reports them: `handler`, `decode`, `overflow`, `listener`, `unsendable`, `unreadable`. */
+  faults: declareCounter<'kind'>('scalebus_bus_faults_total', 'Errors of the bus that no caller can catch, by kind'),
+  undecodable: declareCounter('scalebus_bus_events_undecodable_total', 'Events whose value could not be read'),
+  malformed: declareCounter('scalebus_bus_frames_malformed_total', 'Malformed frames and records from peers'),
+  unknownRecords: declareCounter('scalebus_bus_records_unknown_total', 'Skipped records of unknown kinds'),
+  /** They are on their way to it, or were dropped. */
+  unacknowledged: declareGauge<'node'>(
+    'scalebus_bus_link_unacknowledged',
+    'Events for a node that it has not acknowledged',
+  ),
+  heldBytes: declareGauge<'node'>('scalebus_bus_link_held_bytes', 'Bytes of events held for a node'),
+};
 
 /** The bus metrics about other nodes. */
 export class BusMetrics {
@@ -17,24 +65,23 @@ export class BusMetrics {
   readonly unknownRecords: Counter;
 
   constructor(metrics: Metrics) {
-    const count = (name: string, help: string): Counter => metrics.counter(`scalebus_bus_${name}_total`, help);
-    this.sent = count('events_sent', 'copies of events accepted for other nodes');
-    this.refused = count('events_refused', 'copies dropped because too many waited for a node');
-    this.unsendable = count('events_unsendable', 'events whose value cannot be sent to other nodes');
-    this.received = count('events_received', 'events received from other nodes');
-    this.unwanted = count('events_unwanted', 'events that arrived without a subscription here any more');
-    this.forbidden = count('events_forbidden', 'events and requests from other nodes that the access hook refused');
-    this.undecodable = count('events_undecodable', 'events whose value could not be read');
-    this.gaps = count('gaps', 'ranges of events that were lost on the way here');
-    this.deliveryUnknown = count('delivery_unknown', 'events sent and never acknowledged');
-    this.unsent = count('events_unsent', 'events accepted and never sent, because their node went away');
-    this.groupless = count('events_groupless', 'events that arrived at a node without a member of their group');
-    this.malformed = count('frames_malformed', 'malformed frames and records from peers');
-    this.unknownRecords = count('records_unknown', 'skipped records of unknown kinds');
+    this.sent = busMetrics.sent.in(metrics);
+    this.refused = busMetrics.refused.in(metrics);
+    this.unsendable = busMetrics.unsendable.in(metrics);
+    this.received = busMetrics.received.in(metrics);
+    this.unwanted = busMetrics.unwanted.in(metrics);
+    this.forbidden = busMetrics.forbidden.in(metrics);
+    this.undecodable = busMetrics.undecodable.in(metrics);
+    this.gaps = busMetrics.gaps.in(metrics);
+    this.deliveryUnknown = busMetrics.deliveryUnknown.in(metrics);
+    this.unsent = busMetrics.unsent.in(metrics);
+    this.groupless = busMetrics.groupless.in(metrics);
+    this.malformed = busMetrics.malformed.in(metrics);
+    this.unknownRecords = busMetrics.unknownRecords.in(metrics);
   }
 }
 
 /** Makes the counter of events that subscriptions of this node drop. */
 export function createDroppedCounter(metrics: Metrics | undefined): Counter | undefined {
-  return metrics?.counter('scalebus_bus_events_dropped_total', 'Events that subscriptions of this node dropped.');
+  return metrics && busMetrics.dropped.in(metrics);
 }

@@ -1,5 +1,21 @@
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import type { RsocketCounters } from './machine/stream.js';
+import { declareCounter } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of links. */
+const linkMetrics = {
+  /**
+   * `up`, `down`, `dialed`, `dial-failed`, `accepted`, `refused-full`, `refused-hello`, `refused-stock`, `hello-timeout`, `duplicate`,
+   * `callback-failed`, `relayed` (a link of this node), `relay-opened`, `relay-refused` (for others), `exchange`, `exchange-failed`.
+   */
+  events: declareCounter<'event'>('scalebus_link_events_total', 'What happened to connections, by event'),
+  relayedBytes: declareCounter(
+    'scalebus_link_relayed_bytes_total',
+    'Bytes passed on between two members that cannot reach each other',
+  ),
+  /** `malformed`, `late`, `ignored`, `unknown`, `refused`, `overCredit`, `oversize`, `callbackFailures`. */
+  droppedFrames: declareCounter<'cause'>('scalebus_link_dropped_frames_total', 'Frames without effect, by cause'),
+};
 
 /** Counters of links. Each engine counts its frames itself; `collect` adds their growth to the metrics once in each keep-alive period. */
 export class LinkMetrics {
@@ -17,9 +33,7 @@ export class LinkMetrics {
   count(event: LinkCount): void {
     let counter = this.#events.get(event);
     if (counter === undefined) {
-      counter = this.#metrics.counter('scalebus_link_events_total', 'What happened to connections, by event', {
-        event,
-      });
+      counter = linkMetrics.events.in(this.#metrics, { event });
       this.#events.set(event, counter);
     }
     counter.add();
@@ -27,10 +41,7 @@ export class LinkMetrics {
 
   /** Counts bytes that this node has passed on between two other members. */
   countRelayed(bytes: number): void {
-    this.#relayedBytes ??= this.#metrics.counter(
-      'scalebus_link_relayed_bytes_total',
-      'Bytes passed on between two members that cannot reach each other',
-    );
+    this.#relayedBytes ??= linkMetrics.relayedBytes.in(this.#metrics);
     this.#relayedBytes.add(bytes);
   }
 
@@ -45,9 +56,7 @@ export class LinkMetrics {
     if (count === 0) return;
     let counter = this.#drops.get(cause);
     if (counter === undefined) {
-      counter = this.#metrics.counter('scalebus_link_dropped_frames_total', 'Frames without effect, by cause', {
-        cause,
-      });
+      counter = linkMetrics.droppedFrames.in(this.#metrics, { cause });
       this.#drops.set(cause, counter);
     }
     counter.add(count);

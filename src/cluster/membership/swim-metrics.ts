@@ -1,6 +1,16 @@
 import type { Counter, Gauge, Metrics } from '../../io/metrics/api.js';
 import type { SwimCount, SwimCounts } from './machine/counts.js';
 import type { SwimMachine } from './machine/swim.js';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of gossip. */
+const swimMetrics = {
+  members: declareGauge('scalebus_members', 'Members that are alive or suspect, including this node'),
+  suspects: declareGauge('scalebus_members_suspect', 'Members that another member could not reach'),
+  health: declareGauge('scalebus_swim_health', '0 when this node is healthy, higher when it answers late'),
+  /** A kind `drop-...` counts dropped messages. */
+  counts: declareCounter<'kind'>('scalebus_swim_total', 'What the membership protocol did or dropped, by kind'),
+};
 
 /** Copies the counts of the state machine to metrics. */
 export class SwimMetrics {
@@ -12,15 +22,14 @@ export class SwimMetrics {
 
   constructor(metrics: Metrics, counts: Readonly<SwimCounts>) {
     const names = Object.keys(counts).filter((name): name is SwimCount => name in counts);
-    const help = 'What the membership protocol did or dropped, by kind';
     this.#counters = names.map((kind) => ({
       kind,
-      counter: metrics.counter('scalebus_swim_total', help, { kind }),
+      counter: swimMetrics.counts.in(metrics, { kind }),
       last: 0,
     }));
-    this.#members = metrics.gauge('scalebus_members', 'Members that are alive or suspect, this node included');
-    this.#suspects = metrics.gauge('scalebus_members_suspect', 'Members that another member could not reach');
-    this.#health = metrics.gauge('scalebus_swim_health', 'Local health multiplier, 0 is healthy');
+    this.#members = swimMetrics.members.in(metrics);
+    this.#suspects = swimMetrics.suspects.in(metrics);
+    this.#health = swimMetrics.health.in(metrics);
   }
 
   /** Called with each tick; does its work once a second. */

@@ -14,6 +14,7 @@ import { type IncomingStream, type Link, type Links, type Stream, streamErrorCod
 import type { MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { SharedTable, TableChange, Tables } from './api.js';
+import { tableMetrics } from './table-metrics.js';
 
 /** Dependencies of `SharedTables`. */
 export interface SharedTablesDeps {
@@ -251,11 +252,7 @@ export class SharedTables implements Tables, Startable {
       const more = Number(total) - (this.#counted[reason] ?? 0);
       if (more === 0) continue;
       this.#counted[reason] = Number(total);
-      this.#deps.metrics
-        .counter('scalebus_table_events_total', 'Table messages and rows that were dropped or repaired, by reason', {
-          reason,
-        })
-        .add(more);
+      tableMetrics.events.in(this.#deps.metrics, { reason }).add(more);
     }
   }
 }

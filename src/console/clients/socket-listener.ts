@@ -16,6 +16,7 @@ import { ReadingShare } from '../../io/transport/reading-share.js';
 import { deviceReading } from '../../io/transport/transport-defaults.js';
 import { limitFrames } from '../../io/transport/websocket-limits.js';
 import type { ConsolePort } from '../access/console-port.js';
+import { consoleMetrics } from '../console-metrics.js';
 
 /** What the listener is made from. */
 export interface SocketParts extends Omit<
@@ -57,11 +58,11 @@ export class SocketListener {
       expansions: new TurnBudget(parts.clock, patternsMax),
       firstMessages: new TurnBudget(parts.clock, 100_000),
       streamItems: new TurnBudget(parts.clock, 65_536),
-      dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),
+      dropped: consoleMetrics.socketDropped.in(metrics),
     };
     this.#reading = new ReadingShare(parts.clock, deviceReading.readingMsMax);
     this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
-    this.#gauge = metrics.gauge('scalebus_http_sockets', 'Connected WebSocket clients');
+    this.#gauge = consoleMetrics.sockets.in(metrics);
   }
 
   upgrade(message: IncomingMessage, socket: Duplex, head: Uint8Array): void {

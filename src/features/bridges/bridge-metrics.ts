@@ -1,29 +1,57 @@
 import { isReady, type NodeReport } from './bridge-reports.js';
-import type { MetricLabels } from '../../io/metrics/api.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import type { HostParts } from '../../host/host-parts.js';
+import { declareCounter, declareGauge, type GaugeReading } from '../../io/metrics/declared-metric.js';
 
-const helps = {
-  scalebus_bridge_messages: 'Messages of the queue of a bridge since it was made, by state',
-  scalebus_bridge_dropped: 'Messages that have left the queue without delivery, by reason',
-  scalebus_bridge_ready: '1 while a part of a bridge is connected and can write',
-  scalebus_bridge_server: '1 for the state that a server of a bridge is in',
-  scalebus_bridge_arriving: 'Events in the memory of this node that wait for the queue',
+/** The metrics of bridges. */
+const bridgeMetrics = {
+  /** `taken`, `delivered`, `waiting`, `inFlight`, `repeated`. */
+  messages: declareGauge<'bridge' | 'part' | 'state'>(
+    'scalebus_bridge_messages',
+    'Messages of the queue of a bridge since it was made, by state',
+  ),
+  /** `refused`, `too-large`, `attempts`, `mapping`, `queue-limit`, `damaged`. */
+  dropped: declareGauge<'bridge' | 'part' | 'reason'>(
+    'scalebus_bridge_dropped',
+    'Messages that have left the queue without delivery, by reason',
+  ),
+  /** It is also 0 while the part is paused. */
+  ready: declareGauge<'bridge' | 'part'>(
+    'scalebus_bridge_ready',
+    '1 while a part of a bridge is connected and can write',
+  ),
+  /** `active`, `connecting`, `recovering`, `failed`, `standby`. */
+  server: declareGauge<'bridge' | 'part' | 'server' | 'state'>(
+    'scalebus_bridge_server',
+    '1 for the state that a server of a bridge is in',
+  ),
+  arriving: declareGauge<'bridge'>(
+    'scalebus_bridge_arriving',
+    'Events in the memory of this node that wait for the queue',
+  ),
+  /** `filtered`, `looped`, `missed`. */
+  intake: declareCounter<'bridge' | 'event'>(
+    'scalebus_bridge_intake_total',
+    'Events that did not enter the queue of a bridge, by event',
+  ),
+  /** `published`, `unheard`, `filtered`, `looped`, `repeated`, `dead`. */
+  received: declareCounter<'bridge' | 'event'>(
+    'scalebus_bridge_received_total',
+    'Messages from the subscriptions of a bridge, by event',
+  ),
 };
-
-type Series = readonly [name: keyof typeof helps, labels: MetricLabels, value: number];
 
 /** Shows a bridge in the metrics until the returned function is called. The numbers of a queue are gauges, because they move with it. */
 export function showBridge({ metrics, clock }: HostParts, report: () => NodeReport): () => void {
-  let shown = new Map<string, Series>();
-  const show = (all: readonly Series[]): void => {
-    const next = new Map(all.map((series) => [JSON.stringify(series.slice(0, 2)), series]));
-    for (const [key, [name, labels]] of shown) {
+  let shown = new Map<string, GaugeReading>();
+  const show = (all: readonly GaugeReading[]): void => {
+    const next = new Map(all.map((series) => [JSON.stringify([series.name, series.labels]), series]));
+    for (const [key, { name, help, labels }] of shown) {
       if (next.has(key)) continue;
-      metrics.gauge(name, helps[name], labels).set(0);
+      metrics.gauge(name, help, labels).set(0);
       metrics.forget?.(name, labels);
     }
-    for (const [name, labels, value] of all) metrics.gauge(name, helps[name], labels).set(value);
+    for (const { name, help, labels, value } of all) metrics.gauge(name, help, labels).set(value);
     shown = next;
   };
   const counters = new CounterMetrics({ metrics, clock }, () => {
@@ -32,18 +60,8 @@ export function showBridge({ metrics, clock }: HostParts, report: () => NodeRepo
     const { filtered, looped, missed } = current.intake;
     const labels = { bridge: current.name };
     return [
-      {
-        name: 'scalebus_bridge_intake_total',
-        help: 'Events that did not enter the queue of a bridge',
-        labels,
-        events: { filtered, looped, missed },
-      },
-      {
-        name: 'scalebus_bridge_received_total',
-        help: 'Messages from the subscriptions of a bridge',
-        labels,
-        events: current.received,
-      },
+      bridgeMetrics.intake.reading({ filtered, looped, missed }, labels),
+      bridgeMetrics.received.reading(current.received, labels),
     ];
   });
   return () => {
@@ -52,21 +70,21 @@ export function showBridge({ metrics, clock }: HostParts, report: () => NodeRepo
   };
 }
 
-function toSeries({ name: bridge, parts, intake }: NodeReport): readonly Series[] {
-  const all: Series[] = [['scalebus_bridge_arriving', { bridge }, intake.arriving]];
+function toSeries({ name: bridge, parts, intake }: NodeReport): readonly GaugeReading[] {
+  const all: GaugeReading[] = [bridgeMetrics.arriving.reading(intake.arriving, { bridge })];
   for (const info of parts) {
     const { counters, servers } = info;
     const part = String(info.part);
-    all.push(['scalebus_bridge_ready', { bridge, part }, Number(isReady(info))]);
+    all.push(bridgeMetrics.ready.reading(Number(isReady(info)), { bridge, part }));
     const { dropped, ...states } = counters;
     for (const [state, count] of Object.entries(states)) {
-      all.push(['scalebus_bridge_messages', { bridge, part, state }, count]);
+      all.push(bridgeMetrics.messages.reading(count, { bridge, part, state }));
     }
     for (const [reason, count] of Object.entries(dropped)) {
-      all.push(['scalebus_bridge_dropped', { bridge, part, reason }, count]);
+      all.push(bridgeMetrics.dropped.reading(count, { bridge, part, reason }));
     }
     for (const { url: server, state } of servers) {
-      all.push(['scalebus_bridge_server', { bridge, part, server, state }, 1]);
+      all.push(bridgeMetrics.server.reading(1, { bridge, part, server, state }));
     }
   }
   return all;

@@ -23,6 +23,7 @@ import { placementOf } from '../../state/placement/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
 import { usageOf } from '../../host/node-usage.js';
 import { UserQuotas } from './user-quotas.js';
+import { brokerMetrics } from './broker-metrics.js';
 
 /** What a broker is made from. */
 export interface BrokerPlan {
@@ -142,14 +143,14 @@ function showBroker({ node, counters }: BrokerPlan): CounterMetrics {
     const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...others } = counters;
     const { delayed, delayedBytes: _delayedBytes, ...events } = others;
     return [
-      { name: 'scalebus_mqtt_events_total', help: 'What the MQTT broker did, by event', labels: {}, events },
-      { name: 'scalebus_mqtt_clients', help: 'Connected clients of the MQTT broker', labels: {}, value: clients },
-      { name: 'scalebus_mqtt_sessions', help: 'Sessions, also without a client', labels: {}, value: sessions },
-      { name: 'scalebus_mqtt_subscriptions', help: 'Subscriptions of clients', labels: {}, value: subscriptions },
-      { name: 'scalebus_mqtt_delayed', help: 'Delayed messages', labels: {}, value: delayed },
-      { name: 'scalebus_mqtt_retained', help: 'Retained messages', labels: {}, value: retained },
-      { name: 'scalebus_mqtt_retained_bytes', help: 'Bytes of retained messages', labels: {}, value: retainedBytes },
-      { name: 'scalebus_mqtt_sessions_away', help: 'Sessions without a client', labels: {}, value: sessionsAway },
+      brokerMetrics.events.reading(events),
+      brokerMetrics.clients.reading(clients),
+      brokerMetrics.sessions.reading(sessions),
+      brokerMetrics.subscriptions.reading(subscriptions),
+      brokerMetrics.delayed.reading(delayed),
+      brokerMetrics.retained.reading(retained),
+      brokerMetrics.retainedBytes.reading(retainedBytes),
+      brokerMetrics.sessionsAway.reading(sessionsAway),
     ];
   });
 }

@@ -15,6 +15,7 @@ import { listenerToUrl, type MqttTls } from './listener-options.js';
 import type { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { watchCertificates } from '../../io/tls/certificates.js';
 import { clientCertificates } from '../../io/tls/tls-options.js';
+import { networkMetrics } from '../devices/api/gateway-metrics.js';
 
 /** What the listeners of a broker share. */
 export interface ListenerDeps {
@@ -67,9 +68,9 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
     const { connections, clients, ...counters } = server.counters;
     const events = { ...counters, handshakesFailed: layered.failed };
     return [
-      { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events },
-      { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
-      { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: clients },
+      networkMetrics.events.reading(events, labels),
+      networkMetrics.connections.reading(connections, labels),
+      networkMetrics.clients.reading(clients, labels),
     ];
   });
   const isReachable = !/^(?:0\.0\.0\.0|::|\/.*)$/.test(address.host) && listener.proxies === undefined;

@@ -32,6 +32,7 @@ import { deviceListenersOf } from './api/device-listeners.js';
 import type { NodeListeners } from './fleet-operations.js';
 import { wantedTag } from './operation-inputs.js';
 import { wishRole } from './wanted/wanted-gate.js';
+import { deviceMetrics } from './device-metrics.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -134,13 +135,8 @@ function watchWanted(node: FeatureHost, { wantedGate }: NodeDevices): Unlisten {
 
 function showDevices({ parts }: FeatureHost, devices: NodeDevices, events: Record<string, number>): CounterMetrics {
   return new CounterMetrics(parts, () => [
-    { name: 'scalebus_devices_events_total', help: 'What the device directory did, by event', labels: {}, events },
-    {
-      name: 'scalebus_devices_unsent',
-      help: 'Devices with news that their record lacks',
-      labels: {},
-      value: devices.host.held.outbox.size,
-    },
+    deviceMetrics.events.reading(events),
+    deviceMetrics.unsent.reading(devices.host.held.outbox.size),
   ]);
 }
 

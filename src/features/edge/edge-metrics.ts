@@ -1,11 +1,25 @@
 import type { Counter, Gauge, MetricLabels, Metrics } from '../../io/metrics/api.js';
 import type { UpstreamInfo } from '../../state/streams/api.js';
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
 
-const names = {
-  records: ['scalebus_edge_waiting', 'records that the hub has not stored'],
-  bytes: ['scalebus_edge_waiting_bytes', 'about how many bytes they take'],
-  oldest: ['scalebus_edge_oldest_ms', 'age of the oldest of them'],
-} as const;
+/** The metrics of edges and hubs. */
+export const edgeMetrics = {
+  hubAway: declareGauge('scalebus_edge_hub_away_ms', 'How long the hub cannot be reached; 0 while it can'),
+  waiting: declareGauge<'stream' | 'target'>('scalebus_edge_waiting', 'Records that the hub has not stored'),
+  waitingBytes: declareGauge<'stream' | 'target'>(
+    'scalebus_edge_waiting_bytes',
+    'About how many bytes the waiting records take',
+  ),
+  oldest: declareGauge<'stream' | 'target'>('scalebus_edge_oldest_ms', 'Age of the oldest waiting record'),
+  sentBytes: declareCounter('scalebus_edge_sent_bytes_total', 'Bytes that the hub has stored, as they were sent'),
+  /** Both the edge and the hub count them. */
+  dropped: declareCounter('scalebus_edge_dropped_total', 'Live events that did not cross an edge link'),
+  /** The account of the edge may not send them. */
+  refused: declareCounter('scalebus_edge_refused_total', 'Records of edges that this hub has left out'),
+  lost: declareCounter('scalebus_edge_lost_total', 'Records that were lost before the hub had them'),
+};
+
+const ofStreams = [edgeMetrics.waiting, edgeMetrics.waitingBytes, edgeMetrics.oldest];
 
 /** Shows how far the hub is, for each stream and the stream of the hub that collects it. */
 export class EdgeMetrics {
@@ -17,12 +31,9 @@ export class EdgeMetrics {
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
-    this.#away = metrics.gauge('scalebus_edge_hub_away_ms', 'how long the hub cannot be reached; 0 while it can');
-    this.sentBytes = metrics.counter(
-      'scalebus_edge_sent_bytes_total',
-      'bytes that the hub has stored, as they were sent',
-    );
-    this.lostRecords = metrics.counter('scalebus_edge_lost_total', 'records that were lost before the hub had them');
+    this.#away = edgeMetrics.hubAway.in(metrics);
+    this.sentBytes = edgeMetrics.sentBytes.in(metrics);
+    this.lostRecords = edgeMetrics.lost.in(metrics);
   }
 
   show(awayMs: number, streams: readonly (UpstreamInfo & { readonly stream: string })[]): void {
@@ -31,12 +42,12 @@ export class EdgeMetrics {
     for (const { stream, target = '', waiting, waitingBytes, oldestMs } of streams) {
       const labels = { stream, target };
       shown.set(JSON.stringify(labels), labels);
-      this.#metrics.gauge(...names.records, labels).set(waiting);
-      this.#metrics.gauge(...names.bytes, labels).set(waitingBytes);
-      this.#metrics.gauge(...names.oldest, labels).set(oldestMs);
+      edgeMetrics.waiting.in(this.#metrics, labels).set(waiting);
+      edgeMetrics.waitingBytes.in(this.#metrics, labels).set(waitingBytes);
+      edgeMetrics.oldest.in(this.#metrics, labels).set(oldestMs);
     }
     for (const [key, labels] of this.#shown) {
-      if (!shown.has(key)) for (const [name] of Object.values(names)) this.#metrics.forget?.(name, labels);
+      if (!shown.has(key)) for (const { name } of ofStreams) this.#metrics.forget?.(name, labels);
     }
     this.#shown = shown;
   }

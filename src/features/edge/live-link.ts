@@ -12,6 +12,7 @@ import type { EdgeQuotas } from './limits/edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
 import { SharedEvent } from '../../cluster/bus/event.js';
 import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
+import { edgeMetrics } from './edge-metrics.js';
 
 /** What one side of a live link sends to the other. */
 export type LiveMessage =
@@ -90,7 +91,7 @@ export class LiveLink {
     const { bus, edge, patterns, metrics, principal } = parts;
     const prefix = principal?.scope.prefix ?? '';
     this.#prefix = prefix;
-    this.#dropped = metrics.counter('scalebus_edge_dropped_total', 'live events that did not cross an edge link');
+    this.#dropped = edgeMetrics.dropped.in(metrics);
     const subscriptions: BusSubscription[] = [];
     if (patterns.sent.length > 0) {
       subscriptions.push(bus.subscribe(patterns.sent, (event) => this.#forward(event), { id: `edge ${edge}` }));

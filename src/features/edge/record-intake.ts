@@ -13,6 +13,7 @@ import { type NodeStreams, prefixTopics, type Transfer } from '../../state/strea
 import { askForLabels, knowsLabels } from '../devices/api/follow-labels.js';
 import { type Screened, screenRecords } from './screen-records.js';
 import { checkSourceTopics } from './source-topics.js';
+import { edgeMetrics } from './edge-metrics.js';
 
 /** Who sends a transfer, and where it goes. */
 interface Delivery {
@@ -61,7 +62,7 @@ export function createRecordIntake(
 function createReport(host: FeatureHost<object>): (screened: Screened, delivery: Delivery) => void {
   const { logger, clock, metrics } = host.environment;
   const log = new LimitedLog(logger, clock);
-  const counter = metrics.counter('scalebus_edge_refused_total', 'records of edges that this hub did not allow');
+  const counter = edgeMetrics.refused.in(metrics);
   return ({ refused, unreadable, fault }, { edge: { name: edge }, stream }) => {
     if (refused.count > 0) {
       counter.add(refused.count);

@@ -9,6 +9,7 @@ import type { ListedRun } from './job-board.js';
 import type { JobContext } from './job-context.js';
 import { putRecord, type RunRecord, valueBytesMax } from './job-records.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
+import { jobMetrics } from './job-metrics.js';
 
 /** Time for an aborted handler to end before its run is given back. */
 export const abortMs = 2000;
@@ -144,6 +145,6 @@ export class JobAttempt {
 
   #count(outcome: string): void {
     const { metrics, name: job } = this.#job;
-    metrics.counter('scalebus_job_attempts_total', 'Attempts that ended on this node', { job, outcome }).add(1);
+    jobMetrics.attempts.in(metrics, { job, outcome }).add(1);
   }
 }

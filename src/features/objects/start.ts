@@ -8,6 +8,7 @@ import { objectsContract } from './operations.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
+import { objectMetrics } from './object-metrics.js';
 
 /** The keyed objects of a running node. */
 export interface RunningObjects {
@@ -60,17 +61,7 @@ function describeObject(objects: NodeObjects, address: ObjectAddress): ObjectInf
 
 function readMetrics({ types }: NodeObjects): readonly CounterReading[] {
   return [...types].flatMap(([type, { counts, loadedCount }]) => [
-    {
-      name: 'scalebus_objects_events_total',
-      help: 'What happened to keyed objects on this node, by event',
-      labels: { type },
-      events: counts,
-    },
-    {
-      name: 'scalebus_objects_loaded',
-      help: 'Keyed objects whose state is decoded',
-      labels: { type },
-      value: loadedCount,
-    },
+    objectMetrics.events.reading(counts, { type }),
+    objectMetrics.loaded.reading(loadedCount, { type }),
   ]);
 }

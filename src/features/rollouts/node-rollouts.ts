@@ -12,6 +12,7 @@ import { LeaderAnswers } from './leader-answers.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { ProgressKeeper } from './progress-keeper.js';
 import { RolloutLeader } from './rollout-leader.js';
+import { rolloutMetrics } from './rollout-metrics.js';
 
 /** The name of the election. */
 export const election = 'scalebus.rollouts';
@@ -50,14 +51,7 @@ export class NodeRollouts {
         error: (error: unknown) => host.parts.logger.error('the leader of the rollouts is unknown', { error }),
       });
     const members = host.members$.subscribe(() => this.#term?.leader.onMembersChanged());
-    const metrics = new CounterMetrics(host.parts, () => [
-      {
-        name: 'scalebus_rollouts_events_total',
-        help: 'What the leader of the rollouts did, by event',
-        labels: {},
-        events: this.#events,
-      },
-    ]);
+    const metrics = new CounterMetrics(host.parts, () => [rolloutMetrics.events.reading(this.#events)]);
     this.#ends.add(() => {
       leaders.unsubscribe();
       members.unsubscribe();

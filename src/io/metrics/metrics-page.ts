@@ -6,6 +6,7 @@ import { updatesOf } from './metric-updates.js';
 import { ProcessMetrics } from './process-metrics.js';
 import { shareTurns, type VisitInTurns, visitInTurns } from '../../core/time/turns.js';
 import { readProcessUsage } from './process-usage.js';
+import { usageMetrics } from './usage-metrics.js';
 
 /** The place of a process among those that share one `/metrics`. */
 export interface ProcessShare {
@@ -24,11 +25,6 @@ export interface FamilyLines {
 /** Series and descriptions together stay below 1 MB. */
 const seriesBytesMax = 850_000;
 const headBytesMax = 100_000;
-const leftOut = {
-  kind: 'gauge',
-  name: 'scalebus_metrics_left_out',
-  help: 'Series that did not fit into this answer',
-} as const;
 
 /** Writes the metrics of this process within its share of the page. The largest metrics lose their newest series, and a gauge counts them. */
 export async function readMetricLines(
@@ -50,7 +46,7 @@ export async function readMetricLines(
     room -= lines.length;
     written.push({ name: family.name, head: headToText(family), lines });
   }
-  const own = [{ ...leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
+  const own = [{ ...usageMetrics.leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
     name: figure.name,
     head: headToText(figure),
     lines: textToBytes(seriesToText(figure.name, { labels: {}, value: figure.value }, label)),

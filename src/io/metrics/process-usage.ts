@@ -1,5 +1,6 @@
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
+import { usageMetrics } from './usage-metrics.js';
 
 /** What a process uses. */
 export interface ProcessUsage {
@@ -21,20 +22,11 @@ export function readProcessUsage(): readonly ProcessFigure[] {
   const { user, system } = process.cpuUsage();
   const heap = getHeapStatistics();
   const rows = [
-    ['scalebus_process_cpu_ms_total', 'CPU time of all threads', (user + system) / 1000],
-    [
-      'scalebus_process_busy_ms_total',
-      'Time in which the event loop did not wait',
-      performance.eventLoopUtilization().active,
-    ],
-    ['scalebus_process_memory_bytes', 'Resident memory', process.memoryUsage.rss()],
-    ['scalebus_process_heap_bytes', 'Used part of the JavaScript heap', heap.used_heap_size],
-    ['scalebus_process_heap_limit_bytes', 'Size of the heap at which the process ends', heap.heap_size_limit],
+    [usageMetrics.cpu, (user + system) / 1000],
+    [usageMetrics.busy, performance.eventLoopUtilization().active],
+    [usageMetrics.memory, process.memoryUsage.rss()],
+    [usageMetrics.heap, heap.used_heap_size],
+    [usageMetrics.heapLimit, heap.heap_size_limit],
   ] as const;
-  return rows.map(([name, help, value]) => ({
-    kind: name.endsWith('_total') ? 'counter' : 'gauge',
-    name,
-    help,
-    value: Math.round(value),
-  }));
+  return rows.map(([{ kind, name, help }, value]) => ({ kind, name, help, value: Math.round(value) }));
 }

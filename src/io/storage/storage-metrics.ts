@@ -1,4 +1,22 @@
 import type { Counter, Gauge, Metrics } from '../metrics/api.js';
+import { declareCounter, declareGauge } from '../metrics/declared-metric.js';
+
+/** The metrics of the data folder. */
+const storageMetrics = {
+  freeBytes: declareGauge('scalebus_disk_free_bytes', 'Free space of the disk that holds the data folder'),
+  writtenBytes: declareCounter('scalebus_log_written_bytes_total', 'Bytes written to logs'),
+  syncs: declareCounter('scalebus_log_syncs_total', 'Syncs of log files'),
+  faults: declareCounter('scalebus_log_disk_faults_total', 'Writes and syncs that failed'),
+  lostRecords: declareCounter(
+    'scalebus_log_lost_records_total',
+    'Records that were found damaged, or could not be stored',
+  ),
+  cutEnds: declareCounter('scalebus_log_cut_ends_total', 'Logs whose end was incomplete when they were opened'),
+  droppedRecords: declareCounter(
+    'scalebus_log_dropped_records_total',
+    'Records deleted for lack of space while somebody still needed them',
+  ),
+};
 
 /** What storage counts. Labels would name logs, and there may be thousands. */
 export class StorageMetrics {
@@ -11,21 +29,12 @@ export class StorageMetrics {
   readonly freeBytes: Gauge;
 
   constructor(metrics: Metrics) {
-    this.writtenBytes = metrics.counter('scalebus_log_written_bytes_total', 'bytes written to logs');
-    this.syncs = metrics.counter('scalebus_log_syncs_total', 'syncs of log files');
-    this.faults = metrics.counter('scalebus_log_disk_faults_total', 'writes and syncs that failed');
-    this.lostRecords = metrics.counter(
-      'scalebus_log_lost_records_total',
-      'records that were damaged or could not be stored',
-    );
-    this.cutEnds = metrics.counter(
-      'scalebus_log_cut_ends_total',
-      'logs whose end was incomplete when they were opened',
-    );
-    this.droppedRecords = metrics.counter(
-      'scalebus_log_dropped_records_total',
-      'records deleted while somebody still needed them',
-    );
-    this.freeBytes = metrics.gauge('scalebus_disk_free_bytes', 'free space of the disk that holds the data folder');
+    this.writtenBytes = storageMetrics.writtenBytes.in(metrics);
+    this.syncs = storageMetrics.syncs.in(metrics);
+    this.faults = storageMetrics.faults.in(metrics);
+    this.lostRecords = storageMetrics.lostRecords.in(metrics);
+    this.cutEnds = storageMetrics.cutEnds.in(metrics);
+    this.droppedRecords = storageMetrics.droppedRecords.in(metrics);
+    this.freeBytes = storageMetrics.freeBytes.in(metrics);
   }
 }

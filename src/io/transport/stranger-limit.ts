@@ -6,6 +6,7 @@ import { every } from '../../core/time/every.js';
 import { whenOverdue } from '../../core/time/when-overdue.js';
 import type { Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
+import { transportMetrics } from './transport-metrics.js';
 
 /** What a `StrangerLimit` needs. */
 export interface StrangerParts {
@@ -225,8 +226,7 @@ export class StrangerLimit {
   #report(address: string, reason: StrangerEnd): void {
     const { port } = this.#options;
     const { metrics = noMetrics } = this.#parts;
-    const help = 'Connections that were closed before their login, by kind of port and reason';
-    metrics.counter('scalebus_strangers_dropped_total', help, { port, reason }).add();
+    transportMetrics.strangersDropped.in(metrics, { port, reason }).add();
     // Port scans and browsers leave connections unused, and nobody has to act on that.
     if (reason !== 'late') this.#log.warn(texts[reason], port, { port, address });
   }

@@ -16,6 +16,7 @@ import { isLongPath, type ListenFailures, startListening } from './socket-listen
 import { lingerDefaultMs, pausedBytesMax, readingMsMax, receiveBufferBytes } from './transport-defaults.js';
 import { dialError } from './transport-errors.js';
 import type { UnreadBytes } from './unread-bytes.js';
+import { transportMetrics } from './transport-metrics.js';
 
 /** Options of TCP connections and Unix sockets. */
 export interface TcpConnectionsOptions {
@@ -126,7 +127,7 @@ export class TcpConnections implements Connections {
 
 /** Counts connections that the system could not accept. */
 export function countAcceptFailures(metrics: Metrics): Counter {
-  return metrics.counter('scalebus_accept_failed_total', 'Connections that could not be accepted.');
+  return transportMetrics.acceptFailed.in(metrics);
 }
 
 /** Closes a TCP socket with a reset. A Unix socket has none and is closed. */

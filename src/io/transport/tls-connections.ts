@@ -41,6 +41,7 @@ import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defau
 import type { Certificates, ConnectTls } from '../tls/tls-options.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { type Stranger, StrangerLimit } from './stranger-limit.js';
+import { transportMetrics } from './transport-metrics.js';
 
 /** Options of TLS connections. Certificates and keys are PEM text. */
 export interface TlsConnectionsOptions extends ConnectTls {
@@ -93,10 +94,7 @@ export class TlsConnections implements Connections {
     const parts = { clock: options.clock, logger: options.logger ?? silentLogger, metrics };
     this.#strangers = new StrangerLimit(parts, { port: 'cluster', connectionsMax: handshakesMax });
     this.#failures = { counter: countAcceptFailures(metrics), faults: this.#faults };
-    this.#handshakeFailures = metrics.counter(
-      'scalebus_tls_handshake_failed_total',
-      'Incoming connections that were closed because their TLS handshake failed or took too long.',
-    );
+    this.#handshakeFailures = transportMetrics.handshakeFailed.in(metrics);
   }
 
   /** Uses these certificates for new connections. Throws `invalid-options`, and keeps the earlier ones, if they cannot be used. */

@@ -10,6 +10,7 @@ import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js'
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import { bindError, findSystemCode } from './transport-errors.js';
+import { transportMetrics } from './transport-metrics.js';
 
 /**
  * Size of the system's receive buffer, which keeps datagrams while the event loop is blocked. The system may grant less (Linux:
@@ -36,10 +37,7 @@ export class UdpDatagrams implements Datagrams {
   readonly #failures: SendFailures;
 
   constructor(options: UdpDatagramsOptions) {
-    const counter = (options.metrics ?? noMetrics).counter(
-      'scalebus_datagram_send_failed_total',
-      'Datagrams that the system refused to send, or whose address is none.',
-    );
+    const counter = transportMetrics.sendFailed.in(options.metrics ?? noMetrics);
     this.#failures = {
       counter,
       text: options.sendFailedText ?? sendFailedText,

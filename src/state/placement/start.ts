@@ -11,6 +11,7 @@ import { hasStoredRole } from './api/stored-roles.js';
 import { TakerCopies } from './taker-copies.js';
 import { folderContract, type SlotEnd } from './folder-contract.js';
 import { readSlotEnds } from './stored/read-slot-ends.js';
+import { placementMetrics } from './placement-metrics.js';
 
 /** The options of the node that placement reads. */
 export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;
@@ -68,31 +69,13 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {
-  const readings: CounterReading[] = [
-    {
-      name: 'scalebus_placement_events_total',
-      help: 'What happened to the slots of this node, by event',
-      labels: {},
-      events: placement.counts,
-    },
-  ];
+  const readings: CounterReading[] = [placementMetrics.events.reading(placement.counts)];
   for (const { role, owned, incomplete, moving, partial } of placement.countSlots()) {
     const labels = { role };
-    readings.push({ name: 'scalebus_placement_owned', help: 'Slots that this node owns', labels, value: owned });
-    const help = 'Owned slots without a complete copy: the failure of this node would lose their last changes';
-    readings.push({ name: 'scalebus_placement_incomplete', help, labels, value: incomplete });
-    readings.push({
-      name: 'scalebus_placement_moving',
-      help: 'Owned slots that belong on another node',
-      labels,
-      value: moving,
-    });
-    readings.push({
-      name: 'scalebus_placement_partial',
-      help: 'Owned slots that may lack records',
-      labels,
-      value: partial,
-    });
+    readings.push(placementMetrics.owned.reading(owned, labels));
+    readings.push(placementMetrics.incomplete.reading(incomplete, labels));
+    readings.push(placementMetrics.moving.reading(moving, labels));
+    readings.push(placementMetrics.partial.reading(partial, labels));
   }
   return readings;
 }

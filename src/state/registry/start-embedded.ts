@@ -18,6 +18,7 @@ import { concernsOf } from '../../host/concerns.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { noteOpening } from '../../host/opening-ports.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { registryMetrics } from './registry-metrics.js';
 
 /** The embedded registry on a running node. */
 export interface RunningEmbedded extends RegistryProvider {
@@ -176,18 +177,12 @@ class VoterRows {
 function readMetrics({ voter, malformed }: RegistryServer): readonly CounterReading[] {
   if (voter === undefined) return [];
   const { machine, state, status } = voter;
-  const labels = {};
   const events = { entry: machine.commit, term: machine.term, malformed: malformed + machine.refused };
   return [
-    { name: 'scalebus_registry_events_total', help: 'What this voter has seen, by event', labels, events },
-    {
-      name: 'scalebus_registry_leader',
-      help: '1 if this voter leads',
-      labels,
-      value: status.role === 'leader' ? 1 : 0,
-    },
-    { name: 'scalebus_registry_keys', help: 'Keys in the registry', labels, value: state.store.keys },
-    { name: 'scalebus_registry_bytes', help: 'Size of all keys and values', labels, value: state.store.bytes },
-    { name: 'scalebus_registry_sessions', help: 'Open sessions', labels, value: state.store.sessions.size },
+    registryMetrics.events.reading(events),
+    registryMetrics.leader.reading(status.role === 'leader' ? 1 : 0),
+    registryMetrics.keys.reading(state.store.keys),
+    registryMetrics.bytes.reading(state.store.bytes),
+    registryMetrics.sessions.reading(state.store.sessions.size),
   ];
 }

@@ -10,6 +10,7 @@ import type { RegistryHostOptions, RunningRegistry } from './node-registry.js';
 import { startEmbedded } from './start-embedded.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { readProcessFacts } from '../../io/nodejs/process-facts.js';
+import { registryMetrics } from './registry-metrics.js';
 
 type RegistryHost = FeatureHost<RegistryHostOptions>;
 
@@ -69,8 +70,7 @@ const states: readonly RegistryState[] = ['connecting', 'connected', 'suspended'
 function reportState(host: RegistryHost, now: RegistryState): void {
   const { metrics, logger } = host.environment;
   for (const state of states) {
-    const help = '1 for the current state of the connection to the registry, 0 for the others';
-    metrics.gauge('scalebus_registry_state', help, { state }).set(state === now ? 1 : 0);
+    registryMetrics.state.in(metrics, { state }).set(state === now ? 1 : 0);
   }
   if (now === 'suspended' || now === 'reconnected') logger.info(`the connection to the registry is ${now}`);
   if (now !== 'lost') return;

@@ -31,6 +31,7 @@ import { list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { findYamlLimits } from '../../config/yaml-limits.js';
 import type { Field } from '../../config/field.js';
+import { resourceMetrics } from './resource-metrics.js';
 
 /** The options of the node that resources read. */
 export interface ResourcesHostOptions {
@@ -177,11 +178,11 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
 }
 
 function showMetrics({ parts: { metrics } }: HostNode, runner: ResourceRunner): void {
-  metrics.gauge('scalebus_resources_revision', 'The last revision that this node has applied').set(runner.revision);
+  resourceMetrics.revision.in(metrics).set(runner.revision);
   const states = runner.states();
   for (const state of ['starting', 'ready', 'failed', 'unused']) {
     const { length } = states.filter((one) => one.state === state);
-    metrics.gauge('scalebus_resources', 'Resources that select this node, by state', { state }).set(length);
+    resourceMetrics.states.in(metrics, { state }).set(length);
   }
 }
 

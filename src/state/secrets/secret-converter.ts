@@ -6,6 +6,7 @@ import { concernsOf } from '../../host/concerns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { type KeyAgreement, type OtherMembers, secretsTable } from './key-agreement.js';
+import { secretMetrics } from './secret-metrics.js';
 
 /** What the conversion works with. `key` is the id of this node's data key. */
 export interface ConverterParts {
@@ -151,9 +152,8 @@ export class SecretConverter {
   }
 
   #report(obstacle: Obstacle | undefined): void {
-    const help = '1 when all secrets are encrypted with the data key of this node, and it has erased their old values';
     const { metrics } = this.#host.parts;
-    metrics.gauge('scalebus_secrets_encrypted', help, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
+    secretMetrics.encrypted.in(metrics, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
     const isFault = obstacle !== undefined && obstacle[1] !== wait;
     const isQuiet = this.#isClean && !(isFault && this.#hadFault);
     this.#hadFault = isFault;

@@ -241,7 +241,7 @@ export class HostedStream {
     return { name, id: log.id, ...nodes, available: true, definition: shown, first, next, bytes, consumers };
   }
 
-  reading(): Reading {
+  reading(): Reading<'stream'> {
     const { name, log, copied, definition } = this.home;
     const holders = 1 + (copied?.copyNodes().length ?? 0);
     const { read, missed, gaps } = this.#counts;
@@ -253,7 +253,7 @@ export class HostedStream {
   }
 
   /** A consumer whose name begins with `$` only keeps records for a module, so it is not behind. Programs cannot give such a name. */
-  consumerReadings(): readonly Reading[] {
+  consumerReadings(): readonly Reading<'stream' | 'consumer'>[] {
     return [...this.#consumers].flatMap(([name, consumer]) => (name.startsWith('$') ? [] : [consumer.reading()]));
   }
 

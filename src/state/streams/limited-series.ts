@@ -1,8 +1,9 @@
 import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
+import type { Labels } from '../../io/metrics/declared-metric.js';
 
 /** The numbers of one stream or consumer at one moment. */
-export interface Reading {
-  readonly labels: MetricLabels;
+export interface Reading<Label extends string = string> {
+  readonly labels: Labels<Label>;
   /** These only grow. */
   readonly events: Readonly<Record<string, number>>;
   /** These go up and down. */
@@ -32,7 +33,7 @@ export const othersName = '(others)';
  * Copies the numbers of many things to metrics. The first hundred have series of their own. All others share one, which has the sum of their
  * events and the largest of their values, so the number of series stays small.
  */
-export class LimitedSeries {
+export class LimitedSeries<Label extends string = string> {
   readonly #metrics: Metrics;
   readonly #names: SeriesNames;
   #rows = new Map<string, Row>();
@@ -44,7 +45,7 @@ export class LimitedSeries {
   }
 
   /** Takes the numbers of everything that exists now. The series of what is gone disappear. */
-  update(readings: Iterable<Reading>): void {
+  update(readings: Iterable<Reading<Label>>): void {
     const before = this.#rows;
     const largest = new Map<string, number>();
     let sharedLabels: MetricLabels = {};

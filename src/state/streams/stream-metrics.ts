@@ -3,6 +3,36 @@ import { onGrid } from '../../core/time/grid.js';
 import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import type { HostedStream } from './hosted-stream.js';
 import { LimitedSeries } from './limited-series.js';
+import { declareCounter, declareGauge, type LabelOf } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of streams and consumers. */
+const streamMetrics = {
+  /**
+   * `appended` and `read`: records. `missed`: records that a reader or consumer did not get, because the disk lost them or they were deleted first.
+   * `gaps`: times in which the stream recorded nothing, because its home was away or too slow, or another node had lost the records.
+   */
+  events: declareCounter<'stream' | 'event'>(
+    'scalebus_stream_events_total',
+    'What happened to the records of a stream, by event',
+  ),
+  incomplete: declareGauge<'stream'>('scalebus_stream_incomplete', '1 while a stream with copies lacks a complete one'),
+  bytes: declareGauge<'stream'>('scalebus_stream_bytes', 'Bytes of a stream on the disk'),
+  /** `delivered`, of these `redelivered`, and `deadLettered`. */
+  consumerEvents: declareCounter<'stream' | 'consumer' | 'event'>(
+    'scalebus_consumer_events_total',
+    'What happened to the events of a consumer, by event',
+  ),
+  waiting: declareGauge<'stream' | 'consumer'>(
+    'scalebus_consumer_waiting',
+    'Events that a consumer has not acknowledged',
+  ),
+  oldest: declareGauge<'stream' | 'consumer'>(
+    'scalebus_consumer_oldest_ms',
+    'Age of the oldest event that is not acknowledged',
+  ),
+  /** The queues of bridges do not count. */
+  backlog: declareGauge('scalebus_consumer_backlog', 'Events that wait for all consumers of this node together'),
+};
 
 /** How old the numbers in the metrics can be. */
 export const streamMetricsPeriodMs = 1000;
@@ -11,27 +41,27 @@ export const streamMetricsPeriodMs = 1000;
 export class StreamMetrics {
   readonly #clock: Clock;
   readonly #streams: () => Iterable<HostedStream>;
-  readonly #ofStreams: LimitedSeries;
-  readonly #ofConsumers: LimitedSeries;
+  readonly #ofStreams: LimitedSeries<LabelOf<typeof streamMetrics.bytes>>;
+  readonly #ofConsumers: LimitedSeries<LabelOf<typeof streamMetrics.waiting>>;
   readonly #backlog: Gauge;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<HostedStream>) {
     this.#clock = clock;
     this.#streams = streams;
-    this.#backlog = metrics.gauge('scalebus_consumer_backlog', 'events that wait for all consumers together');
+    this.#backlog = streamMetrics.backlog.in(metrics);
     this.#ofStreams = new LimitedSeries(metrics, {
-      events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
+      events: streamMetrics.events,
       values: {
-        bytes: { name: 'scalebus_stream_bytes', help: 'bytes of a stream on the disk' },
-        incomplete: { name: 'scalebus_stream_incomplete', help: '1 while a stream with copies lacks one of them' },
+        bytes: streamMetrics.bytes,
+        incomplete: streamMetrics.incomplete,
       },
     });
     this.#ofConsumers = new LimitedSeries(metrics, {
-      events: { name: 'scalebus_consumer_events_total', help: 'what happened to the events of a consumer' },
+      events: streamMetrics.consumerEvents,
       values: {
-        waiting: { name: 'scalebus_consumer_waiting', help: 'events that a consumer has not acknowledged' },
-        oldestMs: { name: 'scalebus_consumer_oldest_ms', help: 'age of the oldest of these events' },
+        waiting: streamMetrics.waiting,
+        oldestMs: streamMetrics.oldest,
       },
     });
   }
@@ -48,7 +78,7 @@ export class StreamMetrics {
     const consumers = streams.flatMap((stream) => stream.consumerReadings());
     this.#ofConsumers.update(consumers);
     // The series of the consumers cannot be added up, because most may share one. A bridge shows its queue itself.
-    const counted = consumers.filter(({ labels }) => labels['stream']?.startsWith('bridge.') !== true);
+    const counted = consumers.filter(({ labels }) => !labels.stream.startsWith('bridge.'));
     this.#backlog.set(counted.reduce((sum, { values }) => sum + (values['waiting'] ?? 0), 0));
   }
 

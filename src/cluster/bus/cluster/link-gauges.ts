@@ -2,6 +2,7 @@ import type { CancelTimer, Clock } from '../../../core/clock.js';
 import type { Gauge, Metrics } from '../../../io/metrics/api.js';
 import { keepUpdated } from '../../../io/metrics/metric-updates.js';
 import type { BusLinkInfo } from '../link-info.js';
+import { busMetrics } from '../bus-metrics.js';
 
 /**
  * Shows in the metrics how much waits for each peer, so that a stalled peer is visible before events are dropped. It
@@ -48,12 +49,8 @@ export class LinkGauges {
   #open(node: string): PeerGauges {
     const labels = { node };
     return {
-      unacknowledged: this.#metrics.gauge(
-        unacknowledgedName,
-        'events for a node that it has not acknowledged, dropped ones included',
-        labels,
-      ),
-      heldBytes: this.#metrics.gauge(heldName, 'bytes of events held for a node', labels),
+      unacknowledged: busMetrics.unacknowledged.in(this.#metrics, labels),
+      heldBytes: busMetrics.heldBytes.in(this.#metrics, labels),
     };
   }
 
@@ -61,16 +58,13 @@ export class LinkGauges {
     // Some metrics cannot forget a series; 0 is then the right value.
     gauges.unacknowledged.set(0);
     gauges.heldBytes.set(0);
-    this.#metrics.forget?.(unacknowledgedName, { node });
-    this.#metrics.forget?.(heldName, { node });
+    this.#metrics.forget?.(busMetrics.unacknowledged.name, { node });
+    this.#metrics.forget?.(busMetrics.heldBytes.name, { node });
   }
 }
 
 /** How old the gauges can be. */
 export const linkGaugesPeriodMs = 500;
-
-const unacknowledgedName = 'scalebus_bus_link_unacknowledged';
-const heldName = 'scalebus_bus_link_held_bytes';
 
 interface PeerGauges {
   readonly unacknowledged: Gauge;

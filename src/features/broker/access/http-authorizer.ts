@@ -5,6 +5,7 @@ import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-clie
 import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
 import type { AuthorizerOptions } from './access-options.js';
 import type { Authorizer, Ruling } from './asked-rights.js';
+import { brokerMetrics } from '../broker-metrics.js';
 
 /** Asks a service about topics and filters. Request and answer have the fields that services for EMQX use. */
 export async function openHttpAuthorizer(options: AuthorizerOptions, deps: LoginDeps): Promise<Authorizer> {
@@ -16,8 +17,7 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
   const http = new HttpClient({ answerBytesMax: 65_536, socketsMax: 256, resends: true });
   deps.onStop(() => http.close());
   const log = new LimitedLog(logger, clock);
-  const count = (result: Ruling | 'failed'): void =>
-    metrics.counter('scalebus_mqtt_authorizer_total', 'Questions to the authorizer, by result', { result }).add();
+  const count = (result: Ruling | 'failed'): void => brokerMetrics.authorizer.in(metrics, { result }).add();
   const ask: Authorizer['ask'] = async ({ clientId, user = '', remote = '' }, question) => {
     const body = JSON.stringify({
       clientid: clientId,

@@ -24,6 +24,7 @@ import { guessesOf } from '../../../host/node-guesses.js';
 import { textToBytes } from '../../../core/text.js';
 import type { Payer } from '../../../cluster/access/machine/quotas.js';
 import { usageOf } from '../../../host/node-usage.js';
+import { gatewayMetrics, networkMetrics } from './gateway-metrics.js';
 
 /** Makes a network component from what a node offers. It is called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -218,17 +219,17 @@ function showGateway(parts: HostParts, component: NetworkComponent, gateway: Dev
     const { devices, commandsPending, ...events } = counters;
     const { connections = 0, clients = 0, ...networkEvents } = network;
     const own = [
-      { name: 'scalebus_gateway_events_total', help: 'What a gateway did, by event', labels, events },
-      { name: 'scalebus_gateway_devices', help: 'Devices that are connected', labels, value: devices },
-      { name: 'scalebus_gateway_commands_pending', help: 'Commands without a reply', labels, value: commandsPending },
+      gatewayMetrics.events.reading(events, labels),
+      gatewayMetrics.devices.reading(devices, labels),
+      gatewayMetrics.commandsPending.reading(commandsPending, labels),
     ];
     // A broker shows its listeners itself.
     if (component.isShared === true) return own;
     return [
       ...own,
-      { name: 'scalebus_network_events_total', help: 'What a listener did, by event', labels, events: networkEvents },
-      { name: 'scalebus_network_connections', help: 'Open connections of devices', labels, value: connections },
-      { name: 'scalebus_network_clients', help: 'Clients that are connected', labels, value: clients },
+      networkMetrics.events.reading(networkEvents, labels),
+      networkMetrics.connections.reading(connections, labels),
+      networkMetrics.clients.reading(clients, labels),
     ];
   });
 }

@@ -6,6 +6,7 @@ import type { Checked, Product, ProductModel, Provisioning, ValueModel } from '.
 import { findProvisioning } from '../provisioning/read-provisioning.js';
 import { findOwn } from './document-field.js';
 import { listNames, ValueCheck } from './value-check.js';
+import { deviceMetrics } from '../device-metrics.js';
 
 /** Where a product reports wrong values. */
 export interface ProductDeps {
@@ -120,11 +121,7 @@ export class CheckedProduct implements Product {
   }
 
   #count(event: Finding, count: number): void {
-    this.#counters[event] ??= this.#deps.metrics.counter(
-      'scalebus_product_events_total',
-      'What did not fit the model of a product, by event',
-      { product: this.model.name, event },
-    );
+    this.#counters[event] ??= deviceMetrics.productEvents.in(this.#deps.metrics, { product: this.model.name, event });
     this.#counters[event].add(count);
   }
 }

@@ -22,6 +22,7 @@ import {
   toTarget,
 } from './wish-checks.js';
 import { WishTable } from './wish-table.js';
+import { deviceMetrics } from '../device-metrics.js';
 
 /** See `wantedCode`. */
 export function extend(host: FeatureHost): (parts: WantedParts) => RunningWanted {
@@ -59,10 +60,7 @@ class NodeWanted implements RunningWanted {
     this.#rounds = new Rounds(context, 500, () => this.#check());
     this.#rounds.restart(0);
     owner.changeWish = (name, change) => this.#changeOwned(name, change);
-    const help = 'Devices that a node has in memory because they wait for their wanted values';
-    this.#metrics = new CounterMetrics(host.parts, () => [
-      { name: 'scalebus_devices_wanted_waiting', help, labels: {}, value: this.#records.size },
-    ]);
+    this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#records.size)]);
   }
 
   async want(given: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {

@@ -9,6 +9,7 @@ import { chooseRange } from '../machine/byte-range.js';
 import { type OpenContent, type SignedContents, slicePart } from '../signed-contents.js';
 import { noContent } from '../tickets.js';
 import { partBytes } from '../wires.js';
+import { fileMetrics } from '../file-metrics.js';
 
 /** Downloads at a time: of all clients, and of one address. */
 const [downloadsMax, sourceDownloadsMax] = [2000, 1000];
@@ -66,7 +67,7 @@ export class FileAnswers {
       this.#fail(response, ClusterError.from(error, 'internal'));
     } finally {
       const labels = { status: String(response.statusCode) };
-      this.#parts.metrics.counter('scalebus_file_requests_total', 'Requests at the port for files', labels).add();
+      fileMetrics.requests.in(this.#parts.metrics, labels).add();
     }
   }
 

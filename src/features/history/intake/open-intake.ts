@@ -1,6 +1,7 @@
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { HistoryIntake, type IntakeOptions } from './history-intake.js';
+import { historyMetrics } from '../history-metrics.js';
 
 /** The intake of a history, which counts and logs what it cannot store. `owns` says whether the history records a product now. */
 export function openIntake(
@@ -14,9 +15,7 @@ export function openIntake(
 ): HistoryIntake {
   const { logger, clock, metrics } = host.environment;
   const log = new LimitedLog(logger, clock);
-  const dropped = metrics.counter('scalebus_history_dropped_total', 'readings and entries that cannot be stored', {
-    history: name,
-  });
+  const dropped = historyMetrics.dropped.in(metrics, { history: name });
   const onDrop = (topic: string, count: number, why: string): void => {
     dropped.add(count);
     log.warn('a history cannot store a part of an event', { history: name, topic: topic.slice(0, 200), count, why });

@@ -20,6 +20,7 @@ import { findRemovals } from '../../devices/api/find-removals.js';
 import { historyNotesOf } from '../../devices/api/history-notes.js';
 import { shared } from '../../shared/feature.js';
 import { toTenantDeps } from './tenant-rules.js';
+import { ruleMetrics } from './rule-metrics.js';
 
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
@@ -109,13 +110,7 @@ function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
       totals.set(name, total);
       // `out` falls when an action fails, and a counter of Prometheus must not.
       const { out: _out, ...events } = counters;
-      const help = 'What a rule did at this node, by event';
-      return stateToReadings(stats).concat({
-        name: 'scalebus_rule_events_total',
-        help,
-        labels: { rule: name },
-        events,
-      });
+      return stateToReadings(stats).concat(ruleMetrics.events.reading(events, { rule: name }));
     });
 }
 
@@ -123,13 +118,8 @@ function stateToReadings({ name, state }: RuleStats): CounterReading[] {
   if (state === undefined) return [];
   const labels = { rule: name };
   return [
-    { name: 'scalebus_rule_keys', help: 'Keys that a rule remembers at this node', labels, value: state.keys },
-    { name: 'scalebus_rule_alarms', help: 'Active alarms of a rule at this node', labels, value: state.alarms },
-    {
-      name: 'scalebus_rule_pending',
-      help: 'Outputs of a rule whose actions have not ended',
-      labels,
-      value: state.pending,
-    },
+    ruleMetrics.keys.reading(state.keys, labels),
+    ruleMetrics.alarms.reading(state.alarms, labels),
+    ruleMetrics.pending.reading(state.pending, labels),
   ];
 }

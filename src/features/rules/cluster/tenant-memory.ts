@@ -6,6 +6,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { TenantShare } from '../share/tenant-share.js';
+import { ruleMetrics } from './rule-metrics.js';
 
 interface Watch {
   readonly stop: () => void;
@@ -54,19 +55,9 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
 }
 
 function toReadings({ accounts }: TenantShare, tenant: string): CounterReading[] {
-  const help = 'Memory of the rules of a tenant at this node, by part';
+  const overflows = Object.fromEntries(accounts.map(({ part, overCount }) => [part, overCount]));
   return [
-    ...accounts.map(({ part, bytes }) => ({
-      name: 'scalebus_tenant_rule_bytes',
-      help,
-      labels: { tenant, part },
-      value: bytes,
-    })),
-    {
-      name: 'scalebus_tenant_rule_overflows_total',
-      help: 'What the rules of a tenant have refused or forgotten for lack of memory, by part',
-      labels: { tenant },
-      events: Object.fromEntries(accounts.map(({ part, overCount }) => [part, overCount])),
-    },
+    ...accounts.map(({ part, bytes }) => ruleMetrics.tenantBytes.reading(bytes, { tenant, part })),
+    ruleMetrics.tenantOverflows.reading(overflows, { tenant }),
   ];
 }

@@ -120,7 +120,7 @@ export class ConsumerHome {
   }
 
   /** The numbers for the metrics. The age of an event that nobody has read yet follows one reading later. */
-  reading(): Reading {
+  reading(): Reading<'stream' | 'consumer'> {
     void this.#findOldest();
     const { delivered, redelivered, deadLettered } = this.#machine;
     return {

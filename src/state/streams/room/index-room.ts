@@ -1,6 +1,7 @@
 import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { LocalStreamsParts } from '../stream-context.js';
+import { roomMetrics } from './room-metrics.js';
 
 type RoomParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' | 'metrics'>;
 
@@ -68,8 +69,7 @@ export class IndexRoom {
   report(user: RoomUser, count: number): void {
     const { metrics, logger, concerns } = this.#parts;
     const { stream, kind } = user;
-    const help = 'topics and ids that streams forgot because the heap had no room';
-    metrics.counter('scalebus_stream_index_forgotten_total', help, { index: kind }).add(count);
+    roomMetrics.forgotten.in(metrics, { index: kind }).add(count);
     if (this.#concerns.has(user)) return;
     const { name, effect } = texts[kind];
     const message = `The heap has no room for all its entries, so it forgets the oldest. ${effect}`;

@@ -1,0 +1,20 @@
+import { declareCounter } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of logins and quotas. */
+export const accessMetrics = {
+  /**
+   * The result is `wrong` for a wrong secret, and `held` for a login that was held back after too many of those. The way is `cluster`, `edge`,
+   * `rsocket`, `console`, `mqtt` or `devices`.
+   */
+  loginsRefused: declareCounter<'way' | 'result'>('scalebus_logins_refused_total', 'Logins that were refused'),
+  /** The limit is a [quota](../guide/tenants.md#quotas), or `heap` for the guard. */
+  quotaRefusals: declareCounter<'limit'>(
+    'scalebus_quota_refusals_total',
+    'Work that a quota or the heap guard refused',
+  ),
+  /** See [When refusing is not enough](quotas.md#when-refusing-is-not-enough). */
+  heapClosed: declareCounter(
+    'scalebus_heap_connections_closed_total',
+    'Connections that were closed because the heap stayed near its limit',
+  ),
+};

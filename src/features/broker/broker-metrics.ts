@@ -1,0 +1,23 @@
+import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.js';
+
+/** The metrics of the MQTT broker. */
+export const brokerMetrics = {
+  /**
+   * `connected`, `refused`, `postponed`, `revoked` (disconnected by the deny list, or by a change of the account), `connectsDelayed` (the client
+   * connects in a loop), `throttled` (the client was above its rate), `filtersRefused`, `takenOver`, `violations`, `messagesIn`, `messagesOut`,
+   * `repeated`, `messagesRefused`, `unconfirmed`, `droppedFull`, `droppedExpired`, `droppedTooLarge`, `droppedNotReading`, `droppedRefused`,
+   * `retainRefused`, `sessionsExpired`, `wills`, `willsDropped`, `droppedNotConnected`, `droppedNotAllowed`, `clientsLost`, `storedOnOneNode`,
+   * `slotRetries`, `slotTimeouts`, `unreadable`, `evicted` (disconnected by a limit, or by a takeover of its device), `hidden` (a message on
+   * `{parent}/p2p/…` whose topic has subscribers), `headersDropped`.
+   */
+  events: declareCounter<'event'>('scalebus_mqtt_events_total', 'What the MQTT broker did, by event'),
+  /** `allow`, `deny`, `ignore`, `failed`. */
+  authorizer: declareCounter<'result'>('scalebus_mqtt_authorizer_total', 'Questions to the authorizer, by result'),
+  clients: declareGauge('scalebus_mqtt_clients', 'Connected clients of the MQTT broker'),
+  sessions: declareGauge('scalebus_mqtt_sessions', 'Sessions that this node owns, also those whose client is away'),
+  sessionsAway: declareGauge('scalebus_mqtt_sessions_away', 'Sessions whose client is away'),
+  subscriptions: declareGauge('scalebus_mqtt_subscriptions', 'Subscriptions of all sessions'),
+  delayed: declareGauge('scalebus_mqtt_delayed', 'Delayed messages that this node owns'),
+  retained: declareGauge('scalebus_mqtt_retained', 'Retained messages that this node owns'),
+  retainedBytes: declareGauge('scalebus_mqtt_retained_bytes', 'Bytes of these retained messages'),
+};

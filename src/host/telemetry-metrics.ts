@@ -1,0 +1,7 @@
+import { declareCounter } from '../io/metrics/declared-metric.js';
+
+/** The metrics of followed traces and log lines. */
+export const telemetryMetrics = {
+  /** See [their limits](limits.md#traces-and-log-lines). */
+  omitted: declareCounter('scalebus_telemetry_omitted_total', 'Spans and log lines that followers did not get'),
+};

@@ -1,0 +1,13 @@
+import { declareCounter, declareGauge } from './declared-metric.js';
+
+/** The metrics that only `/metrics` has. */
+export const usageMetrics = {
+  cpu: declareCounter('scalebus_process_cpu_ms_total', 'CPU time of all threads'),
+  /** At 1,000 ms a second, the node can do no more. */
+  busy: declareCounter('scalebus_process_busy_ms_total', 'Time in which the event loop did not wait'),
+  memory: declareGauge('scalebus_process_memory_bytes', 'Resident memory'),
+  heap: declareGauge('scalebus_process_heap_bytes', 'The used part of the JavaScript heap'),
+  heapLimit: declareGauge('scalebus_process_heap_limit_bytes', 'The size of the heap at which the process ends'),
+  /** The answer of `/metrics` has at most 1 MB. The largest metrics lose their newest series. */
+  leftOut: declareGauge('scalebus_metrics_left_out', 'Series that did not fit into this answer'),
+};
