@@ -8,6 +8,7 @@ import {
   createNodeSettingTable,
 } from './command-tables.js';
 import { createErrorTable } from './error-table.js';
+import { fillLimitNumbers, limitsPage } from './limit-numbers.js';
 import { createLimitOptionTable } from './limit-options.js';
 import { metricTables } from './metric-tables.js';
 
@@ -19,7 +20,7 @@ const parts: Readonly<Record<string, Readonly<Record<string, () => string | Prom
     commands: createCommandSections,
   },
   'docs/reference/errors.md': { codes: createErrorTable },
-  'docs/reference/limits.md': { options: createLimitOptionTable },
+  [limitsPage]: { options: createLimitOptionTable },
   'docs/reference/metrics.md': metricTables,
 };
 
@@ -35,5 +36,5 @@ export async function fillParts(path: string): Promise<string> {
     const part = await create();
     text = text.replace(marked, () => `${part}\n`);
   }
-  return text;
+  return path === limitsPage ? fillLimitNumbers(text) : text;
 }

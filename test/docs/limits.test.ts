@@ -1,25 +1,58 @@
-/** A number on the page of limits can name its constant in a comment behind it: `16 KiB<!-- device-entry entryBytesMax -->`. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
-import ts from 'typescript';
+import { readFileSync } from 'node:fs';
+import { parse } from 'yaml';
+import type { Constant } from '../../scripts/reference/constants.js';
+import {
+  fillLimitNumbers,
+  limitsPage,
+  listLimitConstants,
+  listMarkedConstants,
+} from '../../scripts/reference/limit-numbers.js';
 
-const page = readFileSync('docs/reference/limits.md', 'utf8');
-const files = ['src', 'web'].flatMap((folder) =>
-  readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => `${folder}/${name.replaceAll('\\', '/')}`),
-);
-const units: Readonly<Record<string, number>> = { KiB: 1024, MiB: 1_048_576, MB: 1_000_000, s: 1000, ms: 1 };
+const page = readFileSync(limitsPage, 'utf8');
+const toKey = ({ path, name }: Constant): string => `${path.replaceAll(/^src\/|\.tsx?$/g, '')}: ${name}`;
 
-describe('the page of limits', () => {
-  it('has the numbers of the constants that it names', () => {
-    const stated = [...page.matchAll(/(?<![\d,])(\d[\d,]*)(?: (KiB|MiB|MB|s|ms))?<!-- (\S+) (\w+) -->/g)];
-    assert.ok(stated.length > 100);
-    assert.equal(stated.length, page.match(/<!-- (?!generated |end )/g)?.length, 'a comment follows no number');
-    const wrong = stated.flatMap(([text, digits = '', unit = '', file = '', name = '']) => {
-      const values = findValues(file, name);
-      const value = Number(digits.replaceAll(',', '')) * (units[unit] ?? 1);
-      return values.length === 1 && values[0] === value ? [] : `${text}: the source has [${values.join()}]`;
-    });
-    assert.deepEqual(wrong, []);
+function readInnerBounds(): readonly string[] {
+  const byReason = parse(readFileSync('test/docs/inner-bounds.yaml', 'utf8')) as Record<string, Record<string, string>>;
+  return Object.values(byReason)
+    .flatMap((files) => Object.entries(files))
+    .flatMap(([file, names]) => names.split(' ').map((name) => `${file}: ${name}`));
+}
+
+describe('the page of limits', function limits() {
+  this.timeout(60_000);
+
+  it('names each limit of the source, unless it is listed as an inner bound', () => {
+    const marked = new Set(listMarkedConstants(page).map(toKey));
+    const unmarked = listLimitConstants()
+      .map(toKey)
+      .filter((key) => !marked.has(key));
+    const inner = new Set(readInnerBounds());
+    assert.deepEqual(
+      { 'give these a row, or add them to inner-bounds.yaml': unmarked.filter((key) => !inner.has(key)) },
+      { 'give these a row, or add them to inner-bounds.yaml': [] },
+    );
+    assert.deepEqual(
+      { 'remove these from inner-bounds.yaml': [...inner].filter((key) => !unmarked.includes(key)) },
+      { 'remove these from inner-bounds.yaml': [] },
+    );
+  });
+
+  it('gets its numbers from the constants, in the unit of the page', () => {
+    const marks = [
+      '<!--core/limits headersBytesMax-->',
+      '<!--query-cost periodsMax-->',
+      '<!--file-answers downloadsMax-->',
+    ];
+    const line = (numbers: readonly string[]): string => numbers.map((one, at) => `${one}${marks[at]}`).join(', ');
+    assert.equal(fillLimitNumbers(line(['1 KiB', '1', '1,000,000'])), line(['8 KiB', '50,000', '2,000']));
+  });
+
+  it('refuses a mark without a number, without one constant, or with a unit that does not fit', () => {
+    assert.throws(() => fillLimitNumbers('many<!--core/limits headersMax-->'), /no mark behind a number/);
+    assert.throws(() => fillLimitNumbers('1<!--core/limits goneMax-->'), /no constant goneMax/);
+    assert.throws(() => fillLimitNumbers('1<!--tenant-documents lengthMax-->'), /several constants/);
+    assert.throws(() => fillLimitNumbers('1 MiB<!--core/limits headersBytesMax-->'), /no whole number/);
   });
 
   it('has each section in its contents', () => {
@@ -31,32 +64,3 @@ describe('the page of limits', () => {
     );
   });
 });
-
-/** Most of these constants are private to their files, so the test reads them from the text. */
-function findValues(file: string, name: string): readonly number[] {
-  return files
-    .filter((path) => path.endsWith(`/${file}.ts`) || path.endsWith(`/${file}.tsx`))
-    .flatMap((path) => {
-      const source = ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest);
-      const constant = findConstant(source, name);
-      return constant === undefined ? [] : calculate(source, constant);
-    });
-}
-
-function findConstant(source: ts.SourceFile, name: string): ts.Expression | undefined {
-  return source.statements
-    .filter(ts.isVariableStatement)
-    .flatMap(({ declarationList }) => [...declarationList.declarations])
-    .find((one) => ts.isIdentifier(one.name) && one.name.text === name)?.initializer;
-}
-
-/** Knows numbers, constants of the same file, `*` and `-`. Everything else gives NaN. */
-function calculate(source: ts.SourceFile, node: ts.Expression | undefined): number {
-  if (node === undefined) return Number.NaN;
-  if (ts.isNumericLiteral(node)) return Number(node.text);
-  if (ts.isIdentifier(node)) return calculate(source, findConstant(source, node.text));
-  if (!ts.isBinaryExpression(node)) return Number.NaN;
-  const [left, right] = [calculate(source, node.left), calculate(source, node.right)];
-  if (node.operatorToken.kind === ts.SyntaxKind.AsteriskToken) return left * right;
-  return node.operatorToken.kind === ts.SyntaxKind.MinusToken ? left - right : Number.NaN;
-}
