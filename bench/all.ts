@@ -66,9 +66,9 @@ function turnPage(bench: string, { lines, isBroken }: Outcome, options: BenchOpt
   const { ours, peers, only, rounds, short } = options;
   const page = readPage();
   // Any other run is checked case by case.
-  const isComplete = ours && peers.includes('all') && only === undefined && rounds >= roundsMin;
+  const isComplete = ours && peers.includes('all') && rounds >= roundsMin;
   let next: readonly Line[];
   if (!isComplete) next = nextPage(page, lines).lines;
-  else next = short || isBroken ? replaceCases(page, lines) : renewPage(page, bench, lines);
+  else next = short || isBroken || only !== undefined ? replaceCases(page, lines) : renewPage(page, bench, lines);
   if (next.length > 0) writeReport({ lines: next, benches: suites, entries });
 }

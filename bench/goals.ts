@@ -14,7 +14,7 @@ const persistent = 'pairs, QoS 1, singly, persistent';
 
 const plantCpu = (peer: string, rate: number, devices?: number): Cell => [toPlantCase(rate, devices), peer, 'CPU us'];
 const mqttCpu = (name: string, peer: string): Cell => [name, peer, 'CPU us'];
-const besideSession = (kind: string): Cell => [`50 pairs, QoS 1, ${kind}, 1 at a time`, 'scalebus', 'sameNodeUs'];
+const besideSession = (kind: string): Cell => [`50 pairs, QoS 1, ${kind}, 1 at a time`, 'scalebus', 'same node us'];
 
 function ofRate(rate: number, atMost: number): Goal[] {
   const text = `three nodes, ${rate.toLocaleString('en')} reports a second`;

@@ -142,7 +142,7 @@ export const others: readonly Other[] = [
     smoke: true,
     ownArguments: false,
     run: async (options) => {
-      await runMqttBench(options);
+      if ((await runMqttBench(options)).isFailed) return 1;
       if (options.smoke || !'sessions'.includes(options.only ?? '')) return 0;
       return runProgram('bench/mqtt-sessions/main.ts', options.json ? ['--json'] : []);
     },

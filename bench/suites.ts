@@ -39,7 +39,7 @@ function program(name: string, minutes: readonly [number, number?], main = `benc
 }
 
 export const suites: readonly Suite[] = [
-  suite('plant', [36, 7], (options) =>
+  suite('plant', [48, 7], (options) =>
     runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
   ),
   suite('copies', [2.5, 2.5]),
@@ -51,11 +51,11 @@ export const suites: readonly Suite[] = [
   suite('rules', [2, 0.5]),
   suite('bus', [12]),
   suite('log', [4]),
-  suite('objects', [3]),
-  suite('registry', [6]),
+  suite('objects', [4]),
+  suite('registry', [7]),
   suite('gateway', [3]),
-  suite('bridge', [5]),
-  suite('history', [20], runHistoryBench),
+  suite('bridge', [3]),
+  suite('history', [26], runHistoryBench),
   suite('failure', [3]),
   suite('startup', [1]),
   suite('local', [4]),
@@ -66,7 +66,7 @@ export const suites: readonly Suite[] = [
   suite('processes', [2], runProcessesBench),
   program('console', [1]),
   program('tenants', [3]),
-  program('stalls', [10]),
+  program('stalls', [12]),
   program('devices', [4]),
   program('files', [1]),
   program('rollouts', [1]),

@@ -28,7 +28,7 @@ for (const size of [Math.ceil(count / 10), count]) {
   const text =
     `${size} devices: ${bytesEach.toFixed(0)} bytes each; CPU for a put ${putUs.toFixed(0)} µs, ` +
     `for a get ${getMs.toFixed(0)} µs, to count all ${countMs.toFixed(0)} ms`;
-  const row = { name: `${size} devices`, bytesEach, putUs, getUs: getMs, countMs };
+  const row = { name: `${size} devices`, bytesEach, putCpuUs: putUs, getCpuUs: getMs, countCpuMs: countMs };
   console.log(process.argv.includes('--json') ? JSON.stringify(row) : text);
 }
 await node.stop();

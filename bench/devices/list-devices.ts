@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterNode, createNode } from '../../src/index.js';
 import { median } from '../harness/stats.js';
 
-/** Lists and counts a few devices on three real nodes, and returns a line with the times. */
-export async function measureLists(count: number): Promise<string> {
+/** Lists and counts a few devices on three real nodes, and returns a row with the times. */
+export async function measureLists(count: number): Promise<Record<string, string | number>> {
   const nodes: ClusterNode[] = [];
   for (const name of ['a', 'b', 'c']) {
     const node = createNode({ name, port: 0, seeds: nodes.slice(0, 1).map(({ address }) => address) });
@@ -19,15 +19,21 @@ export async function measureLists(count: number): Promise<string> {
   const list = await timeMs(async () => assert.equal((await devices.list()).devices.length, count));
   const counted = await timeMs(async () => assert.equal((await devices.count()).unknown, count));
   await Promise.all(nodes.map((node) => node.stop()));
-  return `${count} devices on three nodes: listed in ${list}, counted in ${counted}`;
+  return {
+    name: `${count} devices on three real nodes`,
+    listMs: median(list),
+    listMsMax: Math.max(...list),
+    countMs: median(counted),
+    countMsMax: Math.max(...counted),
+  };
 }
 
-async function timeMs(work: () => Promise<void>): Promise<string> {
+async function timeMs(work: () => Promise<void>): Promise<readonly number[]> {
   const times: number[] = [];
   for (let run = 0; run < 21; run += 1) {
     const start = performance.now();
     await work();
     times.push(performance.now() - start);
   }
-  return `${median(times).toFixed(1)} ms (median; the longest ${Math.max(...times).toFixed(1)} ms)`;
+  return times;
 }

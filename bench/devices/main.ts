@@ -12,14 +12,23 @@ import { measureLists } from './list-devices.js';
 import type { Callback, DevicesRun } from './one-run.js';
 
 const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 100_000);
-console.log(await measureLists(8));
+console.log(JSON.stringify(await measureLists(8)));
 const runs = [runOnce(), runOnce(), runOnce()] as const;
 const { slow: _slow, spans: _spans, ...first } = runs[0];
 for (const { reported, states, events, callbacks } of runs) {
   assert.deepEqual([reported, states, events, callbacks], [first.lost, first.lost, first.lost, first.callbacks]);
 }
-console.log(JSON.stringify({ name: 'one node dies', devices: count, ...first }));
-console.log(`interest rows: ${(first.rowBytes / count).toFixed(3)} bytes for each device`);
+console.log(
+  JSON.stringify({
+    name: `one node dies, ${count} devices`,
+    'devices lost': first.lost,
+    'simulated ms to notice': first.detectionMs,
+    'simulated ms to the last report': first.lastReportMs,
+    'most events in a callback': first.eventsPerCallbackMax,
+    responders: first.responders,
+    'interest bytes for a device': first.rowBytes / count,
+  }),
+);
 for (const phase of ['connect', 'kill']) {
   const timesOf = (slow: readonly Callback[], spans: readonly Span[]): Map<number, number> =>
     new Map(slow.filter((one) => one.phase === phase).map((one) => [one.number, msWithout(one, spans)]));

@@ -26,6 +26,16 @@ const text =
   `in the memory of a node: at most ${result.waitingMax} devices, and ${result.waitingAtEnd} at the end\n` +
   `more memory of all three nodes, with the reported values and logs: at most ${peakMiB} MiB, and ${keptMiB} MiB at the end\n` +
   `callbacks in a quiet minute: ${result.quietCallbacks.join(' before, ')} after`;
-console.log(
-  process.argv.includes('--json') ? JSON.stringify({ name: `${count} devices`, ...result, peakMiB, keptMiB }) : text,
-);
+const row = {
+  name: `${count} devices`,
+  'simulated ms until in sync': result.convergedMs,
+  writes: result.writes,
+  'most writes at once': result.openMax,
+  'most devices in memory': result.waitingMax,
+  'in memory at the end': result.waitingAtEnd,
+  'more MiB, peak': peakMiB,
+  'more MiB, end': keptMiB,
+  'callbacks in a quiet minute, before': result.quietCallbacks[0],
+  'callbacks in a quiet minute, after': result.quietCallbacks[1],
+};
+console.log(process.argv.includes('--json') ? JSON.stringify(row) : text);

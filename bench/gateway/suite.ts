@@ -70,7 +70,7 @@ async function start(run: Run, crew: Crew, role: string, load: Omit<Meeting, 'po
   const { agent } = await crew.add({ name: role, module: 'bench/gateway/receivers.ts', role, options: meeting });
   const { agent: devices } = dialed ?? (await addDevices());
   const tally = async (): Promise<Tally> => agent.ask<Tally>('tally');
-  await until('right reports', async () => (await tally()).right > (options.smoke ? 100 : 50_000));
+  await until('right reports', async () => (await tally()).right > (options.smoke ? 100 : 50_000), 120_000);
   const areOnOneCore = (await agent.ask<boolean>('useOneCore')) && (await devices.ask<boolean>('useOneCore'));
   if (!areOnOneCore) run.say('without taskset the rounds differ more');
   await devices.ask('hold');

@@ -14,17 +14,23 @@ export interface ProgramGoal {
   readonly atMost: number;
 }
 
+/** A program that hangs must not stop the sections after it. */
+const programMsMax = 30 * 60_000;
+const spellings: Readonly<Record<string, string>> = { cpu: 'CPU', http: 'HTTP', mb: 'MB', mib: 'MiB' };
+
 /** Runs the program with `--json`. */
 export function measureProgram(bench: string, main: string, args: readonly string[]): Outcome {
   const sheet = new Sheet(bench);
-  const { status, stdout } = spawnSync(process.execPath, [compiledPath(main), ...args, '--json'], {
+  const { status, signal, stdout } = spawnSync(process.execPath, [compiledPath(main), ...args, '--json'], {
     cwd: rootDir,
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
+    timeout: programMsMax,
   });
   process.stdout.write(stdout);
   addRows(sheet, stdout);
-  if (status !== 0) sheet.addAbsent('failed', wholeBench, 'scalebus', `it ended with the code ${String(status)}`);
+  if (status !== 0)
+    sheet.addAbsent('failed', wholeBench, 'scalebus', `it ended with ${signal ?? `the code ${String(status)}`}`);
   return { lines: sheet.lines, isBroken: status !== 0, isFailed: status !== 0 };
 }
 
@@ -33,10 +39,19 @@ export function addRows(sheet: Sheet, output: string): void {
   const printed = output.split('\n').flatMap((line) => (line.startsWith('{') ? [JSON.parse(line) as Row] : []));
   for (const row of printed.flatMap((one) => (one['rows'] as Row[] | undefined) ?? [one])) {
     const name = Object.values(row).filter((value) => typeof value === 'string');
-    const figures = Object.entries(row).filter((field): field is [string, number] => typeof field[1] === 'number');
+    const figures = Object.entries(row).flatMap(([field, value]) =>
+      typeof value === 'number' ? [[toHeading(field), value] as const] : [],
+    );
     if (name.length > 0) sheet.addFigures(name.join(': '), 'scalebus', Object.fromEntries(figures), 0);
   }
   for (const { name, metric, value, atMost } of printed.flatMap((one) => (one['goals'] ?? []) as ProgramGoal[])) {
-    sheet.addGoal(name, metric, value, { atMost });
+    sheet.addGoal(name, toHeading(metric), value, { atMost });
   }
+}
+
+/** `cpuMsMax` becomes `CPU ms max`. A name with blanks is a heading already. */
+function toHeading(field: string): string {
+  if (field.includes(' ')) return field;
+  const words = field.split(/(?<=[a-z\d])(?<!Mi)(?=[A-Z])/).map((word) => word.toLowerCase());
+  return words.map((word) => spellings[word] ?? word).join(' ');
 }

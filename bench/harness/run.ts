@@ -1,4 +1,5 @@
 /** Runs a bench: prepares the contenders, runs their rounds in turn, prints and stores the results. */
+import { errorText } from '../../src/core/errors.js';
 import { chooseEntries, familyOf, isProgram, itself, joinersOf } from '../contenders.js';
 import type { Entry, Kind, Setup } from '../contender.js';
 import { listNeeded } from '../goals.js';
@@ -19,6 +20,7 @@ import {
   type Machine,
   type Outcome,
   type Round,
+  wholeBench,
 } from './lines.js';
 import type { Usage } from './meter.js';
 import { missing, serverOf } from './needs.js';
@@ -221,6 +223,11 @@ export class Run {
     process.stderr.write(`${clock} ${this.bench} ${text}\n`);
   }
 
+  /** Notes that the bench did not come to its end, so that the page says so. */
+  break(cause: unknown): void {
+    this.#absentLine({ kind: 'failed', case: wholeBench, peer: itself.name, why: errorText(cause) }, false);
+  }
+
   /** Prints the lines, and keeps the goals; each case was kept when it was done. */
   finish(): void {
     if (this.options.json) for (const line of this.#lines) console.log(JSON.stringify(line));
@@ -336,6 +343,7 @@ export async function runBench(bench: Bench, options: BenchOptions): Promise<Out
     await bench.run(run);
   } catch (cause) {
     isBroken = true;
+    run.break(cause);
     console.error(`${bench.name}: ${cause instanceof Error ? (cause.stack ?? '') : String(cause)}`);
   }
   run.finish();

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Agent } from '../harness/agents.js';
 import { Crew } from '../harness/agents.js';
-import { pause } from '../harness/clock.js';
+import { until } from '../harness/clock.js';
 import type { Round } from '../harness/lines.js';
 import { freePort } from '../harness/ports.js';
 import type { Case, Run } from '../harness/run.js';
@@ -138,12 +138,13 @@ async function sendBacklog(crew: Crew): Promise<Round> {
   const { agent: hub } = await startNode(crew, { port, more: { accounts: { [name]: key } } });
   await hub.ask('define', { name: 'all', definition: collected });
   let [startedAt, first, position] = [0, 1, 1];
-  while (position <= count) {
-    await pause(20);
+  const isSent = async (): Promise<boolean> => {
     position = await edge.ask<number>('sent');
     // The time until the edge has found its hub is that of a timer.
     if (startedAt === 0 && position > 1) [startedAt, first] = [performance.now(), position];
-  }
+    return position > count;
+  };
+  await until('the backlog', isSent, deadlineMs, 20);
   return { opsPerSec: (position - first) / ((performance.now() - startedAt) / 1000) };
 }
 

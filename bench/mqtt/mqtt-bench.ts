@@ -1,5 +1,5 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
-import { readField } from '../../src/core/errors.js';
+import { errorText, readField } from '../../src/core/errors.js';
 import { join } from 'node:path';
 import { findObstacle, recordedRelease } from '../../test/compatibility/history.js';
 import { buildRelease } from '../../test/compatibility/old-release.js';
@@ -28,6 +28,9 @@ type Goal = readonly [string, string, number];
 
 /** The options of a run, and where its figures go. */
 type MqttRun = BenchOptions & { readonly sheet: Sheet };
+
+/** Cases that share their brokers. */
+type Part = readonly [name: string, measure: () => Promise<void>];
 
 /** The names of the contenders on the page. */
 const pageNames: Readonly<Record<string, string>> = {
@@ -59,16 +62,39 @@ const cases: readonly (readonly [string, Traffic, readonly Goal[]])[] = [
   ['fan-out, in bursts', { topics: 1, subscribers: 1000, qos: 0, burst: 16 }, [['scalebus', 'mosquitto', 1 / 4]]],
 ];
 
-/** Runs the cases and prints their figures. Rejects if a broker loses a message or changes the order. */
+/** Runs the cases and prints their figures. It fails if a broker loses a message or changes the order. */
 export async function runMqttBench(options: BenchOptions): Promise<Outcome> {
   const sheet = new Sheet('mqtt', describeMethod(options));
-  await measureCases({ ...options, sheet });
-  return { lines: sheet.lines, isBroken: false, isFailed: false };
+  let isFailed = false;
+  // A part that breaks must not take the figures of the others with it.
+  for (const [name, measurePart] of listParts({ ...options, sheet })) {
+    try {
+      await measurePart();
+    } catch (cause) {
+      console.error(`mqtt, ${name}`, cause);
+      sheet.addAbsent('failed', name, 'scalebus', errorText(cause));
+      isFailed = true;
+    }
+  }
+  return { lines: sheet.lines, isBroken: false, isFailed };
 }
 
-async function measureCases(options: MqttRun): Promise<void> {
+function listParts(options: MqttRun): readonly Part[] {
   const { only = '', smoke, short } = options;
   const names = ['scalebus', 'bare', ...findPeers(options)];
+  const inNode = names.filter((name) => name !== 'mosquitto');
+  const others: readonly Part[] = [
+    ['secrets', () => measureLogins(smoke ? 200 : 15_000, options)],
+    ['connections', () => measureConnections(inNode, options)],
+    ['flood', () => measureFlood(options)],
+    ['without tenants', () => compareWithRelease(options)],
+  ];
+  const chosen = short ? [] : others.slice(0, smoke ? 1 : undefined).filter(([name]) => name.includes(only));
+  return [['pairs and fan-out', () => measureCases(names, options)], ...chosen];
+}
+
+async function measureCases(names: readonly string[], options: MqttRun): Promise<void> {
+  const { only = '', smoke, short } = options;
   const chosen = cases
     .filter(([name]) => name.includes(only) && (!short || listNeeded('mqtt', name).length > 0))
     .slice(0, smoke ? 3 : undefined);
@@ -86,17 +112,6 @@ async function measureCases(options: MqttRun): Promise<void> {
       show(options, `${name} (µs of broker CPU for each delivery)`, all.figures, all.goals);
     }
   });
-  if (short) return;
-  if ('secrets'.includes(only)) await measureLogins(smoke ? 200 : 15_000, options);
-  if (smoke) return;
-  if ('connections'.includes(only)) {
-    await measureConnections(
-      names.filter((name) => name !== 'mosquitto'),
-      options,
-    );
-  }
-  if ('flood'.includes(only)) await measureFlood(options);
-  if ('without tenants'.includes(only)) await compareWithRelease(options);
 }
 
 /** The release knows neither tenants nor quotas, and those who use none must not pay for them. */

@@ -1,5 +1,6 @@
 /** What a system of the plant costs, from Linux's /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { errorText } from '../../src/core/errors.js';
 import { pause, until } from '../harness/clock.js';
 import type { Load, Waits } from './fleet.js';
 import type { Sent } from './reports.js';
@@ -22,6 +23,9 @@ const heldMs = 1000;
 const lastBatchMs = 100;
 const pollMs = 50;
 const checkRate = 1000;
+
+/** A load was too much for a system, and its reports cannot be checked any more. */
+export class OverloadError extends Error {}
 
 /**
  * The cost includes the time until the last report is stored. A question of the bench costs the system CPU time, so none lies between the two
@@ -58,17 +62,27 @@ export async function holds(system: System, load: Load): Promise<boolean> {
   return (await findLag(system, load)) === undefined;
 }
 
-/** Says how the system falls behind a load, and how many cores it uses meanwhile; `undefined` if it keeps up. */
+/**
+ * Says how the system falls behind a load, and how many cores it uses meanwhile; `undefined` if it keeps up. Rejects
+ * with an `OverloadError` if it does not catch up afterwards.
+ */
 export async function findLag(system: System, load: Load): Promise<string | undefined> {
   const [startMs, startUs] = [performance.now(), readCpuUs(system.pids())];
-  const { p99Ms } = await report(system, load);
+  // It throws if a process has ended, which is a failure and no overload.
+  const describe = (what: string): string => {
+    const cores = (readCpuUs(system.pids()) - startUs) / 1000 / (performance.now() - startMs);
+    return `in a load of ${load.seconds} s: ${what}, ${cores.toFixed(1)} cores used`;
+  };
+  const giveUp = (cause: unknown): never => {
+    throw new OverloadError(describe(errorText(cause).split('\n')[0] ?? ''), { cause });
+  };
+  const { p99Ms } = await report(system, { ...load, p99MsMax: heldMs }).catch(giveUp);
   const acknowledgedMs = performance.now();
-  await untilStored(system);
-  const endMs = performance.now();
-  if (p99Ms <= heldMs && endMs - acknowledgedMs <= heldMs) return undefined;
-  const cores = (readCpuUs(system.pids()) - startUs) / 1000 / (endMs - startMs);
-  const times = `p99 ${Math.round(p99Ms)} ms, last report stored ${Math.round(endMs - acknowledgedMs)} ms later`;
-  return `in a load of ${load.seconds} s: ${times}, ${cores.toFixed(1)} cores used`;
+  // Only three nodes promise to store each report that they have acknowledged.
+  await (system.name === 'three nodes' ? untilStored(system) : untilStored(system).catch(giveUp));
+  const storedMs = performance.now() - acknowledgedMs;
+  if (p99Ms <= heldMs && storedMs <= heldMs) return undefined;
+  return describe(`p99 ${Math.round(p99Ms)} ms, last report stored ${Math.round(storedMs)} ms later`);
 }
 
 /** Rejects unless the system has every report and every alarm. */

@@ -12,6 +12,8 @@ export interface Load {
   readonly seconds: number;
   /** See `toPayload`. */
   readonly firstHot?: number;
+  /** The load ends early when its p99 is sure to be above this, so that no large backlog builds up. */
+  readonly p99MsMax?: number;
 }
 
 /** What the devices saw of a load. */
@@ -53,13 +55,17 @@ class Fleet {
   }
 
   /** A wait counts from the time at which its report was due, so a late sender hides nothing. */
-  async report({ rate, seconds, firstHot }: Load): Promise<Waits> {
-    const count = Math.round(rate * seconds);
+  async report({ rate, seconds, firstHot, p99MsMax = Infinity }: Load): Promise<Waits> {
+    const planned = Math.round(rate * seconds);
     const startMs = performance.now();
     this.#waitsMs = [];
-    for (let done = 0; done < count; await pause(1)) {
-      const due = Math.min(count, ((performance.now() - startMs) * rate) / 1000);
-      for (; done < due; done += 1) this.#send(startMs + (done * 1000) / rate, firstHot);
+    let count = 0;
+    for (; count < planned; await pause(1)) {
+      const passedMs = performance.now() - startMs;
+      const due = Math.min(planned, (passedMs * rate) / 1000);
+      for (; count < due; count += 1) this.#send(startMs + (count * 1000) / rate, firstHot);
+      const late = Math.min(count, Math.floor(((passedMs - p99MsMax) * rate) / 1000)) - this.#waitsMs.length;
+      if (late > planned / 100) break;
     }
     await until('the acknowledgements', () => this.#waitsMs.length === count || this.#closed > 0, 60_000);
     if (this.#closed > 0) throw new Error(`the broker has closed ${this.#closed} connections`);

@@ -6,15 +6,28 @@ import { median } from '../harness/stats.js';
 import { alignRows, tableText } from '../harness/table.js';
 import { judge, verdictRows } from '../harness/verdicts.js';
 import { type BenchOptions, describeMethod, isKept } from '../options.js';
-import { check, checkWithNewAlarms, type Costs, findLag, holds, measureIdle, measureLoad } from './costs.js';
+import {
+  check,
+  checkWithNewAlarms,
+  type Costs,
+  findLag,
+  holds,
+  measureIdle,
+  measureLoad,
+  OverloadError,
+} from './costs.js';
+import { findHighestRate, rateMin } from './highest-rate.js';
 import { findMissing, isOurs, type Setup, type System, type SystemName, withSystem } from './systems.js';
 
 type Figures = Partial<Costs> & { readonly idlePercent?: number; readonly rateMax?: number };
 
+/** Runs the work with a new system, after its warm-up. */
+type WithWarm = <Result>(work: (system: System) => Promise<Result>) => Promise<Result>;
+
 /** One case, for which a system starts new. A text says how it fell behind a rate. */
 interface Part extends Setup {
   readonly title: string;
-  measure(system: System): Promise<Figures | string>;
+  measure(withWarm: WithWarm): Promise<Figures | string>;
 }
 
 interface Case extends Setup {
@@ -36,8 +49,6 @@ const lowRate = 500;
 /** Each system and size gets the same warm-up, in which each device of the largest fleet reports once. */
 const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;
 const restSeconds = 20;
-const rateStep = 1.25;
-const rateMin = 100;
 const peers: Readonly<Record<SystemName, string>> = {
   'three nodes': 'scalebus-three-nodes',
   'one node': 'scalebus-one-node',
@@ -66,6 +77,7 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
   for (const name of listSystems(options)) {
     for (const part of listParts(name, options)) {
       const { title } = part;
+      console.error(`plant ${title}, ${name}`);
       const result = await runPart(name, part, options);
       if ('why' in result) {
         console.error(`${name}: ${result.kind}: ${result.why}`);
@@ -92,12 +104,15 @@ async function runPart(
 ): Promise<{ figures: Figures | string } | { kind: 'skipped' | 'failed'; why: string }> {
   const why = findMissing(name);
   if (why !== undefined) return { kind: 'skipped', why };
-  try {
-    return await withSystem(name, part, async (system) => {
+  const withWarm: WithWarm = (work) =>
+    withSystem(name, part, async (system) => {
       await measureLoad(system, { rate: lowRate, seconds: smoke ? part.devices / lowRate : warmSeconds });
-      return { figures: await part.measure(system) };
+      return work(system);
     });
+  try {
+    return { figures: await part.measure(withWarm) };
   } catch (cause) {
+    if (cause instanceof OverloadError) return { figures: toNotHeld(cause.message) };
     return { kind: 'failed', why: cause instanceof Error ? cause.message : String(cause) };
   }
 }
@@ -124,12 +139,12 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
     devices: one.devices,
     hasHistory: one.hasHistory ?? false,
     title: titleOf(one),
-    measure: (system) => measureCase(system, one, options),
+    measure: (withWarm) => withWarm((system) => measureCase(system, one, options)),
   }));
   if (name === 'three nodes' && isChosen(idleCase)) {
-    parts.push({ devices: 1000, title: idleCase, measure: measureRest });
+    parts.push({ devices: 1000, title: idleCase, measure: (withWarm) => withWarm(measureRest) });
   }
-  if (isChosen(highestCase)) parts.push({ devices: 3000, title: highestCase, measure: findHighestRate });
+  if (isChosen(highestCase)) parts.push({ devices: 3000, title: highestCase, measure: measureHighest });
   return parts;
 }
 
@@ -141,7 +156,7 @@ async function measureCase(
   const lag = smoke ? undefined : await climb(system, rate);
   if (lag !== undefined) {
     await check(system, devices);
-    return `it does not hold this rate (${lag})`;
+    return toNotHeld(lag);
   }
   const samples: Costs[] = [];
   while (samples.length < rounds) samples.push(await measureLoad(system, { rate, seconds }));
@@ -149,6 +164,10 @@ async function measureCase(
   await checkWithNewAlarms(system, devices);
   const middle = (name: keyof Costs): [string, number] => [name, median(samples.map((sample) => sample[name]))];
   return Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(middle));
+}
+
+function toNotHeld(lag: string): string {
+  return `it does not hold this rate (${lag})`;
 }
 
 /** Short loads come first, because a backlog of many seconds would end the connections. */
@@ -166,13 +185,11 @@ async function measureRest(system: System): Promise<Figures> {
   return { idlePercent: await measureIdle(system, restSeconds) };
 }
 
-/** Climbs in short steps until one fails, and then descends until a rate holds for a minute. */
-async function findHighestRate(system: System): Promise<Figures | string> {
-  let rate = lowRate;
-  while (await holds(system, { rate: rate * rateStep, seconds: 5 })) rate *= rateStep;
-  while (rate >= rateMin && !(await holds(system, { rate, seconds: 60 }))) rate /= rateStep;
-  await checkWithNewAlarms(system, 3000);
-  return rate >= rateMin ? { rateMax: Math.round(rate) } : `it holds no rate of ${rateMin} a second or more`;
+async function measureHighest(withWarm: WithWarm): Promise<Figures | string> {
+  const rateMax = await findHighestRate(lowRate, (work) =>
+    withWarm((system) => work({ holds: (load) => holds(system, load), check: () => checkWithNewAlarms(system, 3000) })),
+  );
+  return rateMax === undefined ? `it holds no rate of ${rateMin} a second or more` : { rateMax };
 }
 
 function withHeadings(figures: Figures): Record<string, number> {

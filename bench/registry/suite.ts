@@ -12,8 +12,9 @@ import { roundOf } from '../suite/rpc.js';
 import type { Load } from './child.js';
 import { type RegistryCluster, withCluster } from './registry-cluster.js';
 
-const write = { name: 'write x64', work: 'write', payload: 100, concurrency: 64 } as const;
-const read = { name: 'read x64', work: 'read', payload: 100, concurrency: 64 } as const;
+const rivals = ['etcd', 'zookeeper', 'mariadb'];
+const write = { name: 'write x64', work: 'write', payload: 100, concurrency: 64, rivals } as const;
+const read = { name: 'read x64', work: 'read', payload: 100, concurrency: 64, rivals: ['etcd'] } as const;
 const lock = { name: 'lock and release', work: 'lock', payload: undefined, concurrency: 1 } as const;
 const failover = { name: 'leader killed', payload: undefined, concurrency: 1 };
 const apply = { name: 'apply on 10 nodes', payload: undefined, concurrency: 1 };
@@ -90,7 +91,7 @@ function goals(run: Run): void {
       run.goal(name, `server CPU of ${mine} / ${peer}`, Number((ours / theirs).toPrecision(3)), { atMost });
     }
   };
-  for (const peer of ['etcd', 'zookeeper', 'mariadb']) {
+  for (const peer of rivals) {
     run.ratioGoal(write.name, peer, 1);
     cpuGoal(write.name, peer, 0.5);
   }

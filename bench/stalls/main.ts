@@ -3,6 +3,7 @@
  * Names of groups choose some of them. A smoke run only checks the answers, for small inputs. It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
 import assert from 'node:assert/strict';
+import type { ProgramGoal } from '../harness/program-lines.js';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
 import { configured } from './configured.js';
 import { converted } from './converted.js';
@@ -57,6 +58,7 @@ const names = words.filter((word) => !word.startsWith('-') && Object.hasOwn(grou
 const isSmoke = words.includes('--smoke');
 const judge = ({ turnMs }: Row): string => (turnMs <= goalMs ? 'met' : 'missed');
 const rows: (Row & { readonly group: string; readonly goal: string })[] = [];
+const goals: ProgramGoal[] = [];
 const failed: string[] = [];
 for (const [group, run] of Object.entries(groups)) {
   if (names.length > 0 && !names.includes(group)) continue;
@@ -71,6 +73,7 @@ for (const [group, run] of Object.entries(groups)) {
     await rig.stop(failed.includes(group));
   }
   for (const row of rig.rows) rows.push({ group, ...row, goal: isSmoke ? 'not judged' : judge(row) });
+  if (!isSmoke) goals.push(...listGoals(group, rig.rows));
 }
 await endIdleProcesses();
 const missed = rows.filter(({ goal }) => goal === 'missed').length;
@@ -79,7 +82,15 @@ const summary = isSmoke
   ? `${rows.length} cases got the right answers`
   : `${missed} of ${rows.length} cases missed the goal of ${goalMs} ms`;
 const result = words.includes('--json')
-  ? JSON.stringify({ bench: 'stalls', goalMs, rows, missed, failed })
+  ? JSON.stringify({ bench: 'stalls', goalMs, rows: rows.map(({ goal: _goal, ...row }) => row), goals, missed, failed })
   : `${summary}. Failed groups: ${failed.join(', ') || 'none'}.`;
 // A failed case leaves its sockets open.
 process.stdout.write(`${result}\n`, () => process.exit(failed.length > 0 ? 1 : 0));
+
+/** The page judges the longest turn of each group, and each turn that misses the goal. */
+function listGoals(group: string, all: readonly Row[]): ProgramGoal[] {
+  return all
+    .toSorted((left, right) => right.turnMs - left.turnMs)
+    .filter(({ turnMs }, at) => at === 0 || turnMs > goalMs)
+    .map(({ name, turnMs }) => ({ name: `${group}: ${name}`, metric: 'turnMs', value: turnMs, atMost: goalMs }));
+}

@@ -50,9 +50,16 @@ describe('the output of a bench program', () => {
     );
     const found = sheet.lines.map((line) => [line.case, line.kind === 'figure' && line.figures]);
     assert.deepEqual(found, [
-      ['edge: lists', { turnMs: 7 }],
-      ['move', { p99Ms: 3 }],
+      ['edge: lists', { 'turn ms': 7 }],
+      ['move', { 'p99 ms': 3 }],
     ]);
+  });
+
+  it('has headings of words', () => {
+    const sheet = new Sheet('files');
+    addRows(sheet, JSON.stringify({ name: 'file', cpuMsMax: 1, homeMoreMB: 2, peakMiB: 3, 'of Node': 4 }));
+    const headings = sheet.lines.flatMap((line) => (line.kind === 'figure' ? Object.keys(line.figures ?? {}) : []));
+    assert.deepEqual(headings, ['CPU ms max', 'home more MB', 'peak MiB', 'of Node']);
   });
 
   it('gives a verdict for each of its goals', () => {

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { OverloadError } from '../../bench/plant/costs.js';
+import type { Load } from '../../bench/plant/fleet.js';
+import { findHighestRate } from '../../bench/plant/highest-rate.js';
+
+describe('the search for the highest rate of the plant', () => {
+  it('descends from the rate of a short load to one that holds for a minute', async () => {
+    assert.deepEqual(await search(({ rate, seconds }) => rate <= (seconds === 60 ? 700 : 1000)), [625, 1, 1]);
+  });
+
+  it('goes on with a new system after each overload, and checks the last one', async () => {
+    const holds = ({ rate, seconds }: Load): boolean => {
+      if (rate > (seconds === 60 ? 700 : 1000)) throw new OverloadError('the broker has closed 3 connections');
+      return true;
+    };
+    assert.deepEqual(await search(holds), [625, 4, 1]);
+  });
+
+  it('finds no rate if none holds', async () => {
+    assert.deepEqual(await search(() => false), [undefined, 1, 1]);
+  });
+
+  it('fails for any other error', async () => {
+    await assert.rejects(
+      search(() => assert.fail('a report is lost')),
+      /a report is lost/,
+    );
+  });
+});
+
+async function search(
+  holds: (load: Load) => boolean,
+): Promise<[rate: number | undefined, starts: number, checks: number]> {
+  let [starts, checks] = [0, 0];
+  const rate = await findHighestRate(500, (work) => {
+    starts += 1;
+    return work({ holds: async (load) => holds(load), check: async () => void (checks += 1) });
+  });
+  return [rate, starts, checks];
+}
