@@ -69,12 +69,12 @@ export async function holds(system: System, load: Load): Promise<boolean> {
 export async function findLag(system: System, load: Load): Promise<string | undefined> {
   const [startMs, startUs] = [performance.now(), readCpuUs(system.pids())];
   // It throws if a process has ended, which is a failure and no overload.
-  const describe = (what: string): string => {
+  const toLagText = (what: string): string => {
     const cores = (readCpuUs(system.pids()) - startUs) / 1000 / (performance.now() - startMs);
     return `in a load of ${load.seconds} s: ${what}, ${cores.toFixed(1)} cores used`;
   };
   const giveUp = (cause: unknown): never => {
-    throw new OverloadError(describe(errorText(cause).split('\n')[0] ?? ''), { cause });
+    throw new OverloadError(toLagText(errorText(cause).split('\n')[0] ?? ''), { cause });
   };
   const { p99Ms } = await report(system, { ...load, p99MsMax: heldMs }).catch(giveUp);
   const acknowledgedMs = performance.now();
@@ -82,7 +82,7 @@ export async function findLag(system: System, load: Load): Promise<string | unde
   await (system.name === 'three nodes' ? untilStored(system) : untilStored(system).catch(giveUp));
   const storedMs = performance.now() - acknowledgedMs;
   if (p99Ms <= heldMs && storedMs <= heldMs) return undefined;
-  return describe(`p99 ${Math.round(p99Ms)} ms, last report stored ${Math.round(storedMs)} ms later`);
+  return toLagText(`p99 ${Math.round(p99Ms)} ms, last report stored ${Math.round(storedMs)} ms later`);
 }
 
 /** Rejects unless the system has every report and every alarm. */

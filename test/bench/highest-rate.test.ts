@@ -34,7 +34,11 @@ async function search(
   let [starts, checks] = [0, 0];
   const rate = await findHighestRate(500, (work) => {
     starts += 1;
-    return work({ holds: async (load) => holds(load), check: async () => void (checks += 1) });
+    const check = (): Promise<void> => {
+      checks += 1;
+      return Promise.resolve();
+    };
+    return work({ holds: (load) => Promise.resolve(holds(load)), check });
   });
   return [rate, starts, checks];
 }
