@@ -98,7 +98,9 @@ export class MessageRoutes {
       job === undefined || willId !== undefined
         ? this.#deps.busRoutes.publish(message, willId)
         : this.#repeat(message, job);
-    return typeof onBus === 'number' && onBus >= 0x80 ? onBus : joinOutcomes(onBus, this.#toSlots(message, job));
+    if (typeof onBus === 'number' && onBus >= 0x80) return onBus;
+    // Nobody sends a job again, so its record must stay until the slots have the message.
+    return joinOutcomes(onBus, this.#toSlots(message, job), job === undefined);
   }
 
   /** The client has its acknowledgement already, so the broker sends the message again. */

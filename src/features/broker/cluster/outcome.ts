@@ -3,17 +3,18 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 /** The reason code for the acknowledgement of a message, now or later. It never rejects. `codes.busy`: the message is not safe, so the client must send it again. */
 export type Outcome = number | Promise<number>;
 
-/** The outcome of a message that goes two ways. */
-export function joinOutcomes(left: Outcome, right: Outcome): Outcome {
+/** The outcome of a message that goes two ways. `comesAgain`: after `busy` its sender repeats it, so `busy` on the left way does not wait for the right one. */
+export function joinOutcomes(left: Outcome, right: Outcome, comesAgain = false): Outcome {
   if (right === codes.noSubscribers) return left;
   if (left === codes.noSubscribers) return right;
-  return typeof left === 'number' && typeof right === 'number' ? joinCodes(left, right) : joinLater(left, right);
+  return typeof left === 'number' && typeof right === 'number'
+    ? joinCodes(left, right)
+    : joinLater(left, right, comesAgain);
 }
 
-/** The left way is the bus, whose takers give up earlier than a slot does. */
-async function joinLater(left: Outcome, right: Outcome): Promise<number> {
+async function joinLater(left: Outcome, right: Outcome, comesAgain: boolean): Promise<number> {
   const first = await left;
-  return first === codes.busy ? first : joinCodes(first, await right);
+  return comesAgain && first === codes.busy ? first : joinCodes(first, await right);
 }
 
 function joinCodes(left: number, right: number): number {
