@@ -1,14 +1,13 @@
 import { base64ToBytes } from '../core/base64.js';
-import { BoundedMap } from '../core/collections/bounded-map.js';
 import { isDate, isMap } from '../core/data.js';
 import { textToTime, timeToDate, timeToText } from '../core/date-text.js';
 import { isLongInteger } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
 import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
 import type { Sliced } from '../core/time/slices.js';
-import { zoneToOffsets } from '../core/time/zone-offsets.js';
 import { findJsonInSlices, parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
 import { valueAt } from './value-at.js';
+import { readOffsetMs, timeMethods } from './zone-functions.js';
 
 /** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
 export const dataFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
@@ -28,6 +27,7 @@ export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction
   return [
     [`${ownTimestamp}(dyn): google.protobuf.Timestamp`, timestamp],
     ['timestamp(double): google.protobuf.Timestamp', timestamp],
+    ...timeMethods,
     ['fromBase64(string): bytes', base64ToBytes],
     ['fromHex(string): bytes', hexToBytes],
     [`bits(dyn, int, int): ${number}`, bits],
@@ -53,17 +53,12 @@ function toTimeMs(value: unknown, functionName: string): number {
   throw new RangeError(`${functionName}() requires a string in ISO 8601 format, or a time since 1970`);
 }
 
-/** Opening a zone takes long, and its name can come from an event. */
-const openZones = new BoundedMap<string, (timeMs: number) => number>(64);
-
 /** Such as `2026-01-05T11:00:00.000+01:00`. */
 function isoTimeInZone(time: unknown, zone: unknown): string {
   if (typeof zone !== 'string') throw new TypeError('isoTime() needs the name of a time zone, such as "Europe/Berlin"');
   const timeMs = toTimeMs(time, 'isoTime');
-  const offsetAt = openZones.get(zone) ?? zoneToOffsets(zone);
-  openZones.set(zone, offsetAt);
   // The offsets of some early years have seconds, which ISO 8601 cannot write.
-  const offsetMs = Math.round(offsetAt(timeMs) / 60_000) * 60_000;
+  const offsetMs = Math.round(readOffsetMs(zone, timeMs) / 60_000) * 60_000;
   const offset = (offsetMs < 0 ? '-' : '+') + timeToText(Math.abs(offsetMs)).slice(11, 16);
   return timeToText(timeMs + offsetMs).replace('Z', offset);
 }

@@ -1,5 +1,6 @@
 import { isBytes } from '../core/data.js';
 import { charactersPerStep, errorSteps } from './budget.js';
+import { ownTimeMethods } from './zone-functions.js';
 
 /** The steps that a call needs besides the sizes of its arguments and of its result. The receiver is the first argument. */
 export type FunctionCost = (values: readonly unknown[]) => number;
@@ -18,7 +19,7 @@ const match: FunctionCost = ([text, pattern]) => (lengthOf(text) + 1) * (2 + mea
 
 const readTime: FunctionCost = ([text]) => 20 + lengthOf(text) ** 2 / 32;
 
-/** Each call with a time zone makes a formatter. */
+/** Each call with a time zone can make a formatter. */
 const inZone: FunctionCost = (values) => (values.length > 1 ? 2000 : 0);
 
 const named = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
@@ -36,6 +37,7 @@ export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
   ...named('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => 5),
   ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', inZone),
   ...named('getHours getMinutes getSeconds getMilliseconds', inZone),
+  ...named(ownTimeMethods.join(' '), inZone),
   ...named('contains indexOf lastIndexOf', search),
   ...named('matches matchesPattern', match),
   ...named('timestamp timestampOfAnyForm', readTime),

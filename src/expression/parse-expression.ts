@@ -4,6 +4,7 @@ import { ownTimestamp } from './built-in-functions.js';
 import { withLongIntegers } from './long-integers.js';
 import { isNode } from './metered-expression.js';
 import { toPattern } from './patterns.js';
+import { findOwnTimeMethod } from './zone-functions.js';
 
 /** The library does not let its own `matches` be replaced, so calls are renamed to this. */
 const ownMatches = 'matchesPattern';
@@ -69,6 +70,7 @@ export function parseWith(
       const doubt = warn && findDoubt(node.args[2][0]);
       if (doubt !== undefined) warn?.(`${text}: ${doubt}`);
     }
+    if (node.op === 'rcall') node.args[0] = findOwnTimeMethod(node.args[0], node.args[2].length) ?? node.args[0];
     if (node.op === 'call' && node.args[0] === 'timestamp' && node.args[1].length === 1) node.args[0] = ownTimestamp;
     visit(node.args);
   };

@@ -3,6 +3,7 @@ import { Optional } from '@marcbachmann/cel-js';
 import { must } from '../core/assert.js';
 import { functionCosts } from './function-costs.js';
 import { type Fields, isFields } from './plain-values.js';
+import { ownTimeMethods } from './zone-functions.js';
 
 /** The steps of a call or an operator. It may stop counting above `most`. A receiver is the first value. */
 export type CallCost = (values: readonly unknown[], most: number) => number;
@@ -156,6 +157,7 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ['isoTime', asForTenant('isoTime', 3)],
   ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', asForTenant('getDate', 3)),
   ...named('getHours getMinutes getSeconds getMilliseconds', asForTenant('getDate', 3)),
+  ...named(ownTimeMethods.join(' '), asForTenant('getDate', 3)),
 ]);
 
 /** The cost of a function. `isOwn`: the program has replaced it. */

@@ -88,6 +88,38 @@ describe('the functions of expressions', () => {
     assert.throws(() => inRule('isoTime(value.ms, 1)', {}, event), /name of a time zone/);
   });
 
+  it('give the parts of a time, whatever the time zone of the machine is', () => {
+    // In Berlin, that day has no 2:30.
+    const time = 'timestamp("2026-03-29T06:30:15Z")';
+    const results = {
+      [`${time}.getHours("America/New_York")`]: 2,
+      [`${time}.getMinutes("Asia/Kolkata")`]: 0,
+      [`${time}.getSeconds("UTC")`]: 15,
+      [`${time}.getDate("Pacific/Honolulu")`]: 28,
+      [`${time}.getDayOfMonth("Pacific/Honolulu")`]: 27,
+      [`${time}.getDayOfWeek("Pacific/Honolulu")`]: 6,
+      [`${time}.getDayOfYear("")`]: 87,
+      [`${time}.getHours()`]: 6,
+      'timestamp("2026-07-01T00:30:00Z").getDayOfYear()': 181,
+      'timestamp("2026-07-01T00:30:00Z").getDayOfYear("UTC")': 181,
+      'timestamp("2026-01-01T00:30:00Z").getDayOfYear("America/New_York")': 364,
+      'timestamp("2026-01-01T00:30:00Z").getMonth("America/New_York")': 11,
+      'timestamp("2026-01-01T00:30:00Z").getFullYear("America/New_York")': 2025,
+      'timestamp("0001-02-01T00:00:00Z").getFullYear("UTC")': 1,
+      'timestamp("0001-02-01T00:00:00Z").getDayOfYear()': 31,
+      'duration("90m").getHours()': 1,
+    };
+    const before = process.env['TZ'];
+    process.env['TZ'] = 'Europe/Berlin';
+    try {
+      assert.deepEqual(Object.fromEntries(Object.keys(results).map((text) => [text, inRule(text)])), results);
+    } finally {
+      if (before === undefined) delete process.env['TZ'];
+      else process.env['TZ'] = before;
+    }
+    assert.throws(() => inRule(`${time}.getHours("Berlin")`), /time zone.*Berlin/);
+  });
+
   it('calculate with a long integer as with a number, and keep its digits elsewhere', async () => {
     const event = { n: '1767607200000000000', id: '8901260222780000001', short: '7' };
     const results = {
