@@ -25,7 +25,7 @@ describe('nodes with certificates, over TCP', () => {
 
   const warnings: string[] = [];
   const logger: Logger = {
-    error: () => undefined,
+    error: (text, fields) => warnings.push(`${text} (${String(fields?.['error'])})`),
     warn: (text, fields) => warnings.push(`${text} (${JSON.stringify(fields?.['reason'] ?? fields?.['certificate'])})`),
     info: () => undefined,
     debug: () => undefined,
@@ -121,6 +121,7 @@ describe('nodes with certificates, over TCP', () => {
       await eventually('the service of an edge', () => hub.rpc.instances(hello).length > 0);
       await warned(/only one side uses TLS/);
       await warned(/certificate does not contain its name/);
+      await warned(/refuses the TLS certificate of this edge: .* the name hall/);
       assert.deepEqual([await hub.rpc.client(hello).say(''), hub.rpc.instances(hello).length], ['node-b', 1]);
     } finally {
       await Promise.all(running.splice(0).map((node) => node.stop()));

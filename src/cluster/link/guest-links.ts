@@ -172,6 +172,11 @@ function toError(
   if (why === 'no-node' || why === 'silent' || why === 'reset') {
     return new ClusterError('unavailable', `what listens at ${address} ${strangeAnswers[why]}`, { details: why });
   }
+  // The key of an edge has passed by then. A guest without a key gets this refusal also from an earlier release that needs one.
+  if (why === 'unauthorized' && account !== undefined) {
+    const todo = `give it a certificate that contains the name ${account}`;
+    return new ClusterError(why, `the node at ${address} refuses the TLS certificate of this edge: ${todo}`);
+  }
   if (why === 'unauthorized' || why === 'wrong-key') {
     const refusal =
       account === undefined

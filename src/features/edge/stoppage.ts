@@ -14,7 +14,8 @@ const update = 'Update the nodes of both sides to one release. The transfer then
 
 /** The errors that do not pass by themselves, with what a person can do. */
 const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
-  unauthorized: 'Correct the key of the edge, or its account at the hub. The transfer then goes on by itself.',
+  unauthorized:
+    'Correct the key or the certificate of the edge, or its account at the hub. The transfer then goes on by itself.',
   'invalid-options': changeDefinition,
   'invalid-topic': changeDefinition,
   'invalid-value': leaveOut,
