@@ -83,13 +83,20 @@ export function fields<T extends object>(layouts: FieldLayouts<T>): Layout<T> {
   return anyFields(Object.entries(layouts));
 }
 
-/** Objects of several kinds. A kind is written as its place in `layouts`, so new kinds go to the end. */
+/**
+ * Objects of several kinds. A kind is written as its place in `layouts`, so new kinds go to the end. A frequent kind has a whole layout in place of its
+ * fields, because code that names the fields is several times faster than a loop over them.
+ */
 export function kinds<T extends { readonly kind: string }>(layouts: {
-  readonly [Kind in T['kind']]: FieldLayouts<Omit<Extract<T, { readonly kind: Kind }>, 'kind'>>;
+  readonly [Kind in T['kind']]:
+    | FieldLayouts<Omit<Extract<T, { readonly kind: Kind }>, 'kind'>>
+    | Layout<Extract<T, { readonly kind: Kind }>>;
 }): Layout<T> {
   const names = Object.keys(layouts);
   const all = Object.entries<object>(layouts).map(([kind, own]) =>
-    anyFields<T>([['kind', { write: () => undefined, read: () => kind }], ...Object.entries(own)]),
+    isLayout<T>(own)
+      ? own
+      : anyFields<T>([['kind', { write: () => undefined, read: () => kind }], ...Object.entries(own)]),
   );
   const unknown = anyFields<T>([]);
   return {
@@ -104,6 +111,10 @@ export function kinds<T extends { readonly kind: string }>(layouts: {
       return (layout ?? unknown).read(reader);
     },
   };
+}
+
+function isLayout<T>(value: object): value is Layout<T> {
+  return 'write' in value && typeof value.write === 'function';
 }
 
 function anyFields<T extends object>(entries: readonly (readonly [string, Layout<unknown>])[]): Layout<T> {

@@ -4,28 +4,32 @@ import type {
   ClientSummary,
   Command,
   Notice,
-  NumberedCommand,
   OfConnection,
   PeerReply,
   PeerRequest,
   SharedMember,
   SlotRoute,
 } from './commands.js';
+import {
+  acknowledgeLayout,
+  createDoneLayout,
+  createNumberedLayout,
+  publishLayout,
+  sendLayout,
+} from './frequent-layouts.js';
 import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, shortLived, text, whole } from './layout.js';
 import {
   connectionLayout,
-  type DeliveryTerms,
   type PacketUses,
   recordLayouts,
   serialLayout,
   subscriptionLayout,
-  termsFields,
+  termsLayout as terms,
   willLayout,
 } from './records.js';
 
 const ofConnection = { clientId: text, connection: text };
 const carried = { message: bytes, job: optional(serialLayout) };
-const terms = fields<DeliveryTerms>(termsFields);
 const member = fields<SharedMember>({
   ...ofConnection,
   node: optional(text),
@@ -58,10 +62,10 @@ const command = kinds<Command>({
   close: { ...ofConnection, expiryMs: whole, keepsWill: flag },
   subscribe: { ...ofConnection, subscription: subscriptionLayout },
   unsubscribe: { ...ofConnection, text },
-  acknowledge: { ...ofConnection, packet: oneOf('puback', 'pubrec', 'pubcomp'), packetId: whole, code: whole },
+  acknowledge: acknowledgeLayout,
   receive: { ...ofConnection, packetId: whole, message: bytes },
   release: { ...ofConnection, packetId: whole },
-  publish: carried,
+  publish: publishLayout,
   give: { ...carried, clientId: text, terms },
   retain: carried,
   probe: { filter: text },
@@ -79,7 +83,7 @@ type Counted = Omit<Extract<Answer, { kind: 'opened' }>, 'kind'> & {
 
 const opened = { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) };
 const sentAnswer = kinds<Answer | Counted>({
-  done: { code: whole, route: optional(route) },
+  done: createDoneLayout(route),
   opened: { ...opened, uses: { write: () => undefined, read: () => undefined } },
   page: { messages: list(bytes), next: optional(text) },
   slots: { slots: list(whole) },
@@ -107,15 +111,7 @@ const answer: Layout<Answer> = {
 };
 
 const notice = kinds<Notice>({
-  send: {
-    connection: text,
-    place: whole,
-    previous: whole,
-    packetId: whole,
-    dup: flag,
-    terms,
-    message: optional(bytes),
-  },
+  send: sendLayout,
   direct: { connection: text, terms, message: bytes, tried: list(text) },
   disconnect: { connection: text, why: oneOf('taken-over', 'kicked', 'lost') },
   route: { route },
@@ -128,7 +124,7 @@ export const requestLayout: Layout<PeerRequest> = shortLived(
     commands: {
       source: text,
       slots: list(whole),
-      commands: list(fields<NumberedCommand>({ number: whole, slot: whole, command })),
+      commands: list(createNumberedLayout(command)),
     },
     notices: { source: text, number: whole, notices: list(notice) },
     describe: { clients },

@@ -1,4 +1,4 @@
-import { sameBytes } from '../../../../core/bytes.js';
+import { type ByteReader, type ByteWriter, sameBytes } from '../../../../core/bytes.js';
 import type { RecordSide } from '../../../../state/placement/api.js';
 import type { DeliveryWishes } from '../delivery.js';
 import type { Qos } from '../../../../io/mqtt/machine/packets.js';
@@ -175,13 +175,72 @@ export const subscriptionLayout: Layout<PlainSubscription> = fields<PlainSubscri
   id: optional(whole),
 });
 
+const idsLayout = list(whole);
+
 /** See `DeliveryTerms`. */
-export const termsFields: FieldLayouts<DeliveryTerms> = {
-  qos: qosLayout,
-  retain: flag,
-  subscriptionIds: optional(list(whole)),
-  shared: optional(text),
+export const termsLayout: Layout<DeliveryTerms> = {
+  write: (writer, { qos, retain, subscriptionIds, shared }) => {
+    writer.u8(qos);
+    writer.u8(retain ? 1 : 0);
+    writer.u8(subscriptionIds === undefined ? 0 : 1);
+    if (subscriptionIds !== undefined) idsLayout.write(writer, subscriptionIds);
+    writeOptionalText(writer, shared);
+  },
+  read: (reader) => ({
+    qos: qosLayout.read(reader),
+    retain: flag.read(reader),
+    subscriptionIds: reader.u8() === 0 ? undefined : idsLayout.read(reader),
+    shared: readOptionalText(reader),
+  }),
 };
+
+const deliveryLayout: Layout<DeliveryRecord> = {
+  write: (writer, record) => {
+    writer.text(record.clientId);
+    writeOptionalText(writer, record.account);
+    termsLayout.write(writer, record);
+    writer.text(record.messageId);
+    writer.varint(record.place);
+    writer.varint(record.packetId);
+    writer.u8(record.isReleased ? 1 : 0);
+    writer.text(record.sentOn);
+  },
+  read: (reader) => {
+    const clientId = text.read(reader);
+    const account = readOptionalText(reader);
+    const { qos, retain, subscriptionIds, shared } = termsLayout.read(reader);
+    return {
+      clientId,
+      account,
+      qos,
+      retain,
+      subscriptionIds,
+      shared,
+      messageId: text.read(reader),
+      place: reader.varint(),
+      packetId: reader.varint(),
+      isReleased: flag.read(reader),
+      sentOn: text.read(reader),
+    };
+  },
+};
+
+const progressLayout: Layout<ProgressRecord> = {
+  write: (writer, { number, at }) => {
+    writer.varint(number);
+    writer.varint(at);
+  },
+  read: (reader) => ({ number: reader.varint(), at: reader.varint() }),
+};
+
+function writeOptionalText(writer: ByteWriter, value: string | undefined): void {
+  writer.u8(value === undefined ? 0 : 1);
+  if (value !== undefined) writer.text(value);
+}
+
+function readOptionalText(reader: ByteReader): string | undefined {
+  return reader.u8() === 0 ? undefined : text.read(reader);
+}
 
 /** See `Serial`. */
 export const serialLayout: Layout<Serial> = fields<Serial>({ source: text, number: whole });
@@ -214,17 +273,7 @@ export const recordLayouts: FieldLayouts<{
     will: optional(willLayout),
   }),
   subscription: fields({ at: whole, ...ofClient, subscription: subscriptionLayout }),
-  delivery: shortLived(
-    fields<DeliveryRecord>({
-      ...ofClient,
-      ...termsFields,
-      messageId: text,
-      place: whole,
-      packetId: whole,
-      isReleased: flag,
-      sentOn: text,
-    }),
-  ),
+  delivery: shortLived(deliveryLayout),
   incoming: fields({ connection: text, packetIds: list(whole) }),
   retained: fields({ at: whole, message: view }),
   job: fields<JobRecord>({
@@ -236,7 +285,7 @@ export const recordLayouts: FieldLayouts<{
       offline: { clientId: text, connection: connectionLayout },
     }),
   }),
-  progress: shortLived(fields<ProgressRecord>({ number: whole, at: whole })),
+  progress: shortLived(progressLayout),
   stamp: shortLived(whole),
   gap: fields<GapRecord>({ nodes: list(text), since: whole, waitsUntil: whole, isFull: flag }),
   kept: fields<KeptRecord>({ place: whole, recipient: optional(text), groups: list(text) }),
