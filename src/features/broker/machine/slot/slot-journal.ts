@@ -167,8 +167,10 @@ export class SlotJournal {
 
   /** The effects since the last call; `undefined` if there are none. */
   take(): SlotEffects | undefined {
-    if (this.#stamp > this.#storedStamp) this.write(keyMarks.stamp, encode(recordLayouts.stamp, this.#stamp));
-    this.#storedStamp = this.#stamp;
+    if (this.#stamp > this.#storedStamp) {
+      this.#storedStamp = this.#stamp + stampsAhead;
+      this.write(keyMarks.stamp, encode(recordLayouts.stamp, this.#storedStamp));
+    }
     const effects = this.#effects;
     this.#effects = undefined;
     return effects;
@@ -210,8 +212,14 @@ export interface SlotChange {
  * so that a failure between two writes can repeat a message but not lose it.
  */
 export function changesToWrites(changes: SlotEffects['changes']): SlotChange[][] {
-  const all = Array.from(changes, ([key, value]) => ({ key, value }));
-  if (all.reduce((sum, change) => sum + sizeOf(change), 0) <= writeBytesMax) return [all];
+  const all: SlotChange[] = [];
+  let allSize = 0;
+  changes.forEach((value, key) => {
+    const change = { key, value };
+    all.push(change);
+    allSize += sizeOf(change);
+  });
+  if (allSize <= writeBytesMax) return [all];
   const writes: SlotChange[][] = [];
   let size = Number.POSITIVE_INFINITY;
   for (const change of all.toSorted((left, right) => Number(isLate(left)) - Number(isLate(right)))) {
@@ -258,6 +266,8 @@ export function findSender(job: Job): string | undefined {
 const progressMs = 3_600_000;
 /** One message makes thousands of short records of deliveries. Each takes the time of this many more bytes. */
 const deliveryBytes = 256;
+/** The record of the stamp is this far ahead, so a busy slot writes it ten times a second. The next owner goes on from there. */
+const stampsAhead = 100_000;
 const jobsMax = 65_536;
 const jobBytesMax = 64 * 1024 * 1024;
 const writeBytesMax = 14 * 1024 * 1024;
