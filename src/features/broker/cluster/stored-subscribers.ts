@@ -1,33 +1,62 @@
 import type { Clock } from '../../../core/clock.js';
 import { countSteps, type Sliced, SliceQueue } from '../../../core/time/slices.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
+import type { Session, Subscription } from '../machine/session.js';
+import type { MatchingSession, StoredSubscriber } from '../machine/slot/slot-host.js';
 
 const deletesPerSlice = 500;
+const knownTopicsMax = 10_000;
+/** Longer topics and longer results would take too much memory. Their search is a small part of their work. */
+const knownLengthMax = 256;
+const knownSubscriptionsMax = 4;
 
 /** The filters of all slots of a node. A session or a slot ends in one step, so its filters stop matching at once, and leave the tree later. */
-export class StoredSubscribers<Subscriber extends { isEnded: boolean }> {
-  readonly #tree = new FilterTree<Subscriber>();
+export class StoredSubscribers {
+  readonly #tree = new FilterTree<StoredSubscriber>();
   readonly #slices: SliceQueue;
   /** A list with marks is much faster to fill than a set. */
-  readonly #ended: (readonly [filter: string, subscriber: Subscriber])[] = [];
+  readonly #ended: (readonly [filter: string, subscriber: StoredSubscriber])[] = [];
+  /** The sessions of topics that were used lately. Every change of a subscription clears it. */
+  readonly #known = new Map<string, readonly MatchingSession[]>();
 
   constructor(clock: Clock) {
     this.#slices = new SliceQueue(clock);
   }
 
   /** A subscriber has one filter, and is added once. */
-  add(filter: string, subscriber: Subscriber): void {
+  add(filter: string, subscriber: StoredSubscriber): void {
     this.#tree.add(filter, subscriber);
+    if (this.#known.size > 0) this.#known.clear();
   }
 
-  delete(filter: string, subscriber: Subscriber): void {
+  delete(filter: string, subscriber: StoredSubscriber): void {
     subscriber.isEnded = true;
+    if (this.#known.size > 0) this.#known.clear();
     if (this.#ended.push([filter, subscriber]) === 1) this.#slices.add(this.#sweep());
   }
 
-  match(topic: string, found: (subscribers: ReadonlySet<Subscriber>) => void): void {
-    if (this.#ended.length === 0) this.#tree.match(topic, found);
-    else this.#tree.match(topic, (all) => found(new Set([...all].filter((one) => !one.isEnded))));
+  /** The sessions with a matching subscription, each of them once. */
+  find(topic: string): readonly MatchingSession[] {
+    return this.#known.get(topic) ?? this.#search(topic);
+  }
+
+  #search(topic: string): readonly MatchingSession[] {
+    const found = new Map<Session, MatchingSession & { readonly subscriptions: Subscription[] }>();
+    let count = 0;
+    this.#tree.match(topic, (subscribers) => {
+      for (const { slot, session, subscription, isEnded } of subscribers) {
+        if (isEnded) continue;
+        count += 1;
+        const known = found.get(session);
+        if (known === undefined) found.set(session, { slot, session, subscriptions: [subscription] });
+        else known.subscriptions.push(subscription);
+      }
+    });
+    const sessions = [...found.values()];
+    if (count > knownSubscriptionsMax || topic.length > knownLengthMax) return sessions;
+    if (this.#known.size >= knownTopicsMax) this.#known.clear();
+    this.#known.set(topic, sessions);
+    return sessions;
   }
 
   *#sweep(): Sliced<void> {

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
 import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.js';
 import { textToBytes } from '../../../../src/core/text.js';
-import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.js';
+import { StoredSubscribers } from '../../../../src/features/broker/cluster/stored-subscribers.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
 import type { MessageFields } from '../../../../src/io/mqtt/machine/message.js';
 import { applyCommands } from '../../../../src/features/broker/machine/slot/apply-commands.js';
 import { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
@@ -24,7 +25,7 @@ export function createSlot(
   const host: SlotHost = {
     limits: read(brokerLimits, limits),
     counters: createBrokerCounters(),
-    subscribers: new FilterTree(),
+    subscribers: new StoredSubscribers(new Simulator({ seed: 1 })),
     writtenBytes: 0,
     nameJob: () => ({ source: 'job', number: (jobs += 1) }),
     isBroker: () => true,

@@ -1,4 +1,3 @@
-import type { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { DropReason, Session, SessionLimits, Subscription } from '../session.js';
 import type { SharedMember } from './commands.js';
@@ -13,6 +12,13 @@ export interface StoredSubscriber {
   readonly subscription: Subscription;
   /** Set by the tree of the node, until it has removed this subscriber. */
   isEnded: boolean;
+}
+
+/** A stored session with its subscriptions that match a topic. */
+export interface MatchingSession {
+  readonly slot: number;
+  readonly session: Session;
+  readonly subscriptions: readonly Subscription[];
 }
 
 /** Limits of all slots of one node together, and of each session. */
@@ -51,7 +57,12 @@ export interface SlotHost {
   readonly limits: SlotLimits;
   readonly counters: SlotCounters;
   /** One tree for all slots, so that a message is matched once. */
-  readonly subscribers: Pick<FilterTree<StoredSubscriber>, 'add' | 'delete' | 'match'>;
+  readonly subscribers: {
+    add(filter: string, subscriber: StoredSubscriber): void;
+    delete(filter: string, subscriber: StoredSubscriber): void;
+    /** Each session once. */
+    find(topic: string): readonly MatchingSession[];
+  };
   /** Bytes of all changes so far. */
   writtenBytes: number;
   nameJob(slot: number): Serial;
