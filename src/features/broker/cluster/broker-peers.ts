@@ -1,6 +1,8 @@
 import { emptyBytes } from '../../../core/bytes.js';
-import { after, type Clock } from '../../../core/clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { type Live, LiveList } from '../../../core/collections/live-list.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import type { PayloadView } from '../../../core/payload-view.js';
 import type { PeerReply, PeerRequest } from '../machine/slot/commands.js';
 import { decode, encode } from '../machine/slot/layout.js';
 import { replyLayout, requestLayout } from '../machine/slot/peer-wire.js';
@@ -8,6 +10,7 @@ import { ignoringSink } from '../../../cluster/link/machine/ignoring-sink.js';
 import {
   type IncomingStream,
   type Links,
+  type Stream,
   streamErrorCodes,
   type StreamFault,
   type StreamSink,
@@ -28,6 +31,9 @@ export class BrokerPeers {
   readonly #clock: Clock;
   readonly #serve: ServePeer;
   readonly #onAsk: () => void;
+  readonly #open = new LiveList<OpenRequest>();
+  /** One timer for all open requests, because a timer for each costs more than a small request. */
+  #cancelTimer: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
 
   constructor(links: BrokerLinks, clock: Clock, serve: ServePeer, onAsk: () => void) {
@@ -45,6 +51,9 @@ export class BrokerPeers {
   stop(): void {
     this.#unlisten?.();
     this.others = new Map();
+    if (this.#open.size > 0) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
   isBroker(node: string): boolean {
@@ -56,30 +65,30 @@ export class BrokerPeers {
     if (node === this.self) return this.#serve(request, node);
     this.#onAsk();
     return new Promise((resolve) => {
-      const end = (reply?: PeerReply): void => {
-        cancelTimer();
-        resolve(reply);
-      };
-      const cancelTimer = this.#clock.setTimer(after(this.#clock.now(), replyMsMax), () => {
-        if (typeof stream === 'object') stream.cancel();
-        end();
-      });
-      const stream = this.#links.findLink(node)?.open(
-        {
-          kind: 'mqtt',
-          interaction: 'response',
-          metadata: emptyBytes,
-          data: encode(requestLayout, request),
-          credit: 1,
-        },
-        {
-          ...ignoringSink,
-          onNext: (payload) => end(decode(replyLayout, payload.data())),
-          onFail: (fault) => end(isUnknownQuestion(request, fault) ? { confirmed: [], answers: [] } : undefined),
-        },
-      );
-      if (typeof stream !== 'object') end();
+      const asked = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#open, resolve);
+      this.#watch(asked);
+      const data = encode(requestLayout, request);
+      const stream = this.#links
+        .findLink(node)
+        ?.open({ kind: 'mqtt', interaction: 'response', metadata: emptyBytes, data, credit: 1 }, asked);
+      if (typeof stream === 'object') asked.stream = stream;
+      else asked.end(undefined);
     });
+  }
+
+  /** A running timer is never later than the deadline of a request that was made after it. */
+  #watch({ deadlineAt }: OpenRequest): void {
+    this.#cancelTimer ??= this.#clock.setTimer(deadlineAt, () => this.#endLateRequests());
+  }
+
+  #endLateRequests(): void {
+    const now = this.#clock.now();
+    this.#cancelTimer = undefined;
+    for (const asked of this.#open.all()) {
+      if (asked.deadlineAt > now) return this.#watch(asked);
+      asked.stream?.cancel();
+      asked.end(undefined);
+    }
   }
 
   #accept({ stream, payload, interaction }: IncomingStream): StreamSink {
@@ -93,7 +102,51 @@ export class BrokerPeers {
   }
 }
 
-function isUnknownQuestion({ kind }: PeerRequest, fault: StreamFault): boolean {
+/** A request that waits for its reply. */
+class OpenRequest implements StreamSink, Live<OpenRequest> {
+  readonly deadlineAt: MonotonicMs;
+  stream: Stream | undefined;
+  liveNext: OpenRequest | undefined;
+  livePrevious: OpenRequest | undefined;
+  isLive = false;
+  readonly #kind: PeerRequest['kind'];
+  readonly #list: LiveList<OpenRequest>;
+  readonly #resolve: (reply: PeerReply | undefined) => void;
+
+  constructor(
+    { kind }: PeerRequest,
+    deadlineAt: MonotonicMs,
+    list: LiveList<OpenRequest>,
+    resolve: (reply: PeerReply | undefined) => void,
+  ) {
+    this.#kind = kind;
+    this.deadlineAt = deadlineAt;
+    this.#list = list;
+    this.#resolve = resolve;
+    list.add(this);
+  }
+
+  end(reply: PeerReply | undefined): void {
+    this.#list.delete(this);
+    this.#resolve(reply);
+  }
+
+  onNext(payload: PayloadView): void {
+    this.end(decode(replyLayout, payload.data()));
+  }
+
+  onFail(fault: StreamFault): void {
+    this.end(isUnknownQuestion(this.#kind, fault) ? { confirmed: [], answers: [] } : undefined);
+  }
+
+  onComplete(): void {}
+
+  onCredit(): void {}
+
+  onCancel(): void {}
+}
+
+function isUnknownQuestion(kind: PeerRequest['kind'], fault: StreamFault): boolean {
   return (
     (kind === 'wills' || kind === 'retained' || kind === 'receipts') &&
     fault.kind === 'remote' &&

@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict';
+import type { StreamSink } from '../../../src/cluster/link/api.js';
+import type { Clock } from '../../../src/core/clock.js';
+import type { PayloadView } from '../../../src/core/payload-view.js';
+import { type BrokerLinks, BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
+import { encode } from '../../../src/features/broker/machine/slot/layout.js';
+import { replyLayout } from '../../../src/features/broker/machine/slot/peer-wire.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+const reply = { confirmed: [], answers: [] };
+
+function createPeers() {
+  const sim = new Simulator({ seed: 1 });
+  const counts = { timers: 0, cancelled: 0 };
+  const sinks: StreamSink[] = [];
+  const clock: Clock = {
+    now: () => sim.now(),
+    wallMs: () => sim.wallMs(),
+    afterTurn: (run) => sim.afterTurn(run),
+    setTimer: (at, fire) => {
+      counts.timers += 1;
+      return sim.setTimer(at, fire);
+    },
+  };
+  const open = (_: unknown, sink: StreamSink): object => {
+    sinks.push(sink);
+    return { cancel: () => void (counts.cancelled += 1) };
+  };
+  const links = { self: { name: 'a' }, findLink: () => ({ open }) } as unknown as BrokerLinks;
+  const peers = new BrokerPeers(
+    links,
+    clock,
+    async () => reply,
+    () => undefined,
+  );
+  const answerLast = (): void => sinks.at(-1)?.onNext({ data: () => encode(replyLayout, reply) } as PayloadView);
+  return { sim, counts, answerLast, ask: () => peers.ask('b', { kind: 'offline' }) };
+}
+
+describe('the requests to other brokers', () => {
+  it('share a timer', async () => {
+    const { counts, ask, answerLast } = createPeers();
+    for (let count = 0; count < 100; count += 1) {
+      const asked = ask();
+      answerLast();
+      assert.deepEqual(await asked, reply);
+    }
+    assert.equal(counts.timers, 1);
+  });
+
+  it('each end after five seconds without a reply', async () => {
+    const { sim, counts, ask, answerLast } = createPeers();
+    const start = sim.now();
+    const ends: Promise<number>[] = [];
+    for (const isAnswered of [true, false, true, false]) {
+      ends.push(ask().then(() => sim.now() - start));
+      if (isAnswered) answerLast();
+      await sim.runAsync(1000);
+    }
+    await sim.runAsync(10_000);
+    assert.deepEqual([await Promise.all(ends), counts.cancelled], [[0, 6000, 2000, 8000], 2]);
+  });
+});
