@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
@@ -6,14 +7,14 @@ import { TurnBudget } from '../../../core/time/turn-budget.js';
 import { endsInTime } from '../../../core/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
-import type { CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
+import type { Answer, CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
 import { slotFormat } from '../machine/slot/layout.js';
 import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
 import { loadStepsPerSlice } from '../machine/slot/slot-records.js';
-import type { PlacedRole, Placement } from '../../../state/placement/api.js';
+import type { PlacedRole, Placement, WriteReceipt } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import { type Effect, waitMsMax } from './effect-waits.js';
@@ -127,28 +128,32 @@ export class OwnedSlots {
 
   #servePart(request: CommandsRequest, node: string): ServedPart<Owned> {
     const wallMs = this.#deps.clock.wallMs();
-    const served = request.slots.map((index) => this.#find(index)).filter((owned) => owned !== undefined);
-    for (const { slot } of served) slot.setTime(wallMs);
+    const served: Owned[] = [];
+    const slots = new Map<number, BrokerSlot>();
+    for (const index of request.slots) {
+      const owned = this.#find(index);
+      if (owned === undefined) continue;
+      owned.slot.setTime(wallMs);
+      served.push(owned);
+      slots.set(index, owned.slot);
+    }
     if (!this.#deps.revoked.isEmpty) this.#checkRevoked(request);
-    const answers = applyCommands(
-      request,
-      node,
-      new Map(served.map(({ index, slot }) => [index, slot])),
-      this.#deps.host,
-    );
+    const answers = applyCommands(request, node, slots, this.#deps.host);
     const confirm = this.#commitSoon(served, request);
     if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
-    for (const [at, { command, slot }] of request.commands.slice(0, answers.length).entries()) {
+    for (let at = 0; at < answers.length; at += 1) {
+      const { command, slot } = must(request.commands[at], 'a command for each answer');
       if (command.kind === 'close') this.#deps.offline.onClose(command.clientId, node);
       else if (command.kind === 'open') this.#awaitOffline(slot, command.clientId, node);
-      const owned = command.kind === 'subscribe' ? this.#owned.get(slot) : undefined;
-      const answer = answers[at];
-      if (owned?.route !== owned?.knownRoute && answer?.kind === 'done') {
-        answers[at] = { ...answer, route: owned?.route };
-      }
+      else if (command.kind === 'subscribe') answers[at] = this.#addRoute(must(answers[at], 'an answer'), slot);
     }
     this.#deps.onServed?.();
     return { answers, served, confirmed: confirm() };
+  }
+
+  #addRoute(answer: Answer, index: number): Answer {
+    const owned = this.#owned.get(index);
+    return owned?.route !== owned?.knownRoute && answer.kind === 'done' ? { ...answer, route: owned?.route } : answer;
   }
 
   /** Returns the wait for the confirmed slots. The end of a large session has made this turn long already, so the next one commits it. */
@@ -305,10 +310,8 @@ export class OwnedSlots {
     if (effects === undefined && route === earlier) return;
     owned.route = route;
     const changes = effects?.changes ?? new Map<string, Uint8Array>();
-    const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
-    const writing = Promise.all(writes).then(
-      (receipts) => {
-        const copies = receipts.at(-1)?.copies ?? 1;
+    const writing = this.#write(owned.index, changes).then(
+      ({ copies }) => {
         if (owned.writing === writing) owned.writing = undefined;
         if (changes.size > 0 && copies === 1 && this.#deps.keeping.copies > 1) this.#deps.counters.storedOnOneNode += 1;
         if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
@@ -323,6 +326,15 @@ export class OwnedSlots {
     );
     owned.writing = writing;
     if (finished !== undefined) for (const { onEnd } of finished) void writing.then(onEnd);
+  }
+
+  /** Resolves with the receipt of the last write. */
+  #write(index: number, changes: SlotEffects['changes']): Promise<WriteReceipt> {
+    const writes = changesToWrites(changes);
+    if (writes.length === 1) return this.role.writeSlot(index, must(writes[0], 'a write'));
+    return Promise.all(writes.map((write) => this.role.writeSlot(index, write))).then((receipts) =>
+      must(receipts.at(-1), 'a receipt'),
+    );
   }
 
   /** The senders repeat their commands. If the slot is still here, it begins again from its records. */
@@ -394,8 +406,8 @@ export class OwnedSlots {
 async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
   const writes = served.map(({ writing }) => writing);
   const confirmed: number[] = [];
-  for (const [at, { index }] of served.entries()) {
-    if (writes[at] === undefined || (await writes[at])) confirmed.push(index);
+  for (let at = 0; at < served.length; at += 1) {
+    if (writes[at] === undefined || (await writes[at])) confirmed.push(must(served[at], 'a served slot').index);
   }
   for (const { membersKnown } of served) if (membersKnown !== undefined) await membersKnown;
   return confirmed;

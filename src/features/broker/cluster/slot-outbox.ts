@@ -201,12 +201,13 @@ export class SlotOutbox {
         queue.owner = undefined;
         continue;
       }
-      const end = queue.posted.findIndex(({ number }) => number > last);
-      for (const posted of queue.posted.splice(0, end < 0 ? queue.posted.length : end)) posted.slotsLeft -= 1;
+      removeUpTo(queue.posted, last);
       this.#planRest(queue);
     }
-    for (const [index, posted] of commands.entries()) {
+    let index = 0;
+    for (const posted of commands) {
       const next = reply?.answers[index];
+      index += 1;
       if (next === undefined) continue;
       posted.answer = combine(posted, next);
       if (posted.slotsLeft > 0) continue;
@@ -216,23 +217,39 @@ export class SlotOutbox {
   }
 }
 
+/** The slot has confirmed the commands up to this number. */
+function removeUpTo(all: Posted[], last: number): void {
+  let count = 0;
+  for (const posted of all) {
+    if (posted.number > last) break;
+    posted.slotsLeft -= 1;
+    count += 1;
+  }
+  if (count === all.length) all.length = 0;
+  else all.splice(0, count);
+}
+
 /** The oldest commands of these slots that fit into one request. */
 function firstCommands(queues: readonly SlotQueue[]): Posted[] {
   const all: Posted[] = [];
+  let isSorted = true;
+  let last = 0;
   for (const queue of queues) {
-    for (const posted of queue.posted.slice(0, requestBytes / itemBytes)) {
-      if (posted.listedIn !== queues) all.push(posted);
+    let left = requestBytes / itemBytes;
+    for (const posted of queue.posted) {
+      if (left === 0) break;
+      left -= 1;
+      if (posted.listedIn === queues) continue;
       posted.listedIn = queues;
+      all.push(posted);
+      isSorted &&= last < posted.number;
+      last = posted.number;
     }
   }
-  const commands: Posted[] = [];
+  const commands = isSorted ? all : all.toSorted((left, right) => left.number - right.number);
   let size = 0;
-  for (const posted of all.toSorted((left, right) => left.number - right.number)) {
-    commands.push(posted);
-    size += sizeOf(posted.command);
-    if (size >= requestBytes) break;
-  }
-  return commands;
+  const lastAt = commands.findIndex(({ command }) => (size += sizeOf(command)) >= requestBytes);
+  return lastAt < 0 ? commands : commands.slice(0, lastAt + 1);
 }
 
 /** A command for several slots gets an answer from each of their owners. */
