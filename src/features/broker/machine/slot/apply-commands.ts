@@ -1,10 +1,12 @@
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import type { Message } from '../../../../io/mqtt/machine/message.js';
+import type { StoredMessage } from '../delivery.js';
 import type { Session } from '../session.js';
 import type { BrokerSlot } from './broker-slot.js';
 import { type Answer, type CarriedMessage, type CommandsRequest, done } from './commands.js';
 import { findTerms } from './find-terms.js';
 import type { DeliveryTerms, Serial } from './records.js';
-import type { SlotHost } from './slot-host.js';
+import type { MatchingSession, SlotHost } from './slot-host.js';
 import { serialToText } from './slot-journal.js';
 import { filterToPrefix } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
@@ -54,36 +56,53 @@ function probe(filter: string, slots: ServedSlots['all'], host: SlotHost): Answe
   };
 }
 
+/** One message in the slots of its request. */
+interface Publication {
+  readonly message: Message;
+  readonly stored: StoredMessage;
+  readonly serial: Serial;
+  readonly job: Serial | undefined;
+  /** Only for a job: the slots that must remember it. */
+  readonly changed: Set<BrokerSlot> | undefined;
+}
+
 function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots: ServedSlots, host: SlotHost): number {
   const message = bytesToMessage(bytes, 0);
   if (message === undefined) return codes.unspecified;
   const stored = { id: serialToText(job ?? serial), bytes };
   const changed = job === undefined ? undefined : new Set<BrokerSlot>();
+  const publication = { message, stored, serial, job, changed };
   let code: number = codes.noSubscribers;
-  for (const { slot: index, session, subscriptions: all } of host.subscribers.find(message.topic)) {
-    const slot = slots.all.get(index);
-    const subscriptions = session.clientId === message.publisher ? all.filter(({ noLocal }) => !noLocal) : all;
-    if (slot === undefined || subscriptions.length === 0) continue;
-    if (code !== codes.busy) code = codes.success;
-    const terms = findTerms(session, subscriptions, message);
-    // Before the test for a repetition, whose first answer may have been the same. The publisher of a job waits for no answer.
-    if (job === undefined && slot.clients.queues.mustWithhold(session.clientId, message, terms, serial)) {
-      code = codes.busy;
-      continue;
-    }
-    if (isRepeated(slot, serial, job) || getsFromItsNode(slot, session, terms)) continue;
-    slot.clients.queues.deliver(session, message, stored, terms);
-    if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
-    changed?.add(slot);
+  for (const matching of host.subscribers.find(message.topic)) {
+    const slot = slots.all.get(matching.slot);
+    const own = slot === undefined ? codes.noSubscribers : deliver(publication, slot, matching);
+    if (code !== codes.busy && own !== codes.noSubscribers) code = own;
   }
-  for (const slot of slots.keeping) {
-    // The little room for missing sessions is for acknowledged messages.
-    if (!slot.gaps.isKeeping || message.qos === 0 || isRepeated(slot, serial, job)) continue;
-    slot.gaps.keep(message, stored);
-    changed?.add(slot);
-  }
+  for (const slot of slots.keeping) keepForMissing(publication, slot);
   if (job !== undefined) for (const { journal } of changed ?? []) journal.see(job);
   return code;
+}
+
+function deliver(publication: Publication, slot: BrokerSlot, { session, subscriptions: all }: MatchingSession): number {
+  const { message, stored, serial, job, changed } = publication;
+  const subscriptions = session.clientId === message.publisher ? all.filter(({ noLocal }) => !noLocal) : all;
+  if (subscriptions.length === 0) return codes.noSubscribers;
+  const terms = findTerms(session, subscriptions, message);
+  const { queues } = slot.clients;
+  // Before the test for a repetition, whose first answer may have been the same. The publisher of a job waits for no answer.
+  if (job === undefined && queues.mustWithhold(session.clientId, message, terms, serial)) return codes.busy;
+  if (isRepeated(slot, serial, job) || getsFromItsNode(slot, session, terms)) return codes.success;
+  queues.deliver(session, message, stored, terms);
+  if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
+  changed?.add(slot);
+  return codes.success;
+}
+
+/** The little room for missing sessions is for acknowledged messages. */
+function keepForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
+  if (!slot.gaps.isKeeping || message.qos === 0 || isRepeated(slot, serial, job)) return;
+  slot.gaps.keep(message, stored);
+  changed?.add(slot);
 }
 
 function isRepeated({ journal }: BrokerSlot, serial: Serial, job: Serial | undefined): boolean {

@@ -17,8 +17,7 @@ export function findTerms(session: Session, subscriptions: readonly Subscription
   }
   // Subscriptions at QoS 0 are in the tree only with `queueQos0`.
   for (const one of session.subscriptions.values()) {
-    if (one.qos > 0 || one.id === undefined || one.group !== undefined) continue;
-    if (!matchesFilter(one.filter, message.topic) || subscriptions.includes(one)) continue;
+    if (one.id === undefined || !matchesAtQos0(one, message) || subscriptions.includes(one)) continue;
     seesRetain ||= one.retainAsPublished;
     (ids ??= []).push(one.id);
   }
@@ -28,4 +27,8 @@ export function findTerms(session: Session, subscriptions: readonly Subscription
     subscriptionIds: ids?.toSorted((left, right) => left - right),
     shared: undefined,
   };
+}
+
+function matchesAtQos0({ qos, group, filter }: Subscription, { topic }: Message): boolean {
+  return qos === 0 && group === undefined && matchesFilter(filter, topic);
 }
