@@ -133,3 +133,41 @@ describe('a slot in which a large session ends', () => {
     });
   }
 });
+
+describe('a slot whose changes need several writes', () => {
+  it('sends their notices before those of later changes that are confirmed in the same turn', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const confirmations: (() => void)[] = [];
+    const receivers: string[] = [];
+    const joined: PlacementRole[] = [];
+    const role = {
+      slots: 1,
+      owned: () => [0],
+      isServing: () => true,
+      records: () => [],
+      writeSlot: () => new Promise((resolve) => void confirmations.push(() => resolve({ copies: 1 }))),
+    };
+    const slots = new OwnedSlots({
+      clock,
+      host: createSlot().journal.host,
+      limits: { slots: 1 },
+      keeping: { copies: 1 },
+      placement: { join: (given: PlacementRole) => joined.push(given) && role },
+      missing: { findAbsence: () => undefined },
+      notices: { send: (node: string) => receivers.push(node), sendToAll: async () => undefined },
+      revoked: { isEmpty: true },
+    } as unknown as OwnedSlotsDeps);
+    joined[0]?.loaded?.(0);
+    await clock.runAsync(10);
+    const journal = slots.served()[0]?.journal;
+    assert.ok(journal !== undefined);
+    const replies = Object.entries({ first: 8 * 1024 * 1024, second: 1 }).map(([node, size]) => {
+      for (const key of ['m1', 'm2']) journal.write(key, new Uint8Array(size));
+      journal.notify(node, { kind: 'moved', slot: 0 });
+      return slots.serve(toRequest(node, [{ kind: 'probe', filter: 'a' }]), node);
+    });
+    for (const confirm of confirmations) confirm();
+    await Promise.all(replies);
+    assert.deepEqual(receivers, ['first', 'second']);
+  });
+});

@@ -14,7 +14,7 @@ import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
 import { loadStepsPerSlice } from '../machine/slot/slot-records.js';
-import type { PlacedRole, Placement, WriteReceipt } from '../../../state/placement/api.js';
+import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import { type Effect, waitMsMax } from './effect-waits.js';
@@ -310,8 +310,11 @@ export class OwnedSlots {
     if (effects === undefined && route === earlier) return;
     owned.route = route;
     const changes = effects?.changes ?? new Map<string, Uint8Array>();
-    const writing = this.#write(owned.index, changes).then(
-      ({ copies }) => {
+    const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
+    // Also for one write. A shorter chain of promises would let its effects overtake those of an earlier commit with several writes.
+    const writing = Promise.all(writes).then(
+      (receipts) => {
+        const copies = receipts.at(-1)?.copies ?? 1;
         if (owned.writing === writing) owned.writing = undefined;
         if (changes.size > 0 && copies === 1 && this.#deps.keeping.copies > 1) this.#deps.counters.storedOnOneNode += 1;
         if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
@@ -326,15 +329,6 @@ export class OwnedSlots {
     );
     owned.writing = writing;
     if (finished !== undefined) for (const { onEnd } of finished) void writing.then(onEnd);
-  }
-
-  /** Resolves with the receipt of the last write. */
-  #write(index: number, changes: SlotEffects['changes']): Promise<WriteReceipt> {
-    const writes = changesToWrites(changes);
-    if (writes.length === 1) return this.role.writeSlot(index, must(writes[0], 'a write'));
-    return Promise.all(writes.map((write) => this.role.writeSlot(index, write))).then((receipts) =>
-      must(receipts.at(-1), 'a receipt'),
-    );
   }
 
   /** The senders repeat their commands. If the slot is still here, it begins again from its records. */
