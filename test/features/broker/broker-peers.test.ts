@@ -11,7 +11,7 @@ const reply = { confirmed: [], answers: [] };
 
 function createPeers() {
   const sim = new Simulator({ seed: 1 });
-  const counts = { timers: 0, cancelled: 0 };
+  const counts = { timers: 0, cancelled: 0, fired: 0 };
   const sinks: StreamSink[] = [];
   const clock: Clock = {
     now: () => sim.now(),
@@ -19,7 +19,10 @@ function createPeers() {
     afterTurn: (run) => sim.afterTurn(run),
     setTimer: (at, fire) => {
       counts.timers += 1;
-      return sim.setTimer(at, fire);
+      return sim.setTimer(at, () => {
+        counts.fired += 1;
+        fire();
+      });
     },
   };
   const open = (_: unknown, sink: StreamSink): object => {
@@ -34,7 +37,7 @@ function createPeers() {
     () => undefined,
   );
   const answerLast = (): void => sinks.at(-1)?.onNext({ data: () => encode(replyLayout, reply) } as PayloadView);
-  return { sim, counts, answerLast, ask: () => peers.ask('b', { kind: 'offline' }) };
+  return { sim, counts, peers, answerLast, ask: () => peers.ask('b', { kind: 'offline' }) };
 }
 
 describe('the requests to other brokers', () => {
@@ -59,5 +62,26 @@ describe('the requests to other brokers', () => {
     }
     await sim.runAsync(10_000);
     assert.deepEqual([await Promise.all(ends), counts.cancelled], [[0, 6000, 2000, 8000], 2]);
+  });
+
+  for (const moment of ['before', 'after'] as const) {
+    it(`leave no timer when the last one, made ${moment} the stop, has its reply`, async () => {
+      const { sim, counts, peers, ask, answerLast } = createPeers();
+      if (moment === 'after') peers.stop();
+      const asked = ask();
+      if (moment === 'before') peers.stop();
+      answerLast();
+      await sim.runAsync(10_000);
+      assert.deepEqual([await asked, counts.fired], [reply, 0]);
+    });
+  }
+
+  it('end without a reply also after the stop', async () => {
+    const { sim, peers, ask, answerLast } = createPeers();
+    const asked = [ask(), ask()];
+    peers.stop();
+    answerLast();
+    await sim.runAsync(10_000);
+    assert.deepEqual(await Promise.all(asked), [undefined, reply]);
   });
 });

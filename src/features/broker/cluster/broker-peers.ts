@@ -35,6 +35,11 @@ export class BrokerPeers {
   /** One timer for all open requests, because a timer for each costs more than a small request. */
   #cancelTimer: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
+  #isStopped = false;
+  readonly #forget = (asked: OpenRequest): void => {
+    this.#open.delete(asked);
+    this.#dropUnusedTimer();
+  };
 
   constructor(links: BrokerLinks, clock: Clock, serve: ServePeer, onAsk: () => void) {
     this.self = links.self.name;
@@ -51,9 +56,8 @@ export class BrokerPeers {
   stop(): void {
     this.#unlisten?.();
     this.others = new Map();
-    if (this.#open.size > 0) return;
-    this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
+    this.#isStopped = true;
+    this.#dropUnusedTimer();
   }
 
   isBroker(node: string): boolean {
@@ -65,7 +69,8 @@ export class BrokerPeers {
     if (node === this.self) return this.#serve(request, node);
     this.#onAsk();
     return new Promise((resolve) => {
-      const asked = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#open, resolve);
+      const asked = new OpenRequest(request, after(this.#clock.now(), replyMsMax), this.#forget, resolve);
+      this.#open.add(asked);
       this.#watch(asked);
       const data = encode(requestLayout, request);
       const stream = this.#links
@@ -79,6 +84,13 @@ export class BrokerPeers {
   /** A running timer is never later than the deadline of a request that was made after it. */
   #watch({ deadlineAt }: OpenRequest): void {
     this.#cancelTimer ??= this.#clock.setTimer(deadlineAt, () => this.#endLateRequests());
+  }
+
+  /** Before the stop it stays for the next request. Afterwards it would keep the process alive. */
+  #dropUnusedTimer(): void {
+    if (!this.#isStopped || this.#open.size > 0) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
   #endLateRequests(): void {
@@ -110,24 +122,23 @@ class OpenRequest implements StreamSink, Live<OpenRequest> {
   livePrevious: OpenRequest | undefined;
   isLive = false;
   readonly #kind: PeerRequest['kind'];
-  readonly #list: LiveList<OpenRequest>;
+  readonly #onEnd: (asked: OpenRequest) => void;
   readonly #resolve: (reply: PeerReply | undefined) => void;
 
   constructor(
     { kind }: PeerRequest,
     deadlineAt: MonotonicMs,
-    list: LiveList<OpenRequest>,
+    onEnd: (asked: OpenRequest) => void,
     resolve: (reply: PeerReply | undefined) => void,
   ) {
     this.#kind = kind;
     this.deadlineAt = deadlineAt;
-    this.#list = list;
+    this.#onEnd = onEnd;
     this.#resolve = resolve;
-    list.add(this);
   }
 
   end(reply: PeerReply | undefined): void {
-    this.#list.delete(this);
+    this.#onEnd(this);
     this.#resolve(reply);
   }
 
