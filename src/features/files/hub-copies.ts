@@ -191,7 +191,7 @@ export class HubCopies {
     while (copies.length >= copiesMax || copies.reduce((sum, copy) => sum + copy.size, size) > bytesMax) {
       const oldest = copies.shift();
       if (size > bytesMax || oldest === undefined || clock.now() - oldest.usedAtMs < partMs) {
-        const text = `the edge has no room for file ${name} of its hub: raise the option files.hubBytesMax`;
+        const text = `the edge has no room for file ${name} of its hub: raise the option files.hubMax`;
         throw new ClusterError(size > bytesMax ? 'too-large' : 'overloaded', text);
       }
       await this.#drop(oldest);

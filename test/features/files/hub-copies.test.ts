@@ -104,7 +104,7 @@ describe('the files of a hub at its edge', function suite() {
     for (const address of [url, foreign]) await send('Shelly.Update', { url: address });
     await send('firmware', { title: 'Any title', ticket });
     assert.deepEqual(got, [own, { url: own }, { url: foreign }, { title: 'Any title', ticket, url: own }]);
-    await assert.rejects(send('OtaUrl', (await store('large', makeBytes(2 * mebibyte + 1))).url), /hubBytesMax/);
+    await assert.rejects(send('OtaUrl', (await store('large', makeBytes(2 * mebibyte + 1))).url), /files\.hubMax/);
   });
 
   it('leave a reserve on the disk of the edge, also if it fills during the transfer', async () => {
@@ -164,7 +164,7 @@ describe('the files of a hub at its edge', function suite() {
     const first = await start({ hubBytesMax: 2 * mebibyte });
     const [second, large] = [await store('two', bytes), await store('three', makeBytes(2 * mebibyte + 1))];
     await fetchParts(first.ticket);
-    await assert.rejects(fetchParts(large.ticket), { code: 'too-large', message: /hubBytesMax/ });
+    await assert.rejects(fetchParts(large.ticket), { code: 'too-large', message: /files\.hubMax/ });
     await assert.rejects(fetchParts(second.ticket), { code: 'overloaded' });
     await pair.cluster.pass(61_000);
     await fetchParts(second.ticket);
