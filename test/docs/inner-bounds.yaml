@@ -5,6 +5,7 @@ pieces:
   cluster/bus/cluster/peer-directory: sharedBatchMax
   cluster/bus/cluster/shared-confirmation: copiesMax
   cluster/bus/lanes/body-slab: chunkMaxBytes
+  cluster/bus/lanes/in-lane: ackBytesMax
   cluster/bus/machine/interest-row: rowIdsMax
   cluster/bus/machine/pattern-summary: topicRowsMax wildcardsMax textLengthMax rowsMax rowHashesMax
   cluster/bus/machine/receive-window: ackEventsMax
@@ -20,7 +21,6 @@ pieces:
   cluster/membership/machine/metadata: pullsMax
   cluster/membership/membership-loop: drainTurnsMax
   cluster/rpc/byte-block: sharedBytesMax
-  cluster/rpc/input-copies: reusedBytesMax
   cluster/rpc/serving/route-cache: plainBytesMax
   cluster/rpc/turn-clock: usesMax staleMax
   cluster/table/machine/table-limits: tableLimits.chunkBytes tableLimits.chunksPerTurnMax
@@ -112,6 +112,8 @@ pieces:
   features/shared/collection: pageSizeMax
   features/shared/shared-wire: deletesMax
   host/operations/paging: rowBytesMax
+  io/codec/api: lentBytesMax
+  io/codec/heap-pace: shortBytesMax
   io/codec/json-writer: depthMax
   io/codec/known-bytes: aroundPartsMax
   io/codec/layout-decoder: layoutsMax missesMax valueBytesMax depthMax
@@ -124,9 +126,9 @@ pieces:
   io/codec/shape-cache: sightingsMax triesMax failuresMax
   io/codec/sliced-writer: recordsMax
   io/codec/small-value-writer: bytesMax depthMax textLengthMax
-  io/metrics/process-metrics: textBytesMax
   io/mqtt/machine/large-packet: startBytesMax
   io/storage/log-cleaner: filesMax
+  io/storage/log-keeper: agedFilesMax
   io/storage/log-options: segmentBytesMax
   io/storage/machine/log-writer: heldBytesMax writeBytesMax
   io/storage/machine/recent-bytes: writeBytesMax
@@ -157,7 +159,7 @@ caches:
   cluster/access/guess-limit: countersMax knownMax
   cluster/access/passwords: knownMax
   cluster/access/revocations: namesMax
-  cluster/bus/define-event: declaredMax
+  cluster/bus/lanes/body-slab: freeBytesMax
   cluster/bus/machine/topic-numbers: topicNumbersMax
   cluster/link/direct-links: namesMax
   cluster/link/machine/joined-frames: droppedMax
@@ -180,6 +182,7 @@ caches:
   features/broker/cluster/offline-events: closedMax
   features/broker/cluster/resends: failuresMax
   features/broker/cluster/retained-reader: replacedMax
+  features/broker/cluster/stored-subscribers: knownTopicsMax knownLengthMax knownSubscriptionsMax
   features/broker/devices/device-view: echoesMax
   features/broker/machine/router: knownTopicsMax
   features/broker/machine/slot/new-subscribers: topicsMax
@@ -352,7 +355,6 @@ times:
   state/registry/machine/raft/election-patience: factorMax
   state/resources/local-resource: waitingTriesMax
   state/resources/resource-editor: triesMax
-  state/secrets/secret-converter: quietRoundsMax
   state/streams/copies/recording-handover: standbyMaxMs
   state/takers/node-takers: unknownMaxMs
   state/takers/own-takers: unclaimedMaxMs replacedMaxMs waitMaxMs
@@ -395,16 +397,15 @@ formats:
   features/rules/state/key-store: keptBytesMax
   features/rules/trial/trial-event: timeMsMax
   io/codec/msgpack-scan: heapPerByteMax bigintBytesMax
+  io/codec/record-writer: characterBytesMax
   io/mqtt/machine/packet-framer: headerBytesMax
   io/nodejs/folder-lock: socketPathMax
   io/nodejs/node-resolver: listBytesMax
-  io/storage/log-names: nameLengthMax
   io/storage/machine/layout: bodyBytesMax
   io/storage/machine/record-writer: topicBytesMax
   io/storage/machine/state-change: textBytesMax
   io/transport/proxy-header: textBytesMax binaryBytesMax
   io/transport/rsocket-websocket: frameBytesMax
-  node/connect-rsocket: tagBytesMax
   state/placement/answer-memory: callerBytesMax headBytesMax
   state/placement/check-role: formatMax
   state/placement/machine/placement-wire: roleNameBytesMax keyBytesMax wireKeyBytesMax valueBytesMax
@@ -505,5 +506,6 @@ described:
   features/history/query/read-lists: pageWeightMax
   features/rules/share/key-memory: newKeysFillMax
   io/metrics/metrics-page: seriesBytesMax headBytesMax
+  io/metrics/process-metrics: textBytesMax
   state/streams/room/index-room: shareMax
   web/views/overview/lists: rowsMax
