@@ -11,8 +11,9 @@ export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
 
-  constructor(capacityBytes = 256) {
-    this.#bytes = new Uint8Array(capacityBytes);
+  /** `memory` is the capacity in bytes, or an array that the writer overwrites from its start. */
+  constructor(memory: number | Uint8Array = 256) {
+    this.#bytes = typeof memory === 'number' ? new Uint8Array(memory) : memory;
   }
 
   get length(): number {

@@ -8,35 +8,47 @@ import { ByteWriter, keptBytesMax } from '../../../core/bytes.js';
  */
 export class BodySlab {
   readonly #free = new FreeChunks();
-  #spare: BodyChunk | undefined;
+  #spare: OpenChunk | undefined;
   #chunkBytes = chunkMinBytes;
   /** The expected size of the next event: the largest recent one, decreasing over time. */
   #roomBytes = roomMinBytes;
 
   /** Lends a chunk; new bytes go behind the old ones. A nested call gets another chunk. */
-  take(): BodyChunk {
-    const chunk = this.#spare ?? this.#free.take(this.#chunkBytes);
+  take(): OpenChunk {
+    const spare = this.#spare;
     this.#spare = undefined;
-    return chunk;
+    if (spare !== undefined) return spare;
+    const chunk = this.#free.take(this.#chunkBytes);
+    return { chunk, writer: new ByteWriter(chunk.bytes) };
   }
 
   /**
-   * Takes a chunk back after an event of `eventBytes`. The caller MUST hold it before, for as long as it reads the event.
+   * Takes a chunk back after an event of `eventBytes`. Returns the chunk that has the event; the caller holds it.
    * A chunk that an exception kept back is simply replaced.
    */
-  give(chunk: BodyChunk, eventBytes: number): void {
-    const { writer } = chunk;
+  give(open: OpenChunk, eventBytes: number): BodyChunk {
+    const { writer } = open;
+    // Larger memory is another chunk. Otherwise the earlier events would keep memory that no lane counts.
+    if (writer.buffer !== open.chunk.bytes) {
+      open.chunk.release();
+      open.chunk = new BodyChunk(this.#free, writer.buffer);
+      open.chunk.hold();
+    }
+    const { chunk } = open;
+    chunk.hold();
     // Each of the next events would get a chunk of this size, however short it is, and a lane would have room for only one of them.
-    if (writer.buffer.length > keptBytesMax) return;
+    // A link sends such a chunk by reference, so it is never released.
+    if (writer.buffer.length > keptBytesMax) return chunk;
     if (eventBytes + headBytes > this.#roomBytes) this.#fit(eventBytes + headBytes);
     if (writer.buffer.length - writer.length >= this.#roomBytes) {
-      this.#spare = chunk;
-      return;
+      this.#spare = open;
+      return chunk;
     }
     chunk.release();
     if (this.#roomBytes > roomMinBytes) {
       this.#fit(Math.max(roomMinBytes, eventBytes + headBytes, this.#roomBytes * kept));
     }
+    return chunk;
   }
 
   #fit(roomBytes: number): void {
@@ -46,14 +58,20 @@ export class BodySlab {
   }
 }
 
+/** A chunk that takes events. Only the slab uses `chunk`. */
+export interface OpenChunk {
+  chunk: BodyChunk;
+  readonly writer: ByteWriter;
+}
+
 /** The memory of some events. It is written again after its last holder has released it. A missing release only costs new memory. */
 export class BodyChunk {
-  readonly writer: ByteWriter;
+  readonly bytes: Uint8Array;
   readonly #free: FreeChunks;
   #holders = 0;
 
-  constructor(free: FreeChunks, capacityBytes: number) {
-    this.writer = new ByteWriter(capacityBytes);
+  constructor(free: FreeChunks, bytes: Uint8Array) {
+    this.bytes = bytes;
     this.#free = free;
   }
 
@@ -76,26 +94,30 @@ export class BodyChunk {
 class FreeChunks {
   #lists: WeakRef<FreeLists> | undefined;
 
-  /** An empty chunk that the caller holds. */
+  /** A chunk that the caller holds. It may have the bytes of earlier events. */
   take(capacityBytes: number): BodyChunk {
     const lists = this.#lists?.deref();
     const used = lists?.bySize.get(capacityBytes)?.pop();
     if (lists !== undefined && used !== undefined) lists.bytes -= capacityBytes;
-    const chunk = used ?? new BodyChunk(this, capacityBytes);
+    const chunk = used ?? new BodyChunk(this, new Uint8Array(capacityBytes));
     chunk.hold();
     return chunk;
   }
 
   give(chunk: BodyChunk): void {
-    const { length } = chunk.writer.buffer;
+    const { length } = chunk.bytes;
     if (length > chunkMaxBytes || length % stepBytes !== 0) return;
     let lists = this.#lists?.deref();
-    // At the limit all of them go, because they may have sizes that no event needs any more.
-    if (lists === undefined || lists.bytes + length > freeBytesMax) {
+    if (lists === undefined) {
       lists = { bytes: 0, bySize: new Map() };
       this.#lists = new WeakRef(lists);
     }
-    chunk.writer.reset();
+    // At the limit all of them go, because they may have sizes that no event needs any more.
+    // New lists would not free them, because a `WeakRef` keeps its target until the end of the turn.
+    if (lists.bytes + length > freeBytesMax) {
+      lists.bySize.clear();
+      lists.bytes = 0;
+    }
     lists.bytes += length;
     const list = lists.bySize.get(length);
     if (list === undefined) lists.bySize.set(length, [chunk]);

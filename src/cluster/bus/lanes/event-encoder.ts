@@ -6,7 +6,7 @@ import { TopicNumbers } from '../machine/topic-numbers.js';
 import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';
 import { findKnownBytes, packKnown } from '../../../io/codec/known-bytes.js';
 import { writePacked } from '../../../io/codec/msgpack-forms.js';
-import { type BodyChunk, BodySlab } from './body-slab.js';
+import { BodySlab, type OpenChunk } from './body-slab.js';
 import { noHeaders } from '../event.js';
 import type { OutEvent } from './out-event.js';
 import type { Outgoing } from '../outlet.js';
@@ -47,14 +47,14 @@ export class EventEncoder {
   }
 
   #encodePlainBy(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
-    const chunk = this.#slab.take();
-    const { writer } = chunk;
+    const open = this.#slab.take();
+    const { writer } = open;
     const start = writer.length;
     writer.u8(recordKind.event);
     const bodyStart = writer.beginBlock();
     writePlainHead(writer, topicId, topic);
     const rest = write(values, value, undefined, writer);
-    return this.#finish(chunk, {
+    return this.#finish(open, {
       values,
       start,
       bodyStart,
@@ -71,18 +71,18 @@ export class EventEncoder {
     const topicId = broadcast ? 0 : this.#numbers.number(topic);
     const headers = message.headers === noHeaders ? undefined : message.headers;
     const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
-    const chunk = this.#slab.take();
-    const { writer } = chunk;
+    const open = this.#slab.take();
+    const { writer } = open;
     const start = writer.length;
     writer.u8(recordKind.event);
     const bodyStart = writer.beginBlock();
     writeEventHead(writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
     const rest = write(values, message.value, message.packed, writer);
-    return this.#finish(chunk, { values, start, bodyStart, rest, topic, topicId, confirm, later: message.later });
+    return this.#finish(open, { values, start, bodyStart, rest, topic, topicId, confirm, later: message.later });
   }
 
-  #finish(chunk: BodyChunk, begun: Begun): OutEvent {
-    const { writer } = chunk;
+  #finish(open: OpenChunk, begun: Begun): OutEvent {
+    const { writer } = open;
     const { rest } = begun;
     const length = writer.length - begun.bodyStart;
     const all = length + (rest?.length ?? 0);
@@ -92,8 +92,8 @@ export class EventEncoder {
     if (rest === undefined) writer.endBlock(begun.bodyStart);
     else endBeforeRest(writer, begun, all);
     const end = writer.length;
-    const event = {
-      chunk,
+    return {
+      chunk: this.#slab.give(open, end - begun.start),
       bytes: writer.buffer,
       start: begun.start,
       // The writer may have moved a long body.
@@ -109,9 +109,6 @@ export class EventEncoder {
       confirm: begun.confirm,
       later: begun.later,
     };
-    chunk.hold();
-    this.#slab.give(chunk, end - begun.start);
-    return event;
   }
 }
 

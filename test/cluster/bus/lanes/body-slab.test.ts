@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { BodySlab } from '../../../../src/cluster/bus/lanes/body-slab.js';
-import { collectGarbage } from '../../../collect-garbage.js';
+import { collectGarbage, collectGarbageNow } from '../../../collect-garbage.js';
 
 describe('memory of events that wait', () => {
   it('is shared by short events in chunks of 8 KiB', () => {
@@ -14,12 +14,11 @@ describe('memory of events that wait', () => {
 
   it('is written again only after its last holder has released it', () => {
     const slab = new BodySlab();
-    const chunk = slab.take();
-    chunk.writer.bytes(new Uint8Array(100).fill(1));
-    const { buffer } = chunk.writer;
+    const open = slab.take();
+    open.writer.bytes(new Uint8Array(100).fill(1));
+    const { buffer } = open.writer;
+    const chunk = slab.give(open, 100);
     chunk.hold();
-    chunk.hold();
-    slab.give(chunk, 100);
     write(slab, 100, 500, false);
     chunk.release();
     write(slab, 100, 500, false);
@@ -30,10 +29,22 @@ describe('memory of events that wait', () => {
 
   it('is lost with a full collection when nobody holds it', async () => {
     const slab = new BodySlab();
-    const chunk = slab.take();
+    const { chunk } = slab.take();
     chunk.release();
     await collectGarbage();
-    assert.notEqual(slab.take(), chunk);
+    assert.notEqual(slab.take().chunk, chunk);
+  });
+
+  it('is lost above 8 MiB without holders, also within one turn', () => {
+    const slab = new BodySlab();
+    collectGarbageNow();
+    const before = process.memoryUsage().arrayBuffers;
+    releaseAll(slab, 8000);
+    // The second collection waits until the first one has freed its memory.
+    collectGarbageNow();
+    collectGarbageNow();
+    const keptBytes = process.memoryUsage().arrayBuffers - before;
+    assert.ok(keptBytes <= 16_777_216, `${keptBytes} bytes`);
   });
 
   it('grows with the events up to 64 KiB, so that several fit without moving, and shrinks again', () => {
@@ -65,15 +76,19 @@ describe('memory of events that wait', () => {
   });
 });
 
+function releaseAll(slab: BodySlab, count: number): void {
+  for (const { chunk } of Array.from({ length: count }, () => slab.take())) chunk.release();
+}
+
 /** Writes events and returns the chunks that contain them. */
 function write(slab: BodySlab, eventBytes: number, count: number, isHeld = true): Set<Uint8Array> {
   const chunks = new Set<Uint8Array>();
   for (let index = 0; index < count; index += 1) {
-    const chunk = slab.take();
-    chunk.writer.bytes(new Uint8Array(eventBytes));
-    chunks.add(chunk.writer.buffer);
-    if (isHeld) chunk.hold();
-    slab.give(chunk, eventBytes);
+    const open = slab.take();
+    open.writer.bytes(new Uint8Array(eventBytes));
+    const chunk = slab.give(open, eventBytes);
+    chunks.add(chunk.bytes);
+    if (!isHeld) chunk.release();
   }
   return chunks;
 }

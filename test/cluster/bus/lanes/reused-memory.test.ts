@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
+import { EventEncoder, releaseEncoded } from '../../../../src/cluster/bus/lanes/event-encoder.js';
 import { must } from '../../../../src/core/assert.js';
+import { eventBytesMax } from '../../../../src/core/limits.js';
 import type { LaneCodec } from '../../../../src/io/codec/api.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { collectGarbage } from '../../../collect-garbage.js';
 import { mediumValues } from '../../medium-values.js';
 import { TestCluster } from '../three-nodes.js';
 
@@ -46,6 +49,31 @@ describe('events of 4 to 16 KiB', () => {
       await cluster.sim.runAsync(1000);
       assert.deepEqual(got, [values, values]);
       await cluster.stop();
+    });
+  }
+});
+
+describe('a short event that waits for a slow peer', () => {
+  const longValues = {
+    'went to another peer': () => new Uint8Array(2_000_000),
+    'was too large': () => new Uint8Array(eventBytesMax),
+  };
+  for (const [what, make] of Object.entries(longValues)) {
+    it(`does not keep the memory of the next event, which ${what}`, async () => {
+      const buffers = new Set<Uint8Array>();
+      const encoder = new EventEncoder(watchedCodec(buffers));
+      const waiting = encoder.encodePlain('/short', { number: 0 }, 1, false);
+      const sendLong = (): void => releaseEncoded(encoder.encodePlain('/long', { number: 0 }, make(), false));
+      if (what === 'was too large') assert.throws(sendLong, { code: 'too-large' });
+      else sendLong();
+      const long = [...buffers].filter((buffer) => buffer !== waiting.bytes).map((buffer) => new WeakRef(buffer));
+      buffers.clear();
+      await collectGarbage();
+      assert.deepEqual(
+        long.map((buffer) => buffer.deref()?.length),
+        [undefined],
+      );
+      releaseEncoded(waiting);
     });
   }
 });
