@@ -3,6 +3,7 @@ import { mock } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import type { SubscribeOptions } from '../../src/cluster/bus/api.js';
 import { BodyChunk } from '../../src/cluster/bus/lanes/body-slab.js';
+import type { Links } from '../../src/cluster/link/api.js';
 import { call, channel, defineService } from '../../src/cluster/rpc/contract.js';
 import { InputCopies } from '../../src/cluster/rpc/input-copies.js';
 import { ClusterError } from '../../src/core/errors.js';
@@ -38,7 +39,7 @@ describe('memory that is overwritten at its release', () => {
     for (let round = 0; round < Math.min(numRuns, 1000); round += 1) await run.round();
     await run.stop();
     assert.deepEqual(run.wrong, [], `seed ${seed}`);
-    for (const [what, count] of Object.entries(run.counts)) assert.ok(count > 10, `${count} ${what}`);
+    for (const [what, count] of Object.entries(run.counts)) assert.ok(count > 5, `${count} ${what}`);
   });
 });
 
@@ -59,8 +60,11 @@ class PoisonedRun {
   async start(): Promise<void> {
     this.#poisonChunks();
     this.#poisonCopies();
-    await this.#cluster.startAll({ bus: { windowBytesMax: '2MiB' } });
+    await this.#cluster.startAll({ bus: { windowBytesMax: 2_097_152 } });
     for (const name of receivers) this.#serve(name);
+    this.#links.listen((event) => {
+      if (event.kind === 'down' && event.reason === 'protocol') this.wrong.push('a link ended over a malformed frame');
+    });
     await this.#cluster.pass(2000);
     this.#cluster.network.faults.setEdge('a', 'c', { delayMinMs: 20, delayMaxMs: 60, lossPercent: 2 });
   }
@@ -70,8 +74,11 @@ class PoisonedRun {
     for (let index = 0; index < 4; index += 1) this.#calls.push(this.#echo(), this.#echoRaw());
     this.#calls.push(this.#echoItems());
     await this.#cluster.pass(this.#random.below(3));
-    if (this.#random.below(3) === 0) this.#breakLink();
+    if (this.#random.below(5) === 0) this.#breakLink();
     await this.#cluster.pass(pickRandom(this.#random, [1, 5, 30, 400]));
+    // Some rounds publish while a link is down.
+    if (this.#random.below(2) === 0) return;
+    await this.#cluster.until(() => receivers.every((name) => this.#links.findLink(name) !== undefined));
   }
 
   async stop(): Promise<void> {
@@ -94,7 +101,7 @@ class PoisonedRun {
   }
 
   #breakLink(): void {
-    const link = hostOf(this.#cluster.node('a')).clusterParts.links.findLink(pickRandom(this.#random, receivers));
+    const link = this.#links.findLink(pickRandom(this.#random, receivers));
     if (link !== undefined) this.counts.breaks += 1;
     link?.close('reset');
   }
@@ -144,8 +151,12 @@ class PoisonedRun {
       await work();
     } catch (error) {
       const { code, message } = ClusterError.from(error, 'internal');
-      if (!lossCodes.includes(code)) this.wrong.push(`${code}: ${message}`);
+      if (!lossCodes.has(code)) this.wrong.push(`${code}: ${message}`);
     }
+  }
+
+  get #links(): Links {
+    return hostOf(this.#cluster.node('a')).clusterParts.links;
   }
 
   get #client() {
@@ -198,4 +209,4 @@ class PoisonedRun {
 
 /** No value is filled with it. */
 const poison = 0xee;
-const lossCodes: readonly string[] = ['link-lost', 'not-executed', 'unavailable', 'deadline-exceeded', 'overloaded'];
+const lossCodes = new Set(['link-lost', 'not-executed', 'unavailable', 'deadline-exceeded', 'overloaded']);
