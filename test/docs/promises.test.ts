@@ -36,6 +36,18 @@ describe('the flags and variables of the guides', () => {
     assert.ok(readNamedBlock(guide, 'tarball').endsWith(`\nnpm install ${clone}/scalebus-${packageVersion}.tgz`));
   });
 
+  it('install what the files of the tutorial about services import', () => {
+    const page = 'docs/tutorials/services-and-events.md';
+    const [, others = ''] = /^npm install "git\+file:\S+" (.*)$/.exec(readNamedBlock(page, 'install')) ?? [];
+    const imports = readFileSync(page, 'utf8').match(/(?<= from ')\w[^'/]*/g) ?? [];
+    assert.deepEqual(new Set([...imports, 'tsx']), new Set(['scalebus', ...others.split(' ')]));
+  });
+
+  it('name the counters of a bridge as its command prints them', () => {
+    const page = 'docs/guide/bridges.md';
+    assert.ok(readNamedBlock(page, 'fail-output').replaceAll(/\d+ /g, '').includes(readNamedBlock(page, 'balance')));
+  });
+
   it('allow plain HTTP to another machine only with SCALEBUS_PLAIN_HTTP=true', () => {
     const url = 'http://console.example';
     checkEncrypted(url, { SCALEBUS_PLAIN_HTTP: 'true' });
