@@ -156,8 +156,12 @@ async function mysql({ folder, port }: Place): Promise<Launch> {
   const common = ['--no-defaults', `--datadir=${folder}/data`, ...(process.getuid?.() === 0 ? ['--user=root'] : [])];
   mkdirSync(join(folder, 'data'));
   await run('mariadb-install-db', [...common, '--skip-test-db', '--skip-name-resolve']);
-  const setup = "CREATE DATABASE IF NOT EXISTS shop;\nGRANT ALL ON shop.* TO shop@'%' IDENTIFIED BY '123456';\n";
-  writeFileSync(join(folder, 'setup.sql'), setup);
+  const setup = [
+    'CREATE DATABASE IF NOT EXISTS shop;',
+    "GRANT ALL ON shop.* TO shop@'%' IDENTIFIED BY '123456';",
+    "GRANT ALL ON *.* TO admin@'%' IDENTIFIED BY '123456';",
+  ];
+  writeFileSync(join(folder, 'setup.sql'), `${setup.join('\n')}\n`);
   const network = ['--bind-address=127.0.0.1', `--port=${port}`, `--socket=${folder}/socket`, '--skip-name-resolve'];
   return { command: [installed.mysql[0], ...common, ...network, `--init-file=${folder}/setup.sql`] };
 }

@@ -101,6 +101,29 @@ describe('command line', () => {
     );
   });
 
+  it('ends status with the exit code of the worst state of a node', async () => {
+    const exits: number[] = [];
+    for (const states of [['ready'], ['starting'], ['unreachable'], ['unreachable', 'failed']]) {
+      const { run, guest } = makeCommandLine();
+      const reports = ['ready', ...states].map((state, at) => ({
+        node: `n${at}`,
+        state,
+        revision: 1,
+        parts: [],
+        resources: [],
+      }));
+      guest.invoke = () => Promise.resolve(reports);
+      exits.push(await run('status'));
+    }
+    assert.deepEqual(exits, [0, 4, 4, 1]);
+  });
+
+  it('gives a lock a session of 5 s by default', async () => {
+    const { run, terminal } = makeCommandLine();
+    await run('registry', 'lock', '--help');
+    assert.match(terminal.lines.join('\n'), /--session <TIME>[^-]*\b5s\b/);
+  });
+
   it('connects to the node of the flag, or of the environment variable, with the key', async () => {
     const { run, terminal, connects } = makeCommandLine();
     await run('members');

@@ -48,28 +48,33 @@ describe('the guide "Change a running cluster"', function () {
   let core: ClusterNode;
   let gate: ClusterNode;
   let env: Record<string, string>;
+  let shared: { readonly port: 0; readonly logger: false; readonly registry: MemoryRegistry };
 
   beforeEach(async () => {
     disk = makeFolder();
     env = {};
     mkdirSync(join(disk.path, 'files'));
-    const shared = { port: 0, logger: false, registry: new MemoryRegistry() } as const;
+    shared = { port: 0, logger: false, registry: new MemoryRegistry() };
     core = createNode({ ...shared, name: 'core', seeds: [], data: join(disk.path, 'core') });
     await core.start();
+    await startGate(codeKey);
+  });
+
+  async function startGate(key: string | undefined): Promise<void> {
     gate = createNode({
       ...shared,
       name: 'gate',
       seeds: [core.address],
       joinTimeoutMs,
       tags: { role: 'gateway' },
-      resources: { codeKey },
+      resources: { codeKey: key },
     });
     await gate.start();
     await Promise.all([core.startup.whenReady(), gate.startup.whenReady()]);
     for (const { rpc } of [core, gate]) {
       await rpc.whenAvailable(resourceContract, { instancesMin: 2, timeoutMs: 60_000 });
     }
-  });
+  }
 
   afterEach(async () => {
     await Promise.all([gate.stop(), core.stop()]);
@@ -165,6 +170,18 @@ describe('the guide "Change a running cluster"', function () {
     gate.bus.subscribe('/device/*/*/message/**', ({ topic }) => void topics.push(topic));
     await report(listenersOf(gate)[0], 'anything', '5');
     assert.deepEqual(topics, ['/device/meter/m1/message/property/report']);
+  });
+
+  it('runs code again after a change of the code key, when its document is applied again @slow', async () => {
+    write('meter.js', "export const protocol = { name: 'meter', decode() {}, encode() {}, findCommandTarget() {} };");
+    const file = write('meters.yaml', `${meters}\nnodes: [gate]`);
+    env = { SCALEBUS_CODE_KEY: codeKey };
+    await run(0, 'apply', '-f', file, '--wait');
+    await gate.stop();
+    env = { SCALEBUS_CODE_KEY: 'the new key for code of documents' };
+    await startGate(env['SCALEBUS_CODE_KEY']);
+    assert.match(await run(1, 'status'), /applied with the SCALEBUS_CODE_KEY of the node/);
+    await run(0, 'apply', '-f', file, '--wait');
   });
 
   it('runs a broker with accounts and attached files, and restores it after a wrong certificate @slow', async () => {

@@ -33,6 +33,20 @@ describe(`data folders of ${recordedRelease}`, function dataFolders() {
     if (folder !== undefined) rmSync(folder, { recursive: true });
   });
 
+  it('run in that release from their backup, as after a downgrade', async () => {
+    const data = join(written.folder, 'downgraded');
+    const product = await loadPackage(buildRelease(recordedRelease));
+    cpSync(join(written.folder, 'backup'), data, { recursive: true });
+    const plant = new Plant(product, product, data);
+    try {
+      await plant.start();
+      await plant.a.resources.wait(written.revision, 60_000);
+      assert.deepEqual(await describeResources(plant.b), written.resources);
+    } finally {
+      await plant.stop();
+    }
+  });
+
   // A backup shows running nodes, as the folders do after a crash.
   for (const kind of ['stopped', 'backup']) {
     describe(kind === 'stopped' ? 'after a stop' : 'from a backup', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { call, type ClusterNode, createNode, defineService, type Logger } from 'scalebus';
+import { call, type ClusterNode, connectGuest, createNode, defineService, type Logger } from 'scalebus';
 import { must } from '../../src/core/assert.js';
 import { findAddress } from '../../src/core/address.js';
 import { concernsOf } from '../../src/host/concerns.js';
@@ -43,6 +43,13 @@ describe('nodes with certificates, over TCP', () => {
     const tls = { ...tlsOf(certificate), mutual };
     const label = `tls-${process.pid}`;
     const node = createNode({ name, port: 0, seeds, joinTimeoutMs, label, tls, insecure: true, logger });
+    running.push(node);
+    await node.start();
+    return node;
+  }
+
+  async function open(name: string, more: object): Promise<ClusterNode> {
+    const node = createNode({ name, label: name, port: 0, seeds: [], logger, ...more });
     running.push(node);
     await node.start();
     return node;
@@ -101,21 +108,17 @@ describe('nodes with certificates, over TCP', () => {
   it('take an edge only with TLS, and with a certificate that has the name of its account', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-edge-tls-'));
     const key = 'the key of every edge';
-    const open = async (name: string, more: object): Promise<ClusterNode> => {
-      const node = createNode({ name, label: name, port: 0, seeds: [], data: join(folder, name), logger, ...more });
-      running.push(node);
-      await node.start();
-      return node;
-    };
+    const openIn = (name: string, more: object): Promise<ClusterNode> =>
+      open(name, { data: join(folder, name), ...more });
     try {
       const accounts = Object.fromEntries(
         ['b.example', 'hall', 'plain'].map((name) => [name, { key, serve: ['hello'] }]),
       );
-      const hub = await open('node-a', { tls: tlsOf('node-a'), accounts });
+      const hub = await openIn('node-a', { tls: tlsOf('node-a'), accounts });
       const edges = [
-        await open('plain', { edge: { hub: [hub.address], key } }),
-        await open('misnamed', { edge: { hub: [hub.address], key, name: 'hall' }, tls: tlsOf('node-b') }),
-        await open('node-b', { edge: { hub: [hub.address], key, name: 'b.example' }, tls: tlsOf('node-b') }),
+        await openIn('plain', { edge: { hub: [hub.address], key } }),
+        await openIn('misnamed', { edge: { hub: [hub.address], key, name: 'hall' }, tls: tlsOf('node-b') }),
+        await openIn('node-b', { edge: { hub: [hub.address], key, name: 'b.example' }, tls: tlsOf('node-b') }),
       ];
       for (const edge of edges) edge.rpc.register(hello, { say: () => edge.name });
       await eventually('the service of an edge', () => hub.rpc.instances(hello).length > 0);
@@ -127,6 +130,64 @@ describe('nodes with certificates, over TCP', () => {
       await Promise.all(running.splice(0).map((node) => node.stop()));
       rmSync(folder, { recursive: true });
     }
+  });
+
+  it('take an edge whose certificate has another name if the hub has mutual: false', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-edge-tls-'));
+    const key = 'the key of this edge';
+    try {
+      const accounts = { hall: { key, serve: ['hello'] } };
+      const hub = await open('node-a', { tls: { ...tlsOf('node-a'), mutual: false }, accounts });
+      const edge = await open('hall', { edge: { hub: [hub.address], key }, tls: tlsOf('node-b'), data: folder });
+      edge.rpc.register(hello, { say: () => edge.name });
+      await eventually('the service of the edge', () => hub.rpc.instances(hello).length > 0);
+      assert.equal(await hub.rpc.client(hello).say(''), 'hall');
+    } finally {
+      await Promise.all(running.splice(0).map((node) => node.stop()));
+      rmSync(folder, { recursive: true });
+    }
+  });
+
+  it('hide the calls on a link, which the cluster key alone does not', async () => {
+    const key = 'the key of this cluster';
+    const seen: boolean[][] = [];
+    for (const more of [{}, { tls: tlsOf('node-a') }]) {
+      const node = await open('node-a', { key, ...more });
+      node.rpc.register(hello, { say: () => 'hello' });
+      const passed: Buffer[] = [];
+      const relay = createServer((near) => {
+        const far = connect(must(findAddress(node.address), 'an address'));
+        for (const socket of [near, far]) socket.on('data', (bytes: Buffer) => passed.push(bytes));
+        for (const socket of [near, far]) socket.on('error', () => [near, far].map((one) => one.destroy()));
+        near.pipe(far).pipe(near);
+      });
+      await once(relay.listen(0, '127.0.0.1').unref(), 'listening');
+      const addresses = [`127.0.0.1:${(relay.address() as AddressInfo).port}`];
+      const guest = await connectGuest({ addresses, key, timeoutMs: joinTimeoutMs, ...more });
+      await guest.invoke('hello', 'say', 'a private text');
+      await guest.stop();
+      relay.close();
+      seen.push(['a private text', key].map((text) => Buffer.concat(passed).includes(text)));
+    }
+    assert.deepEqual(seen, [
+      [true, false],
+      [false, false],
+    ]);
+  });
+
+  it('take the certificates of two authorities, until the old one is removed', async () => {
+    const both = `${pem('stranger-ca.pem')}\n${pem('cluster-ca.pem')}`;
+    const admitted: string[][] = [];
+    for (const ca of [both, pem('cluster-ca.pem')]) {
+      const { address } = await open('node-a', { tls: { ...tlsOf('node-a'), ca } });
+      const visit = async (name: string): Promise<string> => {
+        await (await connectGuest({ addresses: [address], tls: tlsOf(name), timeoutMs: joinTimeoutMs })).stop();
+        return name;
+      };
+      const visits = await Promise.allSettled(['stranger', 'node-b'].map(visit));
+      admitted.push(visits.flatMap((one) => (one.status === 'fulfilled' ? one.value : [])));
+    }
+    assert.deepEqual(admitted, [['stranger', 'node-b'], ['node-b']]);
   });
 
   it('log nothing when a load balancer checks the port', async () => {

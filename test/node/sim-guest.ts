@@ -11,6 +11,7 @@ export function attachGuest(
   cluster: SimCluster,
   key: Uint8Array | undefined,
   options: GuestOptions,
+  acceptedKeys: readonly Uint8Array[] = [],
 ): Promise<GuestNode> {
   const machine = cluster.network.machine('laptop');
   const environment = {
@@ -25,5 +26,5 @@ export function attachGuest(
     metrics: noMetrics,
     publicHost: () => 'laptop',
   };
-  return connectGuestIn(environment, key, options);
+  return connectGuestIn(environment, key, options, acceptedKeys);
 }

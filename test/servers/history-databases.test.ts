@@ -132,6 +132,17 @@ function describeDatabase(name: string, database: Database): EndRig {
     assert.equal(await countReadings(await apply()), 1);
   });
 
+  it('does not get the readings from before the history had a database', async () => {
+    const { resources, history } = rig.node;
+    await resources.wait(
+      (await resources.apply([{ file: 'h.yaml', text: '{ kind: history, name: plant }' }])).revision,
+    );
+    await history.write([{ device: 'a/1', timeMs: Date.now() - 5, properties: { x: 1 } }]);
+    await eventually('the reading', async () => (await history.points({ product: 'a' })).items.length === 1);
+    assert.equal(await countReadings(await apply()), 0);
+    assert.deepEqual((await history.points({ product: 'a' })).items, []);
+  });
+
   it('answers for a range that is far longer than all times', async () => {
     const store = await apply({ keep: '36500d' });
     await store.write([{ device: 'a/1', timeMs: Date.now() - 5, properties: { x: 1 } }], cancel);

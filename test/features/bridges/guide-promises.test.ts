@@ -45,6 +45,18 @@ describe('a bridge, as its guide says', () => {
     );
   });
 
+  it('publishes nothing on the bus when it connects, loses its server and fails over', async () => {
+    const lab = await new BridgeLab().open();
+    const topics: string[] = [];
+    lab.node.bus.subscribe('/**', ({ topic }) => void topics.push(topic));
+    await lab.apply({ server: 'tcp://t2', backup_server: [], forwards: ['/other'] }, 'second');
+    lab.targets[0].set('stopped');
+    lab.publish(1);
+    await lab.cluster.until(() => lab.arrivals.some(({ target }) => target === 't1'));
+    await lab.cluster.pass(5000);
+    assert.equal(topics.length, 1, topics.join());
+  });
+
   it('sends to one of its servers, and a second bridge to another one', async () => {
     const lab = await new BridgeLab().open();
     await lab.apply({ server: 'tcp://t2', backup_server: [] }, 'second');

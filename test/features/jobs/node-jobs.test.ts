@@ -203,6 +203,31 @@ describe('a job whose node fails', () => {
     await assert.rejects(save(), { code: 'conflict' });
   });
 
+  it('moves from a paused process, where it is no longer held before any timer has run', async () => {
+    const first = await runOnB();
+    sim.network.machine('b').loop.pause(20_000);
+    assert.equal((await wait('x')).node, 'a');
+    assert.deepEqual([first.isHeld, first.signal.aborted], [false, false]);
+    await sim.until(() => first.signal.aborted);
+  });
+
+  it('gets at most 10 s of a longer drain time, and then moves within 2 s', async () => {
+    await startNodes('a', 'b');
+    await sim.settle(sim.stop('b'));
+    await sim.settle(sim.start('b', { registry: { backend: registry, sessionMs: 3000 }, drainMs: 14_000 }));
+    const job = await define('b', {}, workLong);
+    await start('x');
+    await sim.until(() => runs.length === 1);
+    await define('a', {});
+    const stopped = job.stop();
+    await sim.pass(9900);
+    const { signal } = must(runs[0], 'a run').run;
+    assert.equal(signal.aborted, false);
+    await sim.until(() => signal.aborted, 200);
+    await sim.until(() => runs[1]?.node === 'a', 2000);
+    await sim.settle(stopped);
+  });
+
   it('fails after takeoversMax', async () => {
     await runOnB(workLong, { takeoversMax: 0 });
     sim.kill('b', 'reset');

@@ -35,6 +35,17 @@ describe('a rule, as its guide says', () => {
     assert.deepEqual([await rule.pass(2 * minuteMs - 1), await rule.pass(1)], [[], [{ count: 1 }]]);
   });
 
+  it('has one window for the namesakes of two tenants, unless the tenant is a part of the key', async () => {
+    const events = ['acme', 'zeta'].map((tenant) => ({ topic: `/$tenant/${tenant}/boiler/b1`, value: 1, atMs: 0 }));
+    const outputsBy = (each: string): Promise<readonly string[]> =>
+      outputsOf(`name: r\nfrom: /$tenant/{tenant}/boiler/{id}\neach: ${each}\nwindow: 1m\nto: /out/{key}`, events);
+    assert.deepEqual(await outputsBy('id'), ['/out/b1 {"count":2}']);
+    assert.deepEqual((await outputsBy('tenant + "." + id')).toSorted(), [
+      '/out/acme.b1 {"count":1}',
+      '/out/zeta.b1 {"count":1}',
+    ]);
+  });
+
   it('averages over the devices of a site', async () => {
     const text = `name: r\nfrom: /device/m/{device}/message/**\neach: labels.site\nwindow: 1m
 aggregate: { mean: { avg: value.properties.t } }\nto: /out/{key}`;

@@ -212,6 +212,14 @@ describe('clients without Node', () => {
     }
   });
 
+  it('cannot answer requests or join a group', async () => {
+    const client = await join();
+    equal('respond' in client, false);
+    // @ts-expect-error: there is no such option.
+    const joinGroup = async () => client.subscribe('/shop/grouped', () => undefined, { group: 'g' }).ready();
+    await rejects(joinGroup, { code: 'invalid-options', message: /no option group/ });
+  });
+
   it('come only from sites that the console names', async () => {
     const from = (origin: string) => new WebSocket(`${url.replace('http', 'ws')}api/socket`, { origin });
     await rejects(once(from('https://other.test'), 'open'), /403/);

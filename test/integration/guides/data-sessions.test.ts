@@ -168,6 +168,19 @@ describe('the commands of the guide to production', function guide() {
     assert.match((await reader.node('scalebus node --data data')).text(), /^node a /m);
     await reader.repeat('scalebus stream read orders --from start --until-now', /^(?!.*after).*before/s);
   });
+
+  it('begin with nothing after the data folder is deleted', async () => {
+    const line = 'scalebus node --name a --registry --data data';
+    const node = await reader.node(line);
+    await reader.type('scalebus stream define orders');
+    await reader.type('scalebus registry put /config/a 1');
+    await node.end();
+    await reader.type('rm -r data');
+    delete reader.env['SCALEBUS_NODE'];
+    await reader.node(line);
+    await reader.type('scalebus registry get /config/a', 3);
+    assert.doesNotMatch(await reader.type('scalebus stream ls'), /orders/);
+  });
 });
 
 describe('a node of the command line', function node() {

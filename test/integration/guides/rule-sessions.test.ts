@@ -20,6 +20,25 @@ describe('the commands of the guide to rules', function guide() {
     assert.doesNotMatch(listener.text(), /"celsius":70/);
   });
 
+  it('take a changed rule file only when the node starts', async () => {
+    const save = (to: string): Promise<void> => reader.save('r.yaml', `{ name: r, from: /in, to: /out/${to} }`);
+    const findOutput = async (): Promise<string | undefined> => {
+      const listener = await reader.listen("scalebus sub '/out/*'");
+      await reader.type('scalebus pub /in 1');
+      await untilPrinted(listener, /^\/out\//m);
+      await listener.end();
+      return /^\/out\/(\w+)/m.exec(listener.text())?.[1];
+    };
+    await save('old');
+    const node = await reader.node('scalebus node --rule r.yaml');
+    await save('new');
+    assert.equal(await findOutput(), 'old');
+    await node.end();
+    delete reader.env['SCALEBUS_NODE'];
+    await reader.node('scalebus node --rule r.yaml');
+    assert.equal(await findOutput(), 'new');
+  });
+
   it('give a device its limit, and let a second node share the rule', async () => {
     const [node, put] = reader.lines('settings', 2);
     await reader.save('hot.yaml', reader.block('hot-limit').replace('window: 5m', 'window: 1s'));

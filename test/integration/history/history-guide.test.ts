@@ -106,6 +106,23 @@ describe('the guide to the history', function guide() {
     assert.equal(await client.status('devices?unknown=1'), 200);
   });
 
+  it('exports readings and no timeline, and imports them under another name of the device', async () => {
+    assert.match(await type('npx scalebus timeline --device boiler/b1'), /online/);
+    await type('npx scalebus readings export renamed.csv --device boiler/b1');
+    const file = join(folder, 'renamed.csv');
+    const text = readFileSync(file, 'utf8');
+    assert.equal(text.match(/boiler\/b1/g)?.length, 4, text);
+    assert.doesNotMatch(text, /online/);
+    writeFileSync(file, text.replaceAll('boiler/b1', 'heater/h1'));
+    await type('npx scalebus readings import renamed.csv');
+    const before = await type('npx scalebus readings ls --device boiler/b1');
+    assert.equal(
+      await type('npx scalebus readings ls --device heater/h1'),
+      before.replaceAll('boiler/b1', 'heater/h1'),
+    );
+    await node.history.remove('heater/h1');
+  });
+
   it('exports files, which bring back a deleted history', async () => {
     const whole = await type('npx scalebus readings ls --product boiler');
     assert.match(await type(readBlock('export')), /wrote 5 readings of 2 devices.*5 readings would be stored/s);

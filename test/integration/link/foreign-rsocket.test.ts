@@ -215,6 +215,21 @@ describe('our client and other RSocket servers', () => {
     await node.stop();
   });
 
+  it('may call the services of the system with only a name, and not with an account', async () => {
+    const accounts = { all: { key: 'a key that is long enough', call: ['*'] } };
+    const system = defineService('scalebus.node', { version: '1.0.0', methods: { host: call() } });
+    const outcomes: unknown[] = [];
+    for (const answer of ['a client', { account: 'all' }]) {
+      const node = createNode({ label: drawLabel(), port: 0, seeds: [], accounts, authenticate: async () => answer });
+      await node.start();
+      const client = await connectRsocket({ address: node.address });
+      const [outcome] = await Promise.allSettled([client.client(system).host()]);
+      outcomes.push(outcome.status === 'fulfilled' ? 'answered' : ClusterError.from(outcome.reason, 'internal').code);
+      await Promise.all([client.stop(), node.stop()]);
+    }
+    assert.deepEqual(outcomes, ['answered', 'unauthorized']);
+  });
+
   it('says in open and later calls why the server has refused the connection', async () => {
     const accounts = { few: { key: 'a key that is long enough', call: ['*'], quotas: { connectionsMax: 1 } } };
     const authenticate = async () => ({ account: 'few' });

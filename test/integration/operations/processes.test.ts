@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { freePort } from '../../../bench/harness/ports.js';
+import { createProgram } from '../../../src/cli/commands.js';
+import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { eventually, Programs } from '../process-fixture.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { RealBrokers } from '../real-brokers.js';
@@ -11,9 +14,9 @@ describe('several processes', function processes() {
   let programs: Programs;
   beforeEach(() => {
     programs = new Programs();
+    real.onEnd(() => programs.stop());
   });
   const command = (...words: readonly string[]): ReturnType<Programs['runFile']> => {
-    real.onEnd(() => programs.stop());
     const config = real.file('node.yaml', 'name: a\nlisten: 127.0.0.1:0\nseeds: []\nprocesses: 2');
     return programs.runCommand('node', ['node', '--config', config, ...words]);
   };
@@ -78,6 +81,37 @@ describe('several processes', function processes() {
     assert.equal(await node.exit(100_000), 0, node.errors);
   });
 
+  it('are restored from a backup, each into the folder with its number', async () => {
+    const [data, backup] = [real.file('data'), real.file('backup')];
+    let address = '';
+    const start = async (): Promise<ReturnType<typeof command>> => {
+      const node = command('--data', data);
+      [, address = ''] = await node.until(/^node a (\S+)$/m, 0, 120_000);
+      await eventually('both are members', async () => /^a\.2 .* alive/m.test(await type('members')), 120_000);
+      return node;
+    };
+    const type = async (...words: string[]): Promise<string> => {
+      const terminal = new KeptTerminal();
+      await createProgram(terminal).run([...words, '--node', address, '--timeout', '60000']);
+      return [...terminal.lines, ...terminal.notes].join('\n');
+    };
+    const first = await start();
+    await type('stream', 'define', 'orders');
+    await type('stream', 'append', 'orders', 'before');
+    // A backup fails if a node is still starting, or holds its writes back for too long.
+    await eventually('a backup', async () => /^copied a\.2:/m.test(await type('backup', backup)), 120_000);
+    await type('stream', 'append', 'orders', 'after');
+    first.kill('SIGTERM');
+    assert.equal(await first.exit(100_000), 0, first.errors);
+    rmSync(data, { recursive: true });
+    for (const [at, name] of ['a', 'a.2'].entries()) {
+      cpSync(join(backup, name), join(data, `${at + 1}`), { recursive: true });
+    }
+    await start();
+    const read = (): Promise<string> => type('stream', 'read', 'orders', '--from', 'start', '--until-now');
+    await eventually('the record of the backup', async () => /^(?!.*after).*before/s.test(await read()), 120_000);
+  });
+
   it('end with the reason if a port is taken', async () => {
     const node = command('--mqtt', (await real.start()).broker.address);
     assert.equal(await node.exit(120_000), 5);
@@ -85,7 +119,6 @@ describe('several processes', function processes() {
   });
 
   it('run the program of the guide', async () => {
-    real.onEnd(() => programs.stop());
     const code = readNamedBlock('docs/guide/production.md', 'processes');
     const own = code
       .replace("'auto'", '2, port: 0, seeds: []')

@@ -54,11 +54,12 @@ export class SqlServer {
     return this.isPostgresql ? 'postgres' : 'shop';
   }
 
-  async connect(): Promise<SqlSession> {
+  /** MySQL and MariaDB also have the user `admin`. */
+  async connect(user = 'shop'): Promise<SqlSession> {
     const address = {
       host: '127.0.0.1',
       port: this.store.port,
-      user: 'shop',
+      user,
       password: '123456',
       database: this.#database,
     };

@@ -255,6 +255,29 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
   });
 }
 
+/** Adds the tests of what only MySQL and MariaDB have. */
+export function checkMysqlTables(rig: EndRig, db: SqlServer): void {
+  it('counts a read-only server as failed, and writes to it after it was promoted', async () => {
+    const table = await db.newTable('n int');
+    const admin = await db.connect('admin');
+    try {
+      await admin.query('SET GLOBAL read_only = 1');
+      const forwards = [{ from: '/out/**', table, columns: { n: 'value' } }];
+      await rig.start({ ...db.login, forwards, backoffMax: '500ms' });
+      await rig.send('/out/a', 1);
+      await rig.until(
+        ({ parts, counters }) =>
+          /this server is read-only/.test(parts[0]?.servers[0]?.error ?? '') && counters.waiting === 1,
+      );
+    } finally {
+      await admin.query('SET GLOBAL read_only = 0');
+      await admin.end();
+    }
+    await rig.settled(1);
+    assert.deepEqual(await db.query(`SELECT n FROM ${table}`), [{ n: 1 }]);
+  });
+}
+
 /** Adds the tests of what only PostgreSQL has. */
 export function checkPostgresqlTables(rig: EndRig, db: SqlServer): void {
   it('counts a read-only backup as failed, and writes to it after it was promoted', async () => {

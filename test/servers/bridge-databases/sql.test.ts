@@ -1,7 +1,7 @@
 import { checkContract, type ContractServer } from '../../features/bridges/contract/contract.js';
 import { EndRig } from '../../features/bridges/ends/end-rig.js';
 import { SqlServer, type SqlSession } from './sql-server.js';
-import { checkPostgresqlTables, checkTables } from './sql-table-checks.js';
+import { checkMysqlTables, checkPostgresqlTables, checkTables } from './sql-table-checks.js';
 
 describe('a bridge to the tables of PostgreSQL', function postgresql() {
   this.timeout(120_000);
@@ -15,6 +15,7 @@ describe('a bridge to the tables of MariaDB', function mariadb() {
   this.timeout(120_000);
   const [rig, db] = [new EndRig(), new SqlServer('MariaDB')];
   checkTables(rig, db);
+  checkMysqlTables(rig, db);
   checkContract('mysql at MariaDB', rig, () => openTables(db));
 });
 
@@ -22,6 +23,7 @@ describe('a bridge to the tables of MySQL', function mysql() {
   this.timeout(120_000);
   const [rig, db] = [new EndRig(), new SqlServer('MySQL')];
   checkTables(rig, db);
+  checkMysqlTables(rig, db);
   checkContract('mysql', rig, () => openTables(db));
 });
 

@@ -12,8 +12,8 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-function startGateways(): Promise<SimBrokers> {
-  const brokers = new SimBrokers(1, names, { slots: 2 }, withCopies(names));
+function startGateways(options: NodeOptions = withCopies(names)): Promise<SimBrokers> {
+  const brokers = new SimBrokers(1, names, { slots: 2 }, options);
   const fleet = new SimFleet(brokers.cluster);
   brokers.openDevices = async (node) => {
     await fleet.open(node, true);
@@ -114,6 +114,35 @@ describe('acknowledged reports', function () {
     cluster.kill('b', 'reset');
     await cluster.pass(8000);
     assert.deepEqual((await cluster.settle(devices.read('meter/m'))).properties, {});
+  });
+
+  it('are stored once at QoS 2 only on connections that began after all brokers had the switch @slow', async () => {
+    const { copies: _copies, ...plain } = withCopies(names);
+    const brokers = await startGateways(plain);
+    const { cluster } = brokers;
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    for (const name of names) {
+      await cluster.settle(cluster.stop(name));
+      await brokers.start([name], '', withCopies(names));
+      if (name === 'a') client.connect('a');
+      await cluster.pass(10_000);
+    }
+    const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }));
+    let heard = 0;
+    cluster.node('a').bus.subscribe('/device/*/*/message/**', () => void (heard += 1));
+    const counts: number[] = [];
+    // The second round uses the connection with which the first one has ended.
+    for (const level of [1, 2]) {
+      const [before, { next = 1 }] = [heard, await cluster.settle(stream.info())];
+      client.publish('meter/m/report', `{"level":${level}}`, 2);
+      await cluster.until(() => heard > before);
+      client.drop();
+      await cluster.pass(1000);
+      client.connect('a');
+      await cluster.until(() => client.openCount === 0);
+      counts.push(((await cluster.settle(stream.info())).next ?? 1) - next);
+    }
+    assert.deepEqual(counts, [2, 1]);
   });
 
   it('find the alarms and devices from before the switch, which is turned on node by node @slow', async () => {

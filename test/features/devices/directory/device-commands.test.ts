@@ -20,6 +20,22 @@ describe('commands from any node', () => {
     await assert.rejects(devices.command('p/a', 'fan', 1, { ifOffline: 'kep' as never }), { code: 'invalid-options' });
   });
 
+  it('reach the devices of all nodes from a job with a schedule', async () => {
+    const { fleet, cluster, node, devices } = await startFleet({
+      options: { registry: { voters: ['n1:7700'] }, data: 'data' },
+    });
+    for (const name of ['n2', 'n3']) fleet.connect(name, `p/${name}`).subscribe();
+    await cluster.pass(1000);
+    const outcomes: string[] = [];
+    await node.jobs.define('fans', { at: '*/5 * * * * *' }, async () => {
+      for await (const { device, status } of devices.commandAll({ product: 'p' }, 'fan', 1)) {
+        outcomes.push(`${device} ${status}`);
+      }
+    });
+    await cluster.until(() => outcomes.length === 2);
+    assert.deepEqual(outcomes.toSorted(), ['p/n2 replied', 'p/n3 replied']);
+  });
+
   it('wait 10 s for a reply, and never longer than the 30 s of the gateway', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     fleet.connect('n2', 'p/a').subscribe();

@@ -120,3 +120,20 @@ describe('a history without the option copies', () => {
     );
   });
 });
+
+describe('a product that gets another history', () => {
+  it('leaves its earlier readings in the old one', async () => {
+    const site = await Site.openWith({ data: 'data', history: true });
+    const { history, parts } = site.node('a');
+    const write = (t: number): Promise<unknown> =>
+      site.load(history.write([{ device: 'p/a', timeMs: parts.clock.wallMs(), properties: { t } }]));
+    const read = async (more = {}): Promise<unknown[]> =>
+      (await site.load(history.points({ devices: ['p/a'], ...more }))).items.map(({ properties }) => properties['t']);
+    await write(1);
+    await site.deploy('{ kind: history, name: other, products: [p] }');
+    await site.pass(5000);
+    await write(2);
+    await site.pass(5000);
+    assert.deepEqual([await read(), await read({ history: 'default' })], [[2], [1]]);
+  });
+});

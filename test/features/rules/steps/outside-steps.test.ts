@@ -242,6 +242,7 @@ describe('steps that reach other servers', () => {
     for (const line of ['AUTH PLAIN AHUAcA==', 'RCPT TO:<b@x.test>', 'Subject: hot 1 . end', '..']) {
       assert.ok(mail.got.includes(line), line);
     }
+    assert.deepEqual(mail.got.join('\n').match(/^Content-Type: [^;]+/gm), ['Content-Type: text/plain']);
     assert.match(String(await run(step('nobody@x.test'))), /550 unknown/);
     assert.match(String(await run(step('{value}'), 'b@x.test, c@x.test')), /is not one mail address/);
   });

@@ -94,6 +94,13 @@ describe('plausible values', () => {
     }
   });
 
+  it('change seldom for a switch', () => {
+    const source = { random: new SeededRandom(1), wallMs };
+    const values = Array.from({ length: 1000 }, () => driftValue('on', { type: 'boolean' }, true, source));
+    const changes = values.filter((value) => value !== true).length;
+    assert.ok(changes > 0 && changes < 100, `${changes} changes`);
+  });
+
   it('never fall for a counter, and stay for what commands set', () => {
     const energy = series('energy', { type: 'number' }, 100).map(Number);
     assert.deepEqual(

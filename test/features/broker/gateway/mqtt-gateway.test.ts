@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict';
+import { connectAsync, type IConnackPacket } from 'mqtt';
+import { createMqttGateway, createNode } from '../../../../src/index.js';
+
+describe('the MQTT server for devices only', () => {
+  it('has no TLS, no WebSocket and no list of logins', async () => {
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    await node.start();
+    try {
+      for (const more of [{ tls: {} }, { listen: 'ws://127.0.0.1:0' }, { logins: [] }]) {
+        assert.throws(() => createMqttGateway(node, { listen: '127.0.0.1:0', ...more }), { code: 'invalid-options' });
+      }
+    } finally {
+      await node.stop();
+    }
+  });
+
+  it('passes no message to another client, and stores no session', async () => {
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    await node.start();
+    const gateway = createMqttGateway(node, { listen: '127.0.0.1:0' });
+    await gateway.start();
+    const connect = (clientId: string) =>
+      connectAsync(`mqtt://${gateway.address}`, { clientId, clean: false, reconnectPeriod: 0 });
+    const [reader, writer] = [await connect('reader'), await connect('writer')];
+    try {
+      const topics: string[] = [];
+      reader.on('message', (topic) => topics.push(topic));
+      await Promise.allSettled([reader.subscribeAsync('p/a/report', { qos: 1 })]);
+      await writer.publishAsync('p/a/report', '{}', { qos: 1 });
+      // The answer comes behind all that the server has sent to this client before.
+      await reader.publishAsync('p/b/report', '{}', { qos: 1 });
+      await reader.endAsync();
+      const connack = await new Promise<IConnackPacket>((resolve) => reader.reconnect().once('connect', resolve));
+      assert.deepEqual([topics, connack.sessionPresent], [[], false]);
+    } finally {
+      await Promise.all([reader.endAsync(true), writer.endAsync(true)]);
+      await node.stop();
+    }
+  });
+});
