@@ -65,6 +65,17 @@ describe('commands for streams', () => {
     assert.deepEqual([unknown.code, unknown.notes], [3, 'scalebus: [not-found] stream jobs has no consumer nobody']);
   });
 
+  it('read from a date', async () => {
+    const stream = await node.streams.define('dated');
+    await stream.append('one');
+    const countFrom = async (date: string): Promise<number[]> => {
+      const { code, lines } = await run('stream', 'read', 'dated', '--from', date, '--until-now', '--json');
+      return [code, lines.length];
+    };
+    assert.deepEqual(await countFrom('2001-01-31T22:00:00Z'), [0, 1]);
+    assert.deepEqual(await countFrom('2100-01-31T22:00:00Z'), [0, 0]);
+  });
+
   it('refuse what they do not understand, and say what they expect', async () => {
     const start = await run('stream', 'read', 'jobs', '--from', 'yesterday');
     assert.equal(start.code, 2);

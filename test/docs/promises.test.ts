@@ -91,6 +91,20 @@ describe('a node of the guides', () => {
     assert.equal(text, '');
   });
 
+  it('gives the last record of a topic, whose sequence fits expect', async () => {
+    const { streams } = await cluster.settle(cluster.start('a', { data: 'data' }));
+    const orders = await cluster.settle(streams.define('orders', { topics: ['/order/*'] }));
+    for (const id of [7, 7, 8]) await cluster.settle(orders.append(id, { topic: `/order/${id}` }));
+    const readLast = async (): Promise<number> => {
+      let last = 0;
+      for await (const { sequence } of orders.read({ topics: ['/order/7'], untilNow: true })) last = sequence;
+      return last;
+    };
+    const expect = await cluster.settle(readLast());
+    assert.equal(expect, 2);
+    await cluster.settle(orders.append(7, { topic: '/order/7', expect }));
+  });
+
   it('gives a part of its start 60 seconds', async () => {
     const { startup } = await cluster.settle(cluster.start('a'));
     startup.add('database', new Promise(() => undefined));

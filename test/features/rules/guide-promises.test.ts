@@ -29,6 +29,31 @@ describe('a rule, as its guide says', () => {
     );
   });
 
+  it('gets each event that it selects, also if another rule selects it too', async () => {
+    const rule = await LocalRule.start(
+      `${head}select: 1\nto: /out/x\n---\nname: s\nfrom: /in/*\nselect: 2\nto: /out/y`,
+    );
+    rule.send('a', 0);
+    assert.deepEqual(new Set(await rule.pass(1)), new Set([1, 2]));
+  });
+
+  for (const state of ['', 'each: device\n']) {
+    it(`stops feeding itself after 16 rounds, with ${JSON.stringify(state)}`, async () => {
+      const rule = await LocalRule.start(`name: r\nfrom: /in/{device}\n${state}to: /in/{device}`);
+      rule.send('a', 0);
+      await rule.simulator.runAsync(minuteMs);
+      assert.equal(rule.stats.counters.published, 16);
+      assert.match(rule.stats.lastError?.message ?? '', /call-depth/);
+    });
+  }
+
+  it('goes on feeding itself through a window, whose result begins a new count', async () => {
+    const rule = await LocalRule.start(`${head}window: 1s\nto: /in/{device}`);
+    rule.send('a', 0);
+    await rule.simulator.runAsync(minuteMs);
+    assert.deepEqual([rule.stats.counters.published, rule.stats.counters.failed], [60, 0]);
+  });
+
   it('ends a window at a round time', async () => {
     const rule = await LocalRule.start(`${head}window: 5m\nto: /out/x`, { startsAt: '2026-01-05T10:03:00Z' });
     rule.send('a', 1);

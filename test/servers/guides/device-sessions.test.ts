@@ -41,7 +41,10 @@ describe('the guides to devices', function guides() {
       const info = await reader.type('scalebus device info boiler/b1');
       assert.match(info, /^kept +restart/m);
       assert.doesNotMatch(info, /first-secret/);
+      const offline = "curl 'http://127.0.0.1:7780/api/devices?state=offline'";
+      assert.match(await reader.type(offline), /"devices":\[\]/);
       await reader.type(report(21.5));
+      await reader.repeat(offline, /"device":"boiler\/b1"/);
       await reader.repeat(read, /"temperature":21\.5/);
       assert.match(await reader.type(table), /"device":"boiler\/b1".*"values":\{"temperature":21\.5\}/);
     });

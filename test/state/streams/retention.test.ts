@@ -120,5 +120,6 @@ describe('the retention of a stream', () => {
     await cluster.settle(jobs.consumer('worker').acknowledge(3));
     assert.deepEqual(await values({ from: { sequence: 2 } }), ['b', 'c']);
     assert.deepEqual(await values({ from: { time } }), ['c']);
+    assert.deepEqual(await values({ from: { time: new Date(time) } }), ['c']);
   });
 });

@@ -127,6 +127,18 @@ describe('features/rollouts/machine/rollout-machine', () => {
     assert.deepEqual([stateAfter(10, 1), stateAfter(100, 5), stateAfter(100, 6)], ['halted', 'running', 'halted']);
   });
 
+  it('allows a wave of 1,000 twenty failures after 400 orders', () => {
+    const stateAfter = (failed: number): string => {
+      const bench = new Bench(1000, { waves: [{ percent: 100 }], atOnce: 400 });
+      const ordered = bench.pass();
+      assert.equal(ordered.length, 400);
+      bench.end(ordered.slice(0, failed), failed);
+      bench.pass();
+      return bench.machine.head.state;
+    };
+    assert.deepEqual([stateAfter(20), stateAfter(21)], ['running', 'halted']);
+  });
+
   it('does not forget failures in a pause', () => {
     const bench = new Bench(1000, { atOnce: 5 });
     bench.end(bench.pass(), 5);

@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeFolder } from '../io/storage/real-folder.js';
+import { makeCommandLine } from './cli-fixture.js';
+
+describe('the progress of device import', () => {
+  const disk = makeFolder();
+  after(() => disk.remove());
+
+  it('names the line at most every two seconds, and is not among the results', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    guest.invoke = async () => {
+      terminal.clock.run(10);
+      return 'added';
+    };
+    const file = join(disk.path, 'devices.csv');
+    writeFileSync(file, ['product,id', ...Array.from({ length: 600 }, (_, at) => `boiler,b${at}`)].join('\n'));
+    assert.equal(await run('device', 'import', file), 0, terminal.notes.join());
+    assert.deepEqual(terminal.notes.slice(1), [`${file}: at line 257`, `${file}: at line 513`]);
+    assert.deepEqual(terminal.lines, ['600 added, 0 changed, 0 unchanged, 0 bad']);
+  });
+});
