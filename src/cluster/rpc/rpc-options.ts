@@ -77,8 +77,9 @@ export const rpcFields = fields(
     tracing: boolean({ usual: true }),
     /**
      * Lets calls inside a handler inherit its deadline and depth, and `current()` return the handler's call. On Node 20 this makes every promise
-     * of the process a little slower. `lazy` therefore begins when the program makes the node's first client or first calls `current()`. Use
-     * `true` when that happens inside a handler, after an `await`. With `false` a handler passes on `context.remainingMs()` itself.
+     * of the process a little slower. `lazy` switches it on only at the node's first `client()` or `current()`. A handler that began earlier, and
+     * makes that first client after an `await`, passes on no deadline. So make clients at the start, or use `true`.
+     * With `false` a handler passes on `context.remainingMs()` itself.
      */
     inheritance: choice([true, false, 'lazy'], { usual: 'lazy' }),
     /** Most calls that this node serves at the same time. More are refused as `overloaded`. */

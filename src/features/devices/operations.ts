@@ -127,7 +127,7 @@ export const operations = [
   defineGroup('device', 'list, import and command devices'),
   defineOperation({
     ...view,
-    summary: 'list devices with their states',
+    summary: 'list devices with their states; filters include state, product, label and search',
     input: fields({
       ...filter,
       state: optional('online, offline, silent or unknown', unchecked<DeviceState>(anyText)),
