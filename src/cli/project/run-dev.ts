@@ -1,12 +1,13 @@
 import { existsSync } from 'node:fs';
 import { readVariable } from '../../config/settings.js';
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
-import { ClusterError, errorText, readField, withoutCode } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { every } from '../../core/time/every.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { GuestWork } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { toAlarmLine } from './alarm-line.js';
 import { askAgain } from './ask-again.js';
 import { DevDevices } from './dev-devices.js';
 import { DevNodes } from './dev-nodes.js';
@@ -165,8 +166,8 @@ class RunningProject {
       try {
         await this.#nodes.connect(async ({ guest }) => {
           for await (const { value } of guest.subscribe(['/alarm/**'], { signal: terminal.signal })) {
-            const words = ['rule', 'key', 'change'].map((name) => readField(value, name));
-            if (words.every((word) => typeof word === 'string')) terminal.line(`alarm ${words.join(' ')}`);
+            const line = toAlarmLine(value);
+            if (line !== undefined) terminal.line(line);
           }
         });
       } catch (error) {

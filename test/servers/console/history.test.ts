@@ -388,6 +388,28 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
     await tab.see('muted until');
   });
 
+  inPage('deletes the history of a device with it, but only if the box is ticked', async () => {
+    await logInAs('anna');
+    const left: number[] = [];
+    for (const [device, isTicked] of [
+      ['boiler/kept', false],
+      ['boiler/erased', true],
+    ] as const) {
+      await node.devices.put(device);
+      await node.history.write([{ device, timeMs: Date.now() - minuteMs, properties: { temperature: 7 } }]);
+      const count = async (): Promise<number> =>
+        (await node.history.points({ devices: [device], from: '1h' })).points.length;
+      await eventually('the reading', async () => (await count()) === 1);
+      await tab.open(`devices?device=${device}`);
+      await tab.button('Delete').click();
+      await dialog().getByLabel('Also delete its readings, events and alarms').setChecked(isTicked);
+      await tab.button('Delete', dialog()).click();
+      await dialog().waitFor({ state: 'detached' });
+      left.push(await count());
+    }
+    assert.deepEqual(left, [1, 0]);
+  });
+
   inPage('shows a tenant only what is its own, and lets it roll out', async () => {
     await apply(tenant);
     await node.devices.put('tenant--acme.boiler/t1');

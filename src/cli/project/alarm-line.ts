@@ -1,0 +1,8 @@
+import { readField } from '../../core/errors.js';
+
+/** What `dev` prints for an event below `/alarm`; `undefined` if it is no change of an alarm. */
+export function toAlarmLine(value: unknown): string | undefined {
+  const names = ['rule', 'key', 'change', ...(readField(value, 'change') === 'severity' ? ['severity'] : [])];
+  const words = names.map((name) => readField(value, name));
+  return words.every((word) => typeof word === 'string') ? `alarm ${words.join(' ')}` : undefined;
+}
