@@ -398,7 +398,7 @@ describe('history, alarms and rollouts in Chromium', function inChromium() {
       await node.devices.put(device);
       await node.history.write([{ device, timeMs: Date.now() - minuteMs, properties: { temperature: 7 } }]);
       const count = async (): Promise<number> =>
-        (await node.history.points({ devices: [device], from: '1h' })).points.length;
+        (await node.history.points({ devices: [device], from: '1h' })).items.length;
       await eventually('the reading', async () => (await count()) === 1);
       await tab.open(`devices?device=${device}`);
       await tab.button('Delete').click();
