@@ -19,8 +19,12 @@ export interface Bypassed {
  */
 export const awaitedHandler: unique symbol = Symbol.for('scalebus.awaitedHandler');
 
-/** The options that have `awaitedHandler`. */
+/** An option of `subscribe` for scalebus itself. The handler reports its failures, and throws only to tell the publisher. So they are no faults of the bus. */
+export const reportsFailures: unique symbol = Symbol.for('scalebus.reportsFailures');
+
+/** The options that have `awaitedHandler` and `reportsFailures`. */
 export interface TakerOptions {
+  readonly [reportsFailures]?: true;
   readonly [awaitedHandler]?: EventHandler;
 }
 

@@ -20,7 +20,9 @@ import {
 } from './api.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 import { hasTopic } from './answers.js';
-import { awaitedHandler, type TakerOptions } from './bypass.js';
+import { awaitedHandler, reportsFailures, type TakerOptions } from './bypass.js';
+
+type InternalOptions = TakerOptions & { readonly [hasTopic]?: (topic: string) => boolean };
 
 /** `SubscribeOptions` with all defaults applied. */
 export interface ResolvedSubscribeOptions {
@@ -42,6 +44,8 @@ export interface ResolvedSubscribeOptions {
   readonly has?: (topic: string) => boolean;
   /** See `awaitedHandler`. */
   readonly awaited?: EventHandler;
+  /** See `reportsFailures`. */
+  readonly reportsFailures?: true;
 }
 
 /** The group of a subscription or responder. */
@@ -105,9 +109,7 @@ export const lanesOfNodeMax = 1024;
 /** The default options. All subscriptions without options share one resolved object. */
 export const noSubscribeOptions: SubscribeOptions = Object.freeze({});
 
-function resolve(
-  options: SubscribeOptions & TakerOptions & { readonly [hasTopic]?: (topic: string) => boolean },
-): ResolvedSubscribeOptions {
+function resolve(options: SubscribeOptions & InternalOptions): ResolvedSubscribeOptions {
   checkOptionNames(options, optionNames, 'a subscription');
   const overflow = resolveOverflow(options.overflow);
   const concurrencyMax = options.concurrencyMax ?? 256;
@@ -139,8 +141,17 @@ function resolve(
     measureEvery,
     onGap: options.onGap,
     onDropped: options.onDropped,
+    ...resolveInternal(options),
+  };
+}
+
+function resolveInternal(
+  options: InternalOptions,
+): Pick<ResolvedSubscribeOptions, 'has' | 'awaited' | 'reportsFailures'> {
+  return {
     ...(options[hasTopic] && { has: options[hasTopic] }),
     ...(options[awaitedHandler] && { awaited: options[awaitedHandler] }),
+    ...(options[reportsFailures] && { reportsFailures: true }),
   };
 }
 

@@ -304,7 +304,7 @@ export class Subscriber implements SubscriptionStats {
 
   #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
-    this.#fault('handler', error, topic);
+    if (this.options.reportsFailures !== true) this.#fault('handler', error, topic);
     if (finalCodes.has(readField(error, 'code'))) done?.refuse();
     else done?.settle(false);
   }

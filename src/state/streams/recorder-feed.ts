@@ -1,10 +1,10 @@
 import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
-import { awaitedHandler } from '../../cluster/bus/bypass.js';
+import { awaitedHandler, reportsFailures } from '../../cluster/bus/bypass.js';
 import type { Pace } from '../../io/storage/log.js';
 
 /** Takes the events for a stream. */
 export interface FeedSink {
-  /** Resolves when the event is stored. */
+  /** Resolves when the event is stored. The sink reports a failure itself, because the bus does not log it. */
   readonly record: (event: BusEvent, pace: Pace) => Promise<void> | undefined;
   /** Events are missing since this time, or since now. */
   readonly miss: (sinceMs?: number) => void;
@@ -34,6 +34,7 @@ export class RecorderFeed {
       queueMax,
       onDropped: () => this.sink.miss(),
       onGap: () => this.sink.miss(),
+      [reportsFailures]: true as const,
       [awaitedHandler]: (event: BusEvent) => this.sink.record(event, 'turn'),
     };
     this.subscription = bus.subscribe(topics, (event) => this.sink.record(event, 'tick'), options);

@@ -122,7 +122,7 @@ export class StreamRecorder {
     } catch (error) {
       if (isFaultOfEvent(error)) this.#reportLeftOut(topic, error);
       else this.#reportStop(error);
-      this.#fail(this.#parts.clock.wallMs());
+      this.#fail(this.#parts.clock.wallMs(), error);
       throw error;
     }
     this.#clearConcern?.();
@@ -133,7 +133,7 @@ export class StreamRecorder {
     if (stored !== this.#stored) {
       this.#stored = stored;
       const sinceMs = this.#parts.clock.wallMs();
-      stored.catch(() => this.#fail(sinceMs));
+      stored.catch((error: unknown) => this.#fail(sinceMs, error));
     }
     return stored;
   }
@@ -175,9 +175,9 @@ export class StreamRecorder {
     return headers === noHeaders ? (this.#plainHead = head) : head;
   }
 
-  #fail(sinceMs: number): void {
+  #fail(sinceMs: number, error?: unknown): void {
     const { clock } = this.#parts;
-    if (this.#failingSinceMs === undefined) this.#miss(sinceMs);
+    if (this.#failingSinceMs === undefined) this.#miss(sinceMs, error);
     this.#failingSinceMs = Math.min(sinceMs, this.#missedSinceMs ?? sinceMs, this.#failingSinceMs ?? sinceMs);
     this.#missedSinceMs = this.#failingSinceMs;
     if (this.#isStopped) return;
@@ -191,13 +191,14 @@ export class StreamRecorder {
     });
   }
 
-  #miss(sinceMs: number = this.#parts.clock.wallMs()): void {
+  #miss(sinceMs: number = this.#parts.clock.wallMs(), error?: unknown): void {
     if (this.#missedSinceMs !== undefined) return;
     this.#missedSinceMs = sinceMs;
     this.#parts.logger.warn(
       'a stream may miss events: a publishing node was lost, or the disk or this node is too slow',
       {
         stream: this.#home.name,
+        ...(error !== undefined && { error }),
       },
     );
   }
