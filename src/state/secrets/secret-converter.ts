@@ -99,7 +99,7 @@ export class SecretConverter {
     const now = this.#host.parts.clock.now();
     this.#agreedAt ??= now;
     const isSettled = now - this.#agreedAt >= settleMs;
-    if (!(await this.#convert(isSettled))) return [`they are being encrypted with the data key ${key}`, wait];
+    if (!(await this.#convert(isSettled))) return [this.#describeWork(), wait];
     const marks = agreement.readConverted();
     const late = [...marks].flatMap(([name, mark]) => (mark === undefined ? name : []));
     if (late.length > 0) return this.#explainLate(late);
@@ -113,12 +113,19 @@ export class SecretConverter {
     return undefined;
   }
 
+  /** After a complete conversion, a start or a move of devices only makes a node look at the secrets again. */
+  #describeWork(): string {
+    const { key } = this.#parts;
+    if (this.#erased !== key) return `they are being encrypted with the data key ${key}`;
+    return `they were all encrypted with the data key ${key} at the last check, and are being checked again`;
+  }
+
   /** The mark of a member comes only over a link, so without one it does not help to wait. */
   #explainLate(late: readonly string[]): Obstacle {
     const { key } = this.#parts;
     const { links } = this.#host.clusterParts;
     const unlinked = late.filter((name) => name !== this.#host.name && links.findLink(name) === undefined);
-    if (unlinked.length === 0) return [`they are being encrypted with the data key ${key} by ${late.join(', ')}`, wait];
+    if (unlinked.length === 0) return [`${this.#describeWork()} by ${late.join(', ')}`, wait];
     return [`it is not known whether they are encrypted with the data key ${key} on ${unlinked.join(', ')}`, mendLinks];
   }
 

@@ -201,6 +201,16 @@ describe('the data key @slow', () => {
     assert.equal(concern?.remedy, 'wait until this is gone on all nodes');
   });
 
+  it('calls its work a check after a complete conversion and a restart', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.pass(40_000);
+    await vault.restart('a', { dataKey: first });
+    dataKeysOf(vault.node('a')).holders.add({ isConverted: async () => false, convert: async () => false });
+    await vault.pass(3000);
+    const concerns = concernsOf(vault.node('a')).list();
+    assert.match(concerns.find(({ subject }) => subject === 'secrets of node a')?.message ?? '', /checked again$/);
+  });
+
   it('raises a concern on a new node before plain resources of the registry reach its disk', async () => {
     const vault = await Vault.of({ a: {} });
     await vault.applyAccount('PLANTED-1');
