@@ -29,8 +29,8 @@ export function measureProgram(bench: string, main: string, args: readonly strin
   });
   process.stdout.write(stdout);
   addRows(sheet, stdout);
-  if (status !== 0)
-    sheet.addAbsent('failed', wholeBench, 'scalebus', `it ended with ${signal ?? `the code ${String(status)}`}`);
+  const end = signal ?? `the code ${String(status)}`;
+  if (status !== 0) sheet.addAbsent('failed', wholeBench, 'scalebus', `it ended with ${end}`);
   return { lines: sheet.lines, isBroken: status !== 0, isFailed: status !== 0 };
 }
 
