@@ -14,30 +14,42 @@ import { LoadClient } from './load-client.js';
 /** `alone`: the client publishes to the target itself. */
 type Source = 'scalebus' | 'scalebus 5' | 'mosquitto' | 'alone';
 
+interface Passage {
+  readonly rate: number;
+  /** Each message came once, and in its order. */
+  readonly isInOrder: boolean;
+}
+
 /** The connect timeout in the failover cases. */
 export const timeoutMs = 1000;
 
 /** All contenders, one after the other. For a backlog, the target is stopped until the source has every message. */
 export async function measureRates({ smoke, peers }: BenchOptions, isBacklog: boolean): Promise<Round> {
-  const rateOf = (source: Source): Promise<number> =>
+  const measure = (source: Source): Promise<Passage> =>
     withLab((lab) => measureRate(lab, source, smoke ? 1000 : 50_000, isBacklog && source !== 'alone'));
+  const rateOf = async (source: Source): Promise<number> => {
+    const { rate, isInOrder } = await measure(source);
+    if (!isInOrder) throw new Error(`${source} has lost, repeated or swapped messages`);
+    return rate;
+  };
   const opsPerSec = await rateOf('scalebus');
   const alone = await rateOf('alone');
   const figures = { 'target alone /s': alone, 'of the target': opsPerSec / alone };
   if (smoke || !peers.some((peer) => peer === 'all' || peer === 'mosquitto')) return { opsPerSec, figures };
-  const mosquitto = await rateOf('mosquitto');
+  // A fault of the peer is shown as its own, and does not fail scalebus.
+  const mosquitto = await measure('mosquitto');
   return {
     opsPerSec,
     figures: {
       ...figures,
-      'mosquitto /s': mosquitto,
-      'of mosquitto': opsPerSec / mosquitto,
+      ...(mosquitto.isInOrder && { 'mosquitto /s': mosquitto.rate, 'of mosquitto': opsPerSec / mosquitto.rate }),
+      'mosquitto kept the order': Number(mosquitto.isInOrder),
       'MQTT 5 with ids /s': await rateOf('scalebus 5'),
     },
   };
 }
 
-async function measureRate(lab: Lab, source: Source, count: number, isBacklog: boolean): Promise<number> {
+async function measureRate(lab: Lab, source: Source, count: number, isBacklog: boolean): Promise<Passage> {
   const { port, server, reader } = await lab.target();
   const writer = lab.client(await startSource(lab, source, port));
   const warm = count / 2;
@@ -51,8 +63,7 @@ async function measureRate(lab: Lab, source: Source, count: number, isBacklog: b
   const startMs = performance.now();
   if (!isBacklog) await writer.publish(count);
   await until('all messages', () => reader.received >= warm + count, 60_000);
-  if (!reader.isInOrder) throw new Error(`${source} has lost, repeated or swapped messages`);
-  return (1000 * count) / (reader.lastMs - startMs);
+  return { rate: (1000 * count) / (reader.lastMs - startMs), isInOrder: reader.isInOrder };
 }
 
 async function startSource(lab: Lab, source: Source, target: number): Promise<number> {
