@@ -20,6 +20,17 @@ describe('the functions of expressions', () => {
     }
   });
 
+  it('look into arrays, for each example of the reference', () => {
+    const page = readFileSync('docs/reference/expressions.md', 'utf8');
+    const rows = /## Arrays of objects.*\n\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '';
+    const texts = [...rows.matchAll(/`([^`]*)`/g)].map(([, text = '']) => text);
+    assert.equal(texts.length, 4);
+    for (const speed of [0, 300]) {
+      const parts = ['fan', 'pump', 'pump'].map((type) => ({ type, speed }));
+      for (const text of texts) assert.equal(inRule(text, {}, { parts, boxes: [{ parts }] }), speed > 0, text);
+    }
+  });
+
   it('read bits and bytes in a rule, and compare them with whole numbers', () => {
     assert.equal(inRule('bits(value.flags, 4, 2) == 3'), true);
     assert.equal(inRule('fromBase64(value.data).uint16(0) / 10'), 230.1);

@@ -135,6 +135,19 @@ describe('MQTT messages in a cluster', function routes() {
     assert.deepEqual(got, [[['$p2p/present/chat', 'sender']], [['home/p2p/absent', 'sender']], []]);
   });
 
+  it('of a program for one client reach only this client, and subscribers on the bus', async () => {
+    const brokers = await startBrokers();
+    const { cluster } = brokers;
+    const watcher = await connect(brokers, 'a', { clientId: 'watcher', clean: true, filters: ['#', '$p2p/#'] });
+    const present = await connect(brokers, 'b', { clientId: 'present', clean: true });
+    const heard: unknown[] = [];
+    cluster.node('c').bus.subscribe('/mqtt/**', ({ value }) => void heard.push(value));
+    await cluster.pass(2000);
+    cluster.node('a').bus.publish('/mqtt/$p2p/present/chat', 'one');
+    await cluster.pass(2000);
+    assert.deepEqual([present.payloads, watcher.payloads, heard], [['one'], [], ['one']]);
+  });
+
   for (const clean of [true, false]) {
     it(`for one ${clean ? 'clean' : 'persistent'} client need the rights of sender and receiver`, async () => {
       const fixture = await new BrokerFixture({

@@ -1,4 +1,5 @@
 import { deepEqual, match, ok, rejects } from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { speak } from '../protocols/speaker.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
@@ -6,6 +7,25 @@ import { fuzzRuns } from '../../../fuzz-runs.js';
 const profile = (topics: string) => ({ file: 'p.yaml', text: `product: p\ntopics:${topics}` });
 
 describe('a profile', () => {
+  it('reads the common payloads of the reference', async () => {
+    const page = readFileSync('docs/reference/profiles.md', 'utf8');
+    const rows = (/### Common payloads[\s\S]*?---\|\n([\s\S]*?)\n\n/.exec(page)?.[1] ?? '').split('\n');
+    const messages = [
+      ['meter/d/volts', '230.5', 'p/d', 230.5],
+      ['meter/d/data', { data: { volts: 230 } }, 'p/d', 230],
+      ['sensor/data', { id: 'd', volts: 230 }, 'p/d', 230],
+      ['uplink', { id: 'd', data: '00e6' }, 'p/d', 230],
+      ['meter/h/all', [{ id: 'd', values: { volts: 230 } }], 'p/d via h', 230],
+    ] as const;
+    deepEqual(rows.length, messages.length);
+    for (const [index, [topic, value, device, volts]] of messages.entries()) {
+      const cells = rows[index]?.split('|').slice(2).join('') ?? '';
+      const fields = Array.from(cells.matchAll(/`([^`]*)`/g), ([, field]) => field);
+      const { hear } = await speak(profile(`\n  - topic: ${fields.join('\n    ')}`));
+      deepEqual(hear(topic, value), [['report', device, { volts }]]);
+    }
+  });
+
   // Bytes and values: vendor/dragino/lht65-codec.yaml of The Things Network's LoRaWAN device repository (MIT).
   it('decodes the published uplink of a Dragino LHT65', async () => {
     const { hear } = await speak(
