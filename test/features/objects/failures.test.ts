@@ -212,6 +212,27 @@ describe('keyed objects when nodes fail @slow', function () {
     });
   }
 
+  it('merges the changes of a node that left, ran alone, and comes back with its folder', async () => {
+    const options = { data: 'data' };
+    const nodes = await new ObjectNodes(counter).start('abc', options);
+    const { cluster } = nodes;
+    await nodes.settle(cluster.stop('c'));
+    const alone = await nodes.startCaller('c', { ...options, seeds: [], label: 'alone' });
+    await nodes.settle(alone.objects.define(counter));
+    await cluster.pass(45_000);
+    assert.equal(alone.members().length, 1);
+    const add = (from: string, key: string, count: number) => nodes.settle(nodes.get(from, key).add(count));
+    for (const key of keys) {
+      await add('c', `alone-${key}`, 1);
+      await add('a', `others-${key}`, 2);
+    }
+    await nodes.settle(cluster.stop('c'));
+    await nodes.start('c', options);
+    await cluster.pass(15_000);
+    const read = (side: string) => nodes.settle(Promise.all(keys.map((key) => nodes.get('b', `${side}-${key}`).value())));
+    assert.deepEqual([new Set(await read('alone')), new Set(await read('others'))], [new Set([1]), new Set([2])]);
+  });
+
   it('stops a strict object in the half without the registry, and continues it with a higher token', async () => {
     const type = defineObject('strict', {
       ...counter.definition,

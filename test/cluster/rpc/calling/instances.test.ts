@@ -47,6 +47,16 @@ describe('instances that calls can reach', () => {
     assert.equal(await simulator.settle(client.newer('UTC'), 1000), 'new UTC');
   });
 
+  it('get no call of a method that they lack, not even from their own node', async () => {
+    const { rpc } = await cluster.add('caller');
+    for (const old of [rpc, (await cluster.add('old')).rpc]) old.register(v20, { read: () => 'old' });
+    (await cluster.add('upgraded')).rpc.register(v21, { read: () => 'new', newer: () => 'new' });
+    await simulator.runAsync(100);
+    const client = rpc.client(v21);
+    const calls = Array.from({ length: 20 }, () => client.newer('UTC'));
+    assert.deepEqual(new Set(await simulator.settle(Promise.all(calls), 1000)), new Set(['new']));
+  });
+
   it('are waited for until time is up, with the reason that a call gives', async () => {
     const { rpc } = await cluster.add('caller');
     const nobody = failureOf(rpc.whenAvailable(v3, { timeoutMs: 500 }));
