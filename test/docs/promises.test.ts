@@ -6,11 +6,13 @@ import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { sessionMs } from '../../src/console/access/session-table.js';
 import { spreadBytesMax } from '../../src/core/limits.js';
 import { packageVersion } from '../../src/core/version.js';
+import { findColumns } from '../../src/features/devices/commands/device-columns.js';
 import { moduleStopMsMax } from '../../src/host/node-modules.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../src/node/create-node.js';
 import { idsMax } from '../../src/state/streams/stream-index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { TenantSite } from '../cluster/access/tenant-site.js';
 import { readNamedBlock } from './snippets.js';
 
 describe('the numbers of the guides', () => {
@@ -26,6 +28,24 @@ describe('the numbers of the guides', () => {
       assert.equal(Number(pattern.exec(text)?.[1]?.replaceAll(',', '')), value);
     });
   }
+});
+
+describe('a prepared token of a device', () => {
+  it('is imported from the column Access token, while the column token is a password', () => {
+    assert.deepEqual(findColumns(['Access token']), [
+      { title: 'Access token', field: 'secret', key: 'password', secondKey: 'accessToken' },
+    ]);
+    assert.ok(!JSON.stringify(findColumns(['token'])).includes('accessToken'));
+  });
+
+  it('is set over HTTP @slow', async function setsToken() {
+    this.timeout(120_000);
+    const site = await TenantSite.start({});
+    const bodyOf = (accessToken: string) => ({ device: 'boiler/b1', entry: { secrets: { accessToken } } });
+    await site.read('root', 'devices/put', bodyOf('TOKEN'));
+    assert.match(await site.read('root', 'devices/try-put', bodyOf('TOKEN')), /unchanged/);
+    assert.match(await site.read('root', 'devices/try-put', bodyOf('OTHER')), /secrets\.accessToken/);
+  });
 });
 
 describe('the flags and variables of the guides', () => {

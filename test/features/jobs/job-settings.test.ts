@@ -8,6 +8,11 @@ describe('the options of a job', () => {
     assert.deepEqual(retry, { attempts: 3, backoffMs: 2000, backoffMaxMs: 3_600_000 });
   });
 
+  it('give a run one try without retry, and three with an empty one', () => {
+    assert.equal(resolveJobSettings({}, 0).retry.attempts, 1);
+    assert.equal(resolveJobSettings({ retry: {} }, 0).retry.attempts, 3);
+  });
+
   it('keep a run for a week, and read a schedule in UTC', () => {
     const { keepMs, takeoversMax, schedule } = resolveJobSettings({ at: '0 2 * * *' }, 0);
     assert.deepEqual([keepMs, takeoversMax], [7 * 86_400_000, 10]);

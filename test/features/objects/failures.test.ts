@@ -229,7 +229,8 @@ describe('keyed objects when nodes fail @slow', function () {
     await nodes.settle(cluster.stop('c'));
     await nodes.start('c', options);
     await cluster.pass(15_000);
-    const read = (side: string) => nodes.settle(Promise.all(keys.map((key) => nodes.get('b', `${side}-${key}`).value())));
+    const read = (side: string) =>
+      nodes.settle(Promise.all(keys.map((key) => nodes.get('b', `${side}-${key}`).value())));
     assert.deepEqual([new Set(await read('alone')), new Set(await read('others'))], [new Set([1]), new Set([2])]);
   });
 
