@@ -44,6 +44,18 @@ describe('a member that fails', () => {
     assert.ok(wanMs > 2 * lanMs && wanMs < 4 * lanMs, times.join());
   });
 
+  for (const awayMs of [1000, 600_000]) {
+    it(`is found again after ${awayMs} ms if it is the seed of the others, and has no seeds itself`, async () => {
+      const cluster = new SimCluster(1, three);
+      await cluster.settle(cluster.start('a', { seeds: [] }));
+      await cluster.startAll({ seeds: ['a:7700'] });
+      await remove(cluster, 'a', 'reset');
+      await cluster.pass(awayMs);
+      await cluster.settle(cluster.start('a', { seeds: [] }));
+      await cluster.until(() => three.every((name) => cluster.node(name).members().length === 3), 600_000);
+    });
+  }
+
   it('may be the only seed, and a new node then joins through another member', async () => {
     const cluster = new SimCluster(1, three);
     await cluster.startAll({ seeds: ['a:7700'] });

@@ -281,6 +281,18 @@ describe('jobs with a schedule', () => {
     assert.equal(runs.length, 1);
   });
 
+  it('run at the times of each node if the nodes have different schedules', async () => {
+    await startNodes('a', 'b');
+    await define('a', { at: '10 * * * * *' });
+    const job = await define('b', { at: '40 * * * * *' });
+    const takeSeconds = (): string[] => runs.splice(0).map(({ run }) => run.id.slice(17, 19));
+    await sim.pass(120_000);
+    assert.deepEqual(takeSeconds().toSorted(), ['10', '10', '40', '40']);
+    await sim.settle(job.stop());
+    await sim.pass(120_000);
+    assert.deepEqual(takeSeconds(), ['10', '10']);
+  });
+
   it('do not overlap', async () => {
     await startNodes('a', 'b');
     for (const name of sim.running) await define(name, { at: '* * * * * *' }, workLong);

@@ -83,6 +83,18 @@ describe('features/rollouts/rollout-leader', function leader() {
     assert.ok(Math.max(...places) - Math.min(...places) > 10, String(places));
   });
 
+  it('updates a device that was added after its end only when it is resumed', async () => {
+    const site = await RolloutSite.start();
+    site.device('a', 'quick', '1').connect();
+    await site.apply();
+    const added = site.device('b', 'quick', '1').connect();
+    await site.plant.pass(60_000);
+    assert.deepEqual([(await site.status()).state, added.version], ['done', '1']);
+    await site.plant.settle(site.rollouts.resume('two'));
+    await site.plant.pass(10_000);
+    assert.equal(added.version, '2');
+  });
+
   it('compares versions as texts, goes back to an earlier one, and updates a device that fell back only under a new name', async () => {
     const site = await RolloutSite.start();
     const device = site.device('a', 'quick', 'v2').connect();

@@ -1,6 +1,8 @@
 /** The recipes of the reference to alarms, with their expressions as the page has them. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import type { DeviceState } from '../../../src/features/devices/api/device.js';
+import { stateTopic } from '../../../src/features/devices/directory/device-name.js';
 import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
 import { readTrialDevices } from '../../../src/features/rules/trial/trial-devices.js';
 import { readNamedBlock } from '../../docs/snippets.js';
@@ -44,6 +46,22 @@ describe('the recipes for alarms', () => {
     assert.deepEqual((await rule.changes(6 * minuteMs)).toSorted(), ['silent raised', 'stuck raised']);
     send('stuck', 2);
     assert.deepEqual(await rule.changes(1), ['stuck cleared']);
+  });
+
+  it('find a device that is gone for five minutes, until it is back or unknown', async () => {
+    const lines = ['from: /device-state/boiler', 'each: device', "alarm: { raise: 'value.state"].map(quoted);
+    const rule = await LocalRule.start(`name: gone\n${lines.join('\n')}`);
+    const send = (id: string, state: DeviceState): void =>
+      void rule.bus.publish(stateTopic({ product: 'boiler', id }), { state });
+    send('closed', 'offline');
+    send('cut', 'silent');
+    send('brief', 'offline');
+    assert.deepEqual(await rule.changes(4 * minuteMs), []);
+    send('brief', 'online');
+    assert.deepEqual((await rule.changes(2 * minuteMs)).toSorted(), ['closed raised', 'cut raised']);
+    send('closed', 'online');
+    send('cut', 'unknown');
+    assert.deepEqual((await rule.changes(1)).toSorted(), ['closed cleared', 'cut cleared']);
   });
 
   it('take the limit and the switch of the mail from the settings', async () => {

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { Readable, Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import type { ClusterError } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
@@ -100,6 +102,22 @@ describe('streams of one node', () => {
       chosen.map(({ sequence }) => sequence),
       [2],
     );
+  });
+
+  it('can be piped with Readable.from', async () => {
+    const stream = await streams.define('piped');
+    const values = Array.from({ length: 50 }, (_, index) => index);
+    await Promise.all(values.map((value) => stream.append(value)));
+    const got: unknown[] = [];
+    const sink = new Writable({
+      objectMode: true,
+      write: ({ value }: StreamEvent, _encoding, done) => {
+        got.push(value);
+        setImmediate(done);
+      },
+    });
+    await pipeline(Readable.from(stream.read({ untilNow: true })), sink);
+    assert.deepEqual(got, values);
   });
 
   it('stores an id once, and refuses what another writer did not know', async () => {

@@ -21,6 +21,8 @@ describe('a device that sends nothing', () => {
     assert.equal(await site.state('p/a'), 'online');
     await site.pass(2000);
     assert.equal(await site.state('p/a'), 'silent');
+    await site.pass(600_000);
+    assert.equal(await site.state('p/a'), 'silent');
   });
 
   it('stays online by its events, but not by its pings', async () => {
