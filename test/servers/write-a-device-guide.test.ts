@@ -19,6 +19,12 @@ const [device, product, config] = [readBlock('device'), readBlock('product'), re
 const [rollout, starting, using] = [readBlock('rollout'), readBlock('start'), readBlock('use')];
 const firmware = randomBytes(300_000);
 
+interface Device {
+  readonly running: ChildProcess;
+  /** The command that has started it. */
+  readonly line: string;
+}
+
 /** Runs the page as it stands. Only the ports differ. */
 describe('the Python device of the guide', function guide() {
   this.timeout(buildTimeoutMs);
@@ -59,7 +65,18 @@ describe('the Python device of the guide', function guide() {
     await shows(/"state":"online"/);
   });
 
-  async function followGuide(nodeConfig: string): Promise<{ running: ChildProcess; line: string }> {
+  it('finishes its update after a reboot during the download', async () => {
+    await followGuide(config, async ({ running, line }) => {
+      await shows(/downloading/, 'scalebus rollout devices boilers --json');
+      running.kill('SIGKILL');
+      await once(running, 'close');
+      rmSync(join(folder, 'firmware.new'));
+      shell.start(line);
+    });
+  });
+
+  /** With `interrupt`, the first download never ends. */
+  async function followGuide(nodeConfig: string, interrupt?: (device: Device) => Promise<void>): Promise<Device> {
     const [mqttPort, filesPort] = [String(await freePort()), String(await freePort())];
     const withPorts = (text: string): string => text.replace('1883', mqttPort).replace('8090', filesPort);
     const files = {
@@ -78,7 +95,12 @@ describe('the Python device of the guide', function guide() {
     const line = start.replace('python3', `exec ${python}`);
     const running = shell.start(line);
     await shows(/"state":"online"/);
-    for (const one of using.split('\n')) await type(one);
+    // The device waits at a pipe that nobody reads.
+    if (interrupt !== undefined) await shell.run('mkfifo firmware.new');
+    for (const one of using.split('\n')) {
+      if (one.includes('rollout watch')) await interrupt?.({ running, line });
+      await type(one);
+    }
     await shows(/"secretNames":\["password"\].*"state":"in-sync".*"target":70.*"firmware":"2.0"/);
     assert.ok(readFileSync(join(folder, 'firmware.bin')).equals(firmware));
     assert.doesNotMatch(readFileSync(join(folder, 'state.json'), 'utf8'), /from-the-factory|null/);
@@ -90,11 +112,11 @@ describe('the Python device of the guide', function guide() {
     return shell.run(`${toShell(line)} --timeout 1m`);
   }
 
-  /** Waits until `device info` prints this. */
-  function shows(pattern: RegExp): Promise<void> {
+  /** Waits until the command prints this. */
+  function shows(pattern: RegExp, command = 'scalebus device info boiler/b1 --json'): Promise<void> {
     return waitFor(String(pattern), async () => {
       const start = shell.output.length;
-      await once(shell.start(toShell('scalebus device info boiler/b1 --json')), 'close');
+      await once(shell.start(toShell(command)), 'close');
       return pattern.test(shell.output.slice(start));
     });
   }
