@@ -179,7 +179,9 @@ export class LogStateStore implements StateStore, TableOwner {
   #set(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
     const table = this.#tables.get(name) ?? this.#newTable(name);
     const { values } = table;
-    const growth = recordBytes(name, key, value?.length) - recordBytes(name, key, values.get(key)?.length);
+    const old = values.get(key);
+    const growth = recordBytes(name, key, value?.length) - recordBytes(name, key, old?.length);
+    if (old !== undefined) this.#memory.release(old);
     if (value === undefined) values.delete(key);
     else values.set(key, this.#memory.store(value, sequence));
     table.bytes += growth;

@@ -1,5 +1,5 @@
 import type { StateTable } from '../state-store.js';
-import type { StoredValue } from './value-memory.js';
+import { type StoredValue, valueToBytes } from './value-memory.js';
 
 /** What a table asks of its store. */
 export interface TableOwner {
@@ -31,7 +31,7 @@ export class MemoryTable implements StateTable {
 
   get(key: string): Uint8Array | undefined {
     const stored = this.#values?.get(key);
-    return stored === undefined ? undefined : toView(stored);
+    return stored === undefined ? undefined : valueToBytes(stored);
   }
 
   has(key: string): boolean {
@@ -39,7 +39,7 @@ export class MemoryTable implements StateTable {
   }
 
   *entries(): Iterable<readonly [key: string, value: Uint8Array]> {
-    for (const [key, stored] of this.#values ?? []) yield [key, toView(stored)];
+    for (const [key, stored] of this.#values ?? []) yield [key, valueToBytes(stored)];
   }
 
   put(key: string, value: Uint8Array): void {
@@ -49,10 +49,6 @@ export class MemoryTable implements StateTable {
   delete(key: string): void {
     if (this.has(key)) this.#owner.change(this.name, key, undefined);
   }
-}
-
-function toView({ block, start, length }: StoredValue): Uint8Array {
-  return block.subarray(start, start + length);
 }
 
 /** What one value takes in the log, about. A missing value takes nothing. */
