@@ -74,6 +74,23 @@ describe('a log whose records are all too old', () => {
     await settle(sim, log.stored());
     assert.ok(await sim.simulator.runUntil(() => listFiles(sim).length === 1, 100));
   });
+
+  for (const killMs of [0, 2 * ageMs]) {
+    it(`deletes them although a record comes right after its opening: killed after ${killMs} ms`, async () => {
+      const sim = new SimFolder();
+      const options = { retention: { ageMs } };
+      const killed = await open(sim, options);
+      killed.append(record);
+      await settle(sim, killed.stored());
+      if (killMs > 0) await sim.simulator.runUntil(() => false, killMs);
+      sim.disk.kill();
+      await sim.simulator.runUntil(() => false, 2 * ageMs);
+      const log = await open(sim, options);
+      log.append(record);
+      await settle(sim, log.stored());
+      assert.ok(await sim.simulator.runUntil(() => log.first === 2, 15_000));
+    });
+  }
 });
 
 describe('a log that is trimmed to its end', () => {
