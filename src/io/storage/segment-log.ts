@@ -55,6 +55,8 @@ export class SegmentLog implements Log, ReadableLog {
     this.#waiters = new LogWaiters(this.#writer, durability);
     this.#keeper = new LogKeeper(log, opened.first, this.#writer);
     log.segments.onAbsent = () => this.checkFiles();
+    // A new record would keep the old ones of its file for another `ageMs`. Nothing is deleted yet, because holds come after the opening.
+    if (this.#keeper.endsOldFile(next, timeMs)) this.endFile();
   }
 
   get #missing(): MissingFiles {
