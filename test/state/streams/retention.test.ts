@@ -81,6 +81,17 @@ describe('the retention of a stream', () => {
     });
   }
 
+  it('lets a recording stream store a gap after a kill, although all its events were too old', async () => {
+    await begin({ topics: ['/jobs/*'], retention: { age: '4s' } });
+    await append('a');
+    await cluster.pass(30_000);
+    cluster.kill('home', 'reset');
+    const { streams } = await cluster.settle(cluster.start('home', { data: 'data' }));
+    jobs = await cluster.settle(streams.open('jobs'));
+    // The gap has sequence 2. A reader may come too late for it.
+    assert.equal((await cluster.settle(jobs.append('b'))).sequence, 3);
+  });
+
   it('holds for a copy too, which takes over with the young events', async () => {
     await begin({ retention: { age: '1m' }, copies: 2 }, ['home', 'copy']);
     await append('gone');
