@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { createWork } from '../../../src/cli/command-work.js';
+import { ClusterError } from '../../../src/core/errors.js';
+import { sleep } from '../../../src/core/time/waiting.js';
+import { backUp } from '../../../src/features/operations/commands/back-up.js';
+import { operationsContract } from '../../../src/features/operations/operations-contract.js';
+import type { GuestNode, MemberView } from '../../../src/host/commands/guest-node.js';
+import { FakeGuest, KeptTerminal } from '../../cli/cli-fixture.js';
+import { makeFolder } from '../../io/storage/real-folder.js';
+
+/** What the node `a` knows of `b`. `starting`: only gossip names it. `unlinked`: its services are still known. */
+type Stage = 'starting' | 'suspect' | 'unlinked' | 'gone' | 'refusing' | 'ready';
+
+const timeoutMs = 5000;
+
+function toMember(name: string, status: string): MemberView {
+  return { name, epoch: 1, address: `${name}:7700`, status, self: name === 'a' };
+}
+
+function makeGuest(readStage: () => Stage | undefined): GuestNode {
+  const answers: Pick<GuestNode, 'members' | 'instances' | 'invoke'> = {
+    members: async () => {
+      const other = toMember('b', readStage() === 'suspect' ? 'suspect' : 'alive');
+      return [toMember('a', 'alive'), ...(readStage() === 'gone' ? [] : [other])];
+    },
+    instances: async () => {
+      const nodes = readStage() === 'starting' || readStage() === 'gone' ? ['a'] : ['a', 'b'];
+      return nodes.map((node) => ({ service: operationsContract.description, node, epoch: 1, id: 'node', tags: {} }));
+    },
+    invoke: async (_service, method, _input, options) => {
+      if (options?.node === 'b' && readStage() === 'unlinked') throw new ClusterError('unavailable', 'no link');
+      if (options?.node === 'b' && readStage() === 'refusing') throw new ClusterError('unauthorized', 'no right');
+      return method === 'condition' ? { storage: 'folder', slots: 0 } : [];
+    },
+  };
+  return Object.assign(new FakeGuest(), answers);
+}
+
+/** Each pause of the command begins the next stage, and the last one stays. */
+async function runBackup(terminal: KeptTerminal, stages: readonly Stage[]): Promise<void> {
+  let pauses = 0;
+  const pause = (durationMs: number): Promise<void> => {
+    pauses += 1;
+    return terminal.clock.settle(sleep(terminal.clock, durationMs), timeoutMs);
+  };
+  const guest = makeGuest(() => stages[pauses] ?? stages.at(-1));
+  const work = createWork({ terminal, connect: () => Promise.resolve(guest) }, { timeoutMs, json: false }, []);
+  const { path, remove } = makeFolder();
+  try {
+    await work.connect((connected) => backUp({ ...connected, pause }, join(path, 'monday')));
+  } finally {
+    remove();
+  }
+}
+
+describe('the command backup', () => {
+  for (const stage of ['starting', 'suspect', 'unlinked'] as const) {
+    it(`waits for a member that is ${stage}`, async () => {
+      const terminal = new KeptTerminal();
+      await runBackup(terminal, [stage, stage, 'ready']);
+      assert.deepEqual(terminal.lines, ['copied a: 0 bytes', 'copied b: 0 bytes']);
+    });
+  }
+
+  for (const [stage, message] of [
+    ['starting', /would lack b: it is still starting/],
+    ['suspect', /would lack b: it is suspect/],
+    ['unlinked', /would lack b: it does not answer: no link/],
+    ['gone', /would lack b: it has left the cluster or failed/],
+  ] as const) {
+    it(`fails after its timeout, and says why, if a member stays ${stage}`, async () => {
+      const terminal = new KeptTerminal();
+      const startedAt = terminal.clock.now();
+      await assert.rejects(runBackup(terminal, ['suspect', stage]), { code: 'unavailable', message });
+      assert.deepEqual([terminal.clock.now() - startedAt, terminal.lines], [timeoutMs, []]);
+    });
+  }
+
+  it('does not wait after an error that cannot pass', async () => {
+    await assert.rejects(runBackup(new KeptTerminal(), ['refusing', 'ready']), { code: 'unauthorized' });
+  });
+});
