@@ -87,6 +87,7 @@ describe('several processes', function processes() {
     const start = async (): Promise<ReturnType<typeof command>> => {
       const node = command('--data', data);
       [, address = ''] = await node.until(/^node a (\S+)$/m, 0, 120_000);
+      await node.until(/^node a\.2 /m, 0, 120_000);
       await eventually('both are members', async () => /^a\.2 .* alive/m.test(await type('members')), 120_000);
       return node;
     };
@@ -98,8 +99,7 @@ describe('several processes', function processes() {
     const first = await start();
     await type('stream', 'define', 'orders');
     await type('stream', 'append', 'orders', 'before');
-    // A backup fails if a node is still starting, or holds its writes back for too long.
-    await eventually('a backup', async () => /^copied a\.2:/m.test(await type('backup', backup)), 120_000);
+    assert.match(await type('backup', backup), /^copied a: \d+ bytes\ncopied a\.2: \d+ bytes$/m);
     await type('stream', 'append', 'orders', 'after');
     first.kill('SIGTERM');
     assert.equal(await first.exit(100_000), 0, first.errors);

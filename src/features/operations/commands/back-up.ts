@@ -1,7 +1,12 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, withoutCode } from '../../../core/errors.js';
 import { writeBackup } from '../backup-folder.js';
-import { operate, operationsContract } from '../operations-contract.js';
+import { type NodeCondition, operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';
+
+const lookEveryMs = 250;
+
+/** The answers of the members by name, or why one is missing. */
+type Answers = ReadonlyMap<string, NodeCondition> | ClusterError;
 
 /** `scalebus backup`. */
 export async function backUp(work: GuestWork, folder: string): Promise<void> {
@@ -13,21 +18,54 @@ export async function backUp(work: GuestWork, folder: string): Promise<void> {
   }
 }
 
-async function findNodesWithData({ guest, terminal, timeoutMs }: GuestWork): Promise<readonly string[]> {
-  const able = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
+async function findNodesWithData(work: GuestWork): Promise<readonly string[]> {
   const nodes: string[] = [];
-  for (const { name: node, status } of await guest.members()) {
-    if (status !== 'alive' || !able.has(node)) {
-      throw new ClusterError(
-        'unavailable',
-        `the backup would lack ${node}: it cannot be reached, or its release has no backup`,
-      );
-    }
-    const { storage, slots } = await operate(guest, { node, timeoutMs }, 'condition', undefined);
+  for (const [node, { storage, slots }] of await waitForMembers(work)) {
     if (storage === 'folder') nodes.push(node);
     else if (storage === 'other' || slots > 0) {
-      terminal.note(`the state of ${node} is not in the backup, because it has no data folder`);
+      work.terminal.note(`the state of ${node} is not in the backup, because it has no data folder`);
     }
   }
   return nodes.toSorted();
+}
+
+/** Gossip names a new member before there is a link to it, and a busy member can be suspect for a moment. */
+async function waitForMembers(work: GuestWork): Promise<ReadonlyMap<string, NodeCondition>> {
+  const { guest, terminal, pause, timeoutMs } = work;
+  const untilMs = terminal.clock.now() + timeoutMs;
+  // A member that goes during the wait stays in here, so that the backup does not silently lack it.
+  const statuses = new Map<string, string>();
+  for (;;) {
+    for (const name of statuses.keys()) statuses.set(name, 'gone');
+    for (const { name, status } of await guest.members()) statuses.set(name, status);
+    const answers = await askMembers(work, statuses);
+    if (!(answers instanceof ClusterError)) return answers;
+    if (terminal.clock.now() >= untilMs) throw answers;
+    await pause(lookEveryMs);
+  }
+}
+
+async function askMembers({ guest, timeoutMs }: GuestWork, statuses: ReadonlyMap<string, string>): Promise<Answers> {
+  const able = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
+  for (const [node, status] of statuses) {
+    if (status === 'gone') return lackError(node, 'it has left the cluster or failed; the next backup leaves it out');
+    if (status !== 'alive') return lackError(node, `it is ${status}; see scalebus members`);
+    if (!able.has(node)) return lackError(node, 'it is still starting, has no link, or its release has no backup');
+  }
+  const conditions = new Map<string, NodeCondition>();
+  for (const node of statuses.keys()) {
+    try {
+      conditions.set(node, await operate(guest, { node, timeoutMs }, 'condition', undefined));
+    } catch (error) {
+      const { code, message } = ClusterError.from(error, 'internal');
+      // The services of a node that starts again stay known for a while, without a link to it.
+      if (code !== 'unavailable' && code !== 'link-lost') throw error;
+      return lackError(node, `it does not answer: ${withoutCode(message)}`, error);
+    }
+  }
+  return conditions;
+}
+
+function lackError(node: string, why: string, cause?: unknown): ClusterError {
+  return new ClusterError('unavailable', `the backup would lack ${node}: ${why}`, { cause });
 }
