@@ -103,6 +103,17 @@ describe('a handler of a consumer', () => {
     assert.deepEqual(calls, { usual: 2, patient: 1 });
   });
 
+  it('gets the number of each attempt, also on another node', async () => {
+    await begin();
+    await append('bad');
+    const attempts: number[] = [];
+    (await open('other')).consumer('worker', { retry: { backoff: '1ms' } }).handle(({ attempt }) => {
+      if (attempts.push(attempt) < 3) throw new Error('no');
+    });
+    await cluster.until(() => attempts.length === 3);
+    assert.deepEqual(attempts, [1, 2, 3]);
+  });
+
   it('gets an event ten times, and its dead letter can be appended again', async () => {
     await begin();
     await cluster.settle(jobs.append('bad', { topic: '/a', key: 'k', id: 'one' }));
