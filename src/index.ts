@@ -247,6 +247,7 @@ export type {
   ConsumerOptions,
   Delivery,
   EventStream,
+  HandledEvent,
   HandleOptions,
   LaterOptions,
   ReadOptions,

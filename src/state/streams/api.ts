@@ -152,7 +152,7 @@ export interface StreamConsumer extends AsyncIterable<Delivery> {
    * Calls `handle` for each event. The event is acknowledged when it returns or its promise resolves, and delivered again, after a growing
    * pause, when it fails. Returns a function that stops, and resolves when the handlers are done.
    */
-  handle(handle: (event: StreamEvent) => unknown, options?: HandleOptions): () => Promise<void>;
+  handle(handle: (event: HandledEvent) => unknown, options?: HandleOptions): () => Promise<void>;
   /** Acknowledges everything up to this sequence, this one included. */
   acknowledge(upTo: number): Promise<void>;
   info(): Promise<ConsumerInfo>;
@@ -173,10 +173,14 @@ export interface HandleOptions {
   readonly onError?: (error: ClusterError) => unknown;
 }
 
-/** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWait`. */
-export interface Delivery extends StreamEvent {
+/** An event as the handler of a consumer gets it. */
+export interface HandledEvent extends StreamEvent {
   /** 1 for the first delivery. */
   readonly attempt: number;
+}
+
+/** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWait`. */
+export interface Delivery extends HandledEvent {
   /** Acknowledges the event. Resolves when the stream's home has stored that. */
   done(): Promise<void>;
   /** Delivers the event again after this time, such as `'30s'`; a number is milliseconds. Without it, the pauses of the consumer apply. */

@@ -3,7 +3,7 @@ import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { findAccountValueHeapMax } from '../../../core/limits.js';
 import type { Logger } from '../../../core/logger.js';
 import { isThenable } from '../../../core/thenable.js';
-import type { HandleOptions, StreamEvent } from '../api.js';
+import type { HandledEvent, HandleOptions, StreamEvent } from '../api.js';
 import { messagingAttributes } from '../../../io/metrics/tracing.js';
 import { ConsumedEvent } from './consumed-event.js';
 import { MemberSession, type SessionUser } from './member-session.js';
@@ -21,7 +21,7 @@ const weighedBytesMin = 1024;
 
 /** Calls the handler of a program for each event of a consumer, and settles the event by the result. */
 export class ConsumerHandler implements SessionUser {
-  readonly #handle: (event: StreamEvent) => unknown;
+  readonly #handle: (event: HandledEvent) => unknown;
   readonly #onError: HandleOptions['onError'];
   readonly #session: MemberSession;
   readonly #bus: NodeStreamParts['bus'];
@@ -39,7 +39,7 @@ export class ConsumerHandler implements SessionUser {
   constructor(
     request: ConsumerRequest,
     parts: NodeStreamParts,
-    handle: (event: StreamEvent) => unknown,
+    handle: (event: HandledEvent) => unknown,
     { concurrencyMax, onError }: { readonly concurrencyMax: number; readonly onError: HandleOptions['onError'] },
   ) {
     this.#handle = handle;
@@ -99,7 +99,7 @@ export class ConsumerHandler implements SessionUser {
     }
   }
 
-  #handleTraced(event: StreamEvent): unknown {
+  #handleTraced(event: HandledEvent): unknown {
     const { stream, consumer } = this.#fields;
     const { topic, headers, sequence } = event;
     const attributes = {

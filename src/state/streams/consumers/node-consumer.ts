@@ -1,6 +1,6 @@
 import type { ClusterError } from '../../../core/errors.js';
 import { checkFunction, checkInteger } from '../../../core/option-checks.js';
-import type { ConsumerInfo, Delivery, HandleOptions, ReadOptions, StreamConsumer, StreamEvent } from '../api.js';
+import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.js';
 import { ConsumedEvent } from './consumed-event.js';
 import { ConsumerHandler } from './consumer-handler.js';
 import { MemberSession } from './member-session.js';
@@ -20,7 +20,7 @@ export class NodeConsumer implements StreamConsumer {
     this.#parts = parts;
   }
 
-  handle(handle: (event: StreamEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
+  handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
     const { concurrencyMax = 64, onError } = options;
     if (onError !== undefined) checkFunction('onError', onError);
     checkFunction('the handler of a consumer', handle);
