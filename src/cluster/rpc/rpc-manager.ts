@@ -72,7 +72,7 @@ export interface ServiceRegistration {
 export interface ClientOptions {
   /** How instances are chosen. @defaultValue the node's */
   readonly select?: Select;
-  /** Milliseconds until a call fails with `deadline-exceeded`. @defaultValue the node's */
+  /** Milliseconds until a call fails with `deadline-exceeded`. Streams and channels do not use it. @defaultValue the node's */
   readonly timeoutMs?: number;
   /** How failed calls are repeated. @defaultValue the node's */
   readonly retry?: RpcOptions['retry'];

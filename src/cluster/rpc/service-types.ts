@@ -86,7 +86,7 @@ export type Select = Strategy | CustomSelect;
 export interface CallOptions {
   /**
    * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. A call inside a handler never gets more time
-   * than that handler has left. @defaultValue the client's
+   * than that handler has left. @defaultValue the client's; none for a stream or a channel
    */
   readonly timeoutMs?: number;
   /** Cancels the call when it is aborted. One signal may serve any number of calls. */
