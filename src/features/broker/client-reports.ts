@@ -111,7 +111,7 @@ const drops: Readonly<Record<DropReason, { readonly kind: Counter; readonly text
   expired: { kind: 'droppedExpired', text: 'the message has waited beyond its expiry, or beyond queueAgeMax' },
   'too-large': { kind: 'droppedTooLarge', text: 'the message is larger than the client accepts' },
   'not-connected': { kind: 'droppedNotConnected', text: 'it is not connected, and no session keeps the message' },
-  'not-reading': { kind: 'droppedNotReading', text: 'it does not read fast enough; see bufferedBytesMax' },
+  'not-reading': { kind: 'droppedNotReading', text: 'it does not read fast enough; see bufferedMax' },
   'not-allowed': { kind: 'droppedNotAllowed', text: 'it may not read the topic' },
   revoked: { kind: 'droppedNotAllowed', text: 'its login was revoked before its delayed message was due' },
   refused: { kind: 'droppedRefused', text: 'the client refused the message' },

@@ -48,7 +48,7 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
     throw new ClusterError('invalid-options', 'keepSummaries: a database has no summaries, so remove this field');
   }
   if (database !== undefined && given.inboxBytesMax !== undefined) {
-    throw new ClusterError('invalid-options', 'inboxBytesMax: a database has no inbox, so give database.queue.bytes');
+    throw new ClusterError('invalid-options', 'inboxMax: a database has no inbox, so give database.queue.bytes');
   }
   const foreign = products?.find((product) => findTenant(product) !== undefined);
   if (foreign !== undefined) throw optionError('products', 'give names that do not begin with tenant--', foreign);

@@ -158,7 +158,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
         fail(
           new ClusterError(
             'deadline-exceeded',
-            `${name} of ${this.#title} ran longer than methodMsMax, ${methodMsMax} ms`,
+            `${name} of ${this.#title} ran longer than methodMax, ${methodMsMax} ms`,
           ),
         );
       const deadline: WheelEntry = {

@@ -124,7 +124,7 @@ describe('keyed objects', function () {
     });
     await nodes.settle(
       Promise.all([
-        assert.rejects(list.first(0), /methodMsMax/),
+        assert.rejects(list.first(0), /methodMax/),
         assert.rejects(list.second('expired', { timeoutMs: 100 }), { code: 'deadline-exceeded' }),
         list.second('next'),
       ]),

@@ -262,7 +262,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     const { log, options } = this.#deps;
     const sizeMax =
       fields['reason'] === 'too-large'
-        ? { packetBytesMax: options.packetBytesMax, todo: 'send less, or raise packetBytesMax' }
+        ? { packetBytesMax: options.packetBytesMax, todo: 'send less, or raise packetMax' }
         : {};
     log.warn(text, { clientId: this.clientId, remote: this.remote, ...fields, ...sizeMax });
   }

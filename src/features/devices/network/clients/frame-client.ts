@@ -125,7 +125,7 @@ export class FrameClient implements DeviceClient {
     counters.received += 1;
     const isFull = this.#backlog.length > settings.bufferedBytesMax && this.#wire.setReading === undefined;
     if (this.#isClosed) this.#context.reportDrop(this.remote, 'its connection has ended');
-    else if (isFull) this.#context.reportDrop(this.remote, 'more than bufferedBytesMax wait');
+    else if (isFull) this.#context.reportDrop(this.remote, 'more than bufferedMax bytes wait');
     else if (!this.#isBusy && !settings.paused && this.#backlogCount === 0) this.#deliver(frame);
     else {
       this.#backlog.add(new Uint8Array(Uint32Array.of(frame.length).buffer));

@@ -81,11 +81,7 @@ export class BrokerClient implements DeviceClient {
         connected: () => this.#onConnected(),
         message: (packet) => this.#onArrival(packet),
         skipped: ({ topic, qos, packetId }) => {
-          context.report(
-            'malformed',
-            this.remote,
-            `a message of ${topic.slice(0, 200)} is larger than messageBytesMax`,
-          );
+          context.report('malformed', this.remote, `a message of ${topic.slice(0, 200)} is larger than messageMax`);
           this.#onArrival({ topic, qos, packetId });
         },
         published: (command, code) => this.#onPublished(command, code),
@@ -204,7 +200,7 @@ export class BrokerClient implements DeviceClient {
   #handle(arrival: Arrival): void {
     const { topic, payload, qos, retain: isRetained } = arrival;
     if (this.#isEnded) return;
-    if (payload === undefined) this.#context.reportDrop(this.remote, `${topic} is above messageBytesMax`);
+    if (payload === undefined) this.#context.reportDrop(this.remote, `${topic} is above messageMax`);
     const outcome =
       payload === undefined
         ? 'payload-invalid'

@@ -69,7 +69,7 @@ export class RetainedReader {
           this.#context.report(
             'malformed',
             connection.remote,
-            `a message of ${topic.slice(0, 200)} is larger than messageBytesMax`,
+            `a message of ${topic.slice(0, 200)} is larger than messageMax`,
           ),
         published: () => undefined,
         failed: (_kind, reason) => this.#fail(reason),

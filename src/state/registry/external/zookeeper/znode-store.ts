@@ -75,7 +75,7 @@ export class ZnodeStore {
     const transaction = multi(parts);
     const { length } = writePacket(transaction);
     if (length > this.#requestBytesMax) {
-      const todo = 'raise jute.maxbuffer of all servers, and then the option requestBytesMax';
+      const todo = 'raise jute.maxbuffer of all servers, and then the option requestMax';
       throw new ClusterError('too-large', `this commit needs a request of ${length} bytes to ZooKeeper; ${todo}`);
     }
     if ((await this.#client.call(transaction, results.badVersion, results.noNode)) === undefined) return false;
