@@ -69,6 +69,12 @@ describe('memory of events that wait', () => {
     );
   });
 
+  it('shrinks again after an event of just under 1 MiB', () => {
+    const slab = new BodySlab();
+    write(slab, 1_048_540, 1);
+    assert.equal([...write(slab, 100, 20)].at(-1)?.length, 65_536);
+  });
+
   it('goes to another writer when one is not given back', () => {
     const slab = new BodySlab();
     const first = slab.take();
