@@ -51,7 +51,9 @@ export class BodySlab {
     return chunk;
   }
 
-  #fit(roomBytes: number): void {
+  #fit(expectedBytes: number): void {
+    // `give` learns nothing from a longer chunk, so that size would stay for ever.
+    const roomBytes = Math.min(expectedBytes, keptBytesMax);
     this.#roomBytes = roomBytes;
     const wanted = Math.max(roomBytes, Math.min(chunkMaxBytes, Math.max(chunkMinBytes, roomBytes * eventsMin)));
     this.#chunkBytes = Math.ceil(wanted / stepBytes) * stepBytes;
