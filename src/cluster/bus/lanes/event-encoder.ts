@@ -48,22 +48,10 @@ export class EventEncoder {
 
   #encodePlainBy(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
     const open = this.#slab.take();
-    const { writer } = open;
-    const start = writer.length;
-    writer.u8(recordKind.event);
-    const bodyStart = writer.beginBlock();
-    writePlainHead(writer, topicId, topic);
-    const rest = write(values, value, undefined, writer);
-    return this.#finish(open, {
-      values,
-      start,
-      bodyStart,
-      rest,
-      topic,
-      topicId,
-      confirm: undefined,
-      later: undefined,
-    });
+    const event = beginEvent(open, values, topic, topicId);
+    writePlainHead(open.writer, topicId, topic);
+    event.rest = write(values, value, undefined, open.writer);
+    return this.#finish(open, event);
   }
 
   #encodeBy(values: LaneEncoder, message: Outgoing): OutEvent {
@@ -72,43 +60,30 @@ export class EventEncoder {
     const headers = message.headers === noHeaders ? undefined : message.headers;
     const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
     const open = this.#slab.take();
-    const { writer } = open;
-    const start = writer.length;
-    writer.u8(recordKind.event);
-    const bodyStart = writer.beginBlock();
-    writeEventHead(writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
-    const rest = write(values, message.value, message.packed, writer);
-    return this.#finish(open, { values, start, bodyStart, rest, topic, topicId, confirm, later: message.later });
+    const event = beginEvent(open, values, topic, topicId);
+    writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
+    event.rest = write(values, message.value, message.packed, open.writer);
+    event.confirm = confirm;
+    event.later = message.later;
+    return this.#finish(open, event);
   }
 
-  #finish(open: OpenChunk, begun: Begun): OutEvent {
+  #finish(open: OpenChunk, event: BegunEvent): OutEvent {
     const { writer } = open;
-    const { rest } = begun;
-    const length = writer.length - begun.bodyStart;
+    const { rest } = event;
+    const length = writer.length - event.bodyStart;
     const all = length + (rest?.length ?? 0);
-    if (all > eventBytesMax) {
-      throw new ClusterError('too-large', `the event takes ${all} bytes; at most ${eventBytesMax} are allowed`);
-    }
-    if (rest === undefined) writer.endBlock(begun.bodyStart);
-    else endBeforeRest(writer, begun, all);
+    if (all > eventBytesMax) refuseSize(all);
+    if (rest === undefined) writer.endBlock(event.bodyStart);
+    else endBeforeRest(writer, event, all);
     const end = writer.length;
-    return {
-      chunk: this.#slab.give(open, end - begun.start),
-      bytes: writer.buffer,
-      start: begun.start,
-      // The writer may have moved a long body.
-      bodyStart: end - length,
-      end,
-      rest,
-      topic: begun.topic,
-      topicId: begun.topicId,
-      encoder: begun.values,
-      definitions: begun.values.needed,
-      basic: undefined,
-      won: undefined,
-      confirm: begun.confirm,
-      later: begun.later,
-    };
+    // The writer may have moved to other memory, and may have moved a long body.
+    event.chunk = this.#slab.give(open, end - event.start);
+    event.bytes = writer.buffer;
+    event.bodyStart = end - length;
+    event.end = end;
+    event.definitions = event.encoder.needed;
+    return event;
   }
 }
 
@@ -118,8 +93,33 @@ export function releaseEncoded(event: OutEvent): void {
   event.basic?.chunk.release();
 }
 
-interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'rest' | 'topic' | 'topicId' | 'confirm' | 'later'> {
-  readonly values: LaneEncoder;
+type BegunEvent = { -readonly [Name in keyof OutEvent]: OutEvent[Name] };
+
+/** Begins the record of an event. The encoder completes this object, so that an event needs only one. */
+function beginEvent({ chunk, writer }: OpenChunk, encoder: LaneEncoder, topic: string, topicId: number): BegunEvent {
+  const start = writer.length;
+  writer.u8(recordKind.event);
+  const bodyStart = writer.beginBlock();
+  return {
+    chunk,
+    bytes: chunk.bytes,
+    start,
+    bodyStart,
+    end: bodyStart,
+    rest: undefined,
+    topic,
+    topicId,
+    encoder,
+    definitions: 0,
+    basic: undefined,
+    won: undefined,
+    confirm: undefined,
+    later: undefined,
+  };
+}
+
+function refuseSize(byteCount: number): never {
+  throw new ClusterError('too-large', `the event takes ${byteCount} bytes; at most ${eventBytesMax} are allowed`);
 }
 
 /** Writes a value, or returns its bytes if they exist already and a copy would take long. */
@@ -138,7 +138,7 @@ function write(
 }
 
 /** Like `endBlock`, for a body of which the writer has only the beginning. */
-function endBeforeRest(writer: ByteWriter, { start, bodyStart }: Begun, bodyBytes: number): void {
+function endBeforeRest(writer: ByteWriter, { start, bodyStart }: OutEvent, bodyBytes: number): void {
   const head = writer.buffer.slice(bodyStart, writer.length);
   writer.close(start);
   writer.u8(recordKind.event);
