@@ -88,7 +88,11 @@ export function findKnownBytes(value: unknown): Uint8Array | undefined {
 
 /** Encodes a known value, or a small message that has one in it. Returns `undefined` for all others, also if a program has changed the value. */
 export function packKnown(message: unknown): Uint8Array | undefined {
-  if (searchesLeft === 0 || liveCount === 0) return undefined;
+  return searchesLeft === 0 || liveCount === 0 ? undefined : searchAndPack(message);
+}
+
+/** A function of its own, so that V8 can inline the check before it, where nearly all values end. */
+function searchAndPack(message: unknown): Uint8Array | undefined {
   if (typeof message !== 'object' && !isHeavyText(message)) return undefined;
   searchesLeft -= 1;
   if (searchesLeft === 0) [older, newer, newerBytes, newestText] = [new WeakMap(), new WeakMap(), 0, undefined];

@@ -123,7 +123,11 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   #writeAny(value: unknown, writer: ByteWriter): void {
-    if (this.#write(value, writer)) return;
+    if (!this.#write(value, writer)) this.#writeOther(value, writer);
+  }
+
+  /** Writes a value that fits no shape and no known records. */
+  #writeOther(value: unknown, writer: ByteWriter): void {
     if (isRaw(value)) {
       writeRaw(value, writer);
       this.needed = 0;
