@@ -17,9 +17,7 @@ export class BodySlab {
   take(): OpenChunk {
     const spare = this.#spare;
     this.#spare = undefined;
-    if (spare !== undefined) return spare;
-    const chunk = this.#free.take(this.#chunkBytes);
-    return { chunk, writer: new ByteWriter(chunk.bytes) };
+    return spare ?? this.#open();
   }
 
   /**
@@ -28,27 +26,36 @@ export class BodySlab {
    */
   give(open: OpenChunk, eventBytes: number): BodyChunk {
     const { writer } = open;
-    // Larger memory is another chunk. Otherwise the earlier events would keep memory that no lane counts.
-    if (writer.buffer !== open.chunk.bytes) {
-      open.chunk.release();
-      open.chunk = new BodyChunk(this.#free, writer.buffer);
-      open.chunk.hold();
-    }
+    if (writer.buffer !== open.chunk.bytes) this.#move(open);
     const { chunk } = open;
     chunk.hold();
     // Each of the next events would get a chunk of this size, however short it is, and a lane would have room for only one of them.
     // A link sends such a chunk by reference, so it is never released.
     if (writer.buffer.length > keptBytesMax) return chunk;
     if (eventBytes + headBytes > this.#roomBytes) this.#fit(eventBytes + headBytes);
-    if (writer.buffer.length - writer.length >= this.#roomBytes) {
-      this.#spare = open;
-      return chunk;
-    }
+    if (writer.buffer.length - writer.length >= this.#roomBytes) this.#spare = open;
+    else this.#close(chunk, eventBytes);
+    return chunk;
+  }
+
+  #open(): OpenChunk {
+    const chunk = this.#free.take(this.#chunkBytes);
+    return { chunk, writer: new ByteWriter(chunk.bytes) };
+  }
+
+  /** Larger memory is another chunk. Otherwise the earlier events would keep memory that no lane counts. */
+  #move(open: OpenChunk): void {
+    open.chunk.release();
+    open.chunk = new BodyChunk(this.#free, open.writer.buffer);
+    open.chunk.hold();
+  }
+
+  /** The chunk takes no more events. Its last one had `eventBytes`. */
+  #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
     if (this.#roomBytes > roomMinBytes) {
       this.#fit(Math.max(roomMinBytes, eventBytes + headBytes, this.#roomBytes * kept));
     }
-    return chunk;
   }
 
   #fit(expectedBytes: number): void {
