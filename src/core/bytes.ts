@@ -127,11 +127,12 @@ export class ByteWriter {
   /** Fills in the length of a block. Two bytes of LEB128 are reserved for it; a longer block is moved. */
   endBlock(start: number): void {
     const length = this.#length - start;
-    if (length < 0x4000) {
-      this.#bytes[start - 2] = (length & 0x7f) | 0x80;
-      this.#bytes[start - 1] = length >>> 7;
-      return;
-    }
+    if (length >= 0x4000) return this.#endLongBlock(start, length);
+    this.#bytes[start - 2] = (length & 0x7f) | 0x80;
+    this.#bytes[start - 1] = length >>> 7;
+  }
+
+  #endLongBlock(start: number, length: number): void {
     const more = length < 0x20_0000 ? 1 : length < 0x1000_0000 ? 2 : 6;
     this.#reserve(more);
     this.#bytes.copyWithin(start + more, start, this.#length);
@@ -189,7 +190,11 @@ export class ByteWriter {
 
   #reserve(moreBytes: number): void {
     const needed = this.#length + moreBytes;
-    if (needed <= this.#bytes.length) return;
+    if (needed > this.#bytes.length) this.#grow(needed);
+  }
+
+  /** Not a part of `#reserve`, which V8 inlines into each write. */
+  #grow(needed: number): void {
     const grown = new Uint8Array(Math.max(needed + spareBytes, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;
