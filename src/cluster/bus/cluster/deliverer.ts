@@ -3,11 +3,11 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Sliced } from '../../../core/time/slices.js';
 import { parsePattern } from '../../../core/topic.js';
 import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.js';
-import { handledCode } from '../machine/bus-frame.js';
+import { type EventHead, handledCode } from '../machine/bus-frame.js';
 import type { BusCore } from '../bus-core.js';
 import type { BusMetrics } from '../bus-metrics.js';
 import { bypassHeader } from '../bypass-mark.js';
-import { noHeaders, SharedEvent } from '../event.js';
+import { type EventMetadata, noHeaders, SharedEvent } from '../event.js';
 import { Barrier } from '../barrier.js';
 import type { ArrivedEvent, DecodedValue } from '../lanes/in-lane.js';
 import type { Peer } from './peer.js';
@@ -126,20 +126,25 @@ export class Deliverer {
       if (head.ttlMs === undefined && head.headers === undefined && !isPromised && packed === undefined) {
         return new SharedEvent(topic, value, peer.plainMetadata);
       }
-      const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
-      const { headers = noHeaders } = head;
-      const source = peer.id.name;
-      if (headers[bypassHeader] === undefined) {
-        return new SharedEvent(topic, value, { headers, source, expiresAt, isPromised, packed });
-      }
-      const { [bypassHeader]: mark, ...others } = headers;
-      return new SharedEvent(topic, value, { headers: others, source, expiresAt, isPromised, mark, packed });
+      return new SharedEvent(topic, value, this.#toMetadata(peer.id.name, head, isPromised, packed));
     } catch (error) {
-      this.#meter.undecodable.add();
-      const fault = ClusterError.from(error, 'invalid-value');
-      this.#core.reportFault({ kind: 'unreadable', subscription: undefined, topic, error: fault });
+      this.#reportUnreadable(topic, error);
       return undefined;
     }
+  }
+
+  #toMetadata(source: string, head: EventHead, isPromised: boolean, packed: Uint8Array | undefined): EventMetadata {
+    const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
+    const { headers = noHeaders } = head;
+    if (headers[bypassHeader] === undefined) return { headers, source, expiresAt, isPromised, packed };
+    const { [bypassHeader]: mark, ...others } = headers;
+    return { headers: others, source, expiresAt, isPromised, mark, packed };
+  }
+
+  #reportUnreadable(topic: string, thrown: unknown): void {
+    this.#meter.undecodable.add();
+    const error = ClusterError.from(thrown, 'invalid-value');
+    this.#core.reportFault({ kind: 'unreadable', subscription: undefined, topic, error });
   }
 }
 
