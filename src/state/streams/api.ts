@@ -175,12 +175,14 @@ export interface HandleOptions {
 
 /** An event as the handler of a consumer gets it. */
 export interface HandledEvent extends StreamEvent {
-  /** 1 for the first delivery. */
-  readonly attempt: number;
+  /** 1 for the first delivery. It is always set, and optional only so that test doubles of a consumer need not pass it. */
+  readonly attempt?: number;
 }
 
 /** One event with a consumer. It must be settled once, by `done`, `later` or `never`; if it is not, it comes again after `ackWait`. */
-export interface Delivery extends HandledEvent {
+export interface Delivery extends StreamEvent {
+  /** 1 for the first delivery. */
+  readonly attempt: number;
   /** Acknowledges the event. Resolves when the stream's home has stored that. */
   done(): Promise<void>;
   /** Delivers the event again after this time, such as `'30s'`; a number is milliseconds. Without it, the pauses of the consumer apply. */

@@ -106,7 +106,7 @@ describe('a handler of a consumer', () => {
   it('gets the number of each attempt, also on another node', async () => {
     await begin();
     await append('bad');
-    const attempts: number[] = [];
+    const attempts: (number | undefined)[] = [];
     (await open('other')).consumer('worker', { retry: { backoff: '1ms' } }).handle(({ attempt }) => {
       if (attempts.push(attempt) < 3) throw new Error('no');
     });
