@@ -32,7 +32,7 @@ export const topicFields = fields({
   changed: expression,
   /** `true` if the message repeats what is known. Like a retained one, it is no sign of life and no event. */
   retained: expression,
-  /** The id of the command that this message answers. With `next`, commands go out one at a time and the next such message is the answer, even if a button caused it. */
+  /** The id of the command that this message answers, or `next` for a device that sends no ids. Commands then go out one at a time, and the next such message counts as the answer, even if a button caused it. */
   reply: expression,
   /** The result of the command. @defaultValue `value` */
   output: expression,
