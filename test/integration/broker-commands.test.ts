@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import mqtt, { type MqttClient } from 'mqtt';
+import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { createProgram } from '../../src/cli/commands.js';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
@@ -24,10 +24,11 @@ describe('the commands for an MQTT broker', function commands() {
     return [...terminal.lines, ...terminal.notes].join('\n');
   }
 
-  async function connect(clean: boolean): Promise<MqttClient> {
+  async function connect(clean: boolean, more: IClientOptions = {}): Promise<MqttClient> {
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0' });
     await broker.start();
-    client = await mqtt.connectAsync(`mqtt://${broker.address}`, { clientId: 'me', clean, reconnectPeriod: 0 });
+    const options = { clientId: 'me', clean, reconnectPeriod: 0, ...more };
+    client = await mqtt.connectAsync(`mqtt://${broker.address}`, options);
     await client.subscribeAsync('room/#', { qos: 1 });
     return client;
   }
@@ -45,6 +46,15 @@ describe('the commands for an MQTT broker', function commands() {
     assert.equal(await scalebus('client', 'ls'), 'me  away  persistent  subscriptions 1  queued 1  in flight 0');
     await scalebus('client', 'kick', 'me', '--end-session');
     assert.match(await scalebus('client', 'info', 'me'), /client me has no session/);
+  });
+
+  it('publish the will of a client that they disconnect', async () => {
+    const published = new Promise<string>((resolve) => {
+      node.bus.subscribe('/mqtt/gone/*', ({ topic }) => resolve(topic));
+    });
+    await connect(true, { will: { topic: 'gone/me', payload: Buffer.from('x'), qos: 1, retain: false } });
+    await scalebus('client', 'kick', 'me');
+    assert.equal(await published, '/mqtt/gone/me');
   });
 
   it('list and delete retained messages, and show a clean session', async () => {

@@ -1,11 +1,15 @@
 /** The examples and statements of the guide to edges that belong to no other test. */
 import assert from 'node:assert/strict';
 import { call, defineService } from '../../../src/cluster/rpc/contract.js';
+import { bytesToText } from '../../../src/core/text.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { SendWindow } from '../../../src/features/edge/send-window.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { runBlock } from '../../docs/run-block.js';
 import { readNamedBlock } from '../../docs/snippets.js';
+import { settleLoading } from '../../settle-loading.js';
 import { runRuleText } from '../rules/cluster-rules.js';
 import { EdgePair } from './edge-pair.js';
 
@@ -77,6 +81,30 @@ describe('an edge, as its guide says', () => {
     );
     await assert.rejects(pair.settle(edge.bus.request('/ask', 1)), { code: 'no-responders' });
     await assert.rejects(pair.settle(edge.rpc.client(serviceOf('prices')).run()), { code: 'no-responders' });
+  });
+
+  it('sends plain MQTT messages to the stream of the hub if its stream has the topic /mqtt/**', async () => {
+    const pair = new EdgePair(6);
+    const { cluster } = pair;
+    await pair.start();
+    await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'readings' }] });
+    await pair.define('edge', 'readings', { topics: ['/mqtt/**'] });
+    const listener = cluster.node('hub').bus.subscribe('/mqtt/room/*', () => undefined);
+    const broker = createMqttBroker(cluster.node('edge'), {
+      listen: 'mqtt://edge:1883',
+      slots: 4,
+      logins: [{ kind: 'anonymous' }],
+    });
+    await settleLoading(cluster.simulator, broker.start());
+    await cluster.pass(6000);
+    const client = new SimMqttClient(cluster, { clientId: 'c', clean: true });
+    client.connect('edge');
+    await cluster.pass(1000);
+    client.publish('room/1', 'on', 1);
+    await cluster.pass(5000);
+    const values = await pair.values('hub', 'all');
+    const texts = values.map((value) => (value instanceof Uint8Array ? bytesToText(value) : value));
+    assert.deepEqual([texts, listener.stats.received], [['on'], 0]);
   });
 
   it('runs its own rules while it is cut off, and gets no live traffic of that time and no resource of the hub', async () => {

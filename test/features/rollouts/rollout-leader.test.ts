@@ -57,6 +57,16 @@ describe('features/rollouts/rollout-leader', function leader() {
     assert.deepEqual((await plant.settle(registry.list('/rollouts'))).entries, []);
   });
 
+  it('undoes no update when it halts', async () => {
+    const site = await RolloutSite.start();
+    const updated = site.device('a').connect();
+    site.device('b', 'refuses').connect();
+    await site.plant.settle(site.plant.node('a').devices.put('lamp/c'));
+    await site.apply();
+    await site.plant.pass(70_000);
+    assert.deepEqual([(await site.status()).state, updated.version, updated.orders.length], ['halted', '2', 1]);
+  });
+
   it('gives a device 30 minutes and its ticket one more, in an order without an address if no node has a port @slow', async () => {
     const site = await RolloutSite.start();
     const device = site.device('a', 'hangs').connect();

@@ -7,6 +7,7 @@ import { faultToText } from '../../../src/features/rules/rule-fault.js';
 import { RuleRunner } from '../../../src/features/rules/rule-runner.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { Plant } from '../../state/resources/plant.js';
 import { runRuleText } from './cluster-rules.js';
 import { PlainCluster } from '../devices/plain-bus.js';
 
@@ -57,6 +58,18 @@ describe('a rule with steps and functions of the program', () => {
       ['r', 'in r1', { f: 50 }],
       ['r', 'in r1', { f: 212 }],
     ]);
+  });
+
+  it('runs as a resource on a node that has them in its option resources', async () => {
+    const { steps = {}, functions = {} } = extensions;
+    const plant = await Plant.of({ a: { resources: { steps, functions } } });
+    const { bus } = plant.node('a');
+    const seen: unknown[] = [];
+    bus.subscribe('/out', ({ value }) => void seen.push(value));
+    await plant.apply('kind: rule\nname: r\nfrom: /in\nsample: 2\nselect: fahrenheit(value)\nto: /out');
+    for (const celsius of [0, 10, 20, 100]) bus.publish('/in', celsius);
+    await plant.pass(100);
+    assert.deepEqual(seen, [50, 212]);
   });
 
   it('is refused with the place of each mistake in them', () => {

@@ -7,6 +7,7 @@ import { loadDeviceProtocol } from '../../../../src/features/devices/products/lo
 import { readProductFiles } from '../../../../src/features/devices/products/product-files.js';
 import { auditOf } from '../../../../src/host/node-audit.js';
 import { guessesOf } from '../../../../src/host/node-guesses.js';
+import { watchTopics } from '../directory/fleet-fixture.js';
 import { acme, join, put, request, startBrokers } from '../network/listeners/fleet-site.js';
 import { basic, isAdmitted, knock, openSite, product, productSecret, secretIn } from './provisioning-site.js';
 
@@ -60,6 +61,24 @@ describe('provisioning', function suite() {
       const secret = secretIn((await (await knock(site, user)).say(`${own}/ask/provision`))[0]);
       assert.equal(await isAdmitted(site, `${user}:${secret}`), true);
     }
+  });
+
+  it('publishes registered for a device that it adds, and not for a device with an entry', async () => {
+    const site = await openSite();
+    await site.deploy(product());
+    await startBrokers(site, { logins: [{ kind: 'devices' }] });
+    await put(site, 'p/known');
+    await site.pass(1000);
+    const registered = watchTopics(site.node('a'), '/device/*/*/registered');
+    for (const name of ['p/known', 'p/new']) {
+      const client = await knock(site, name);
+      assert.deepEqual(registered.slice(), []);
+      secretIn((await client.say(`${name}/ask/provision`))[0]);
+    }
+    assert.deepEqual(
+      registered.map(({ device, bySelf }) => [device, bySelf]),
+      [['new', true]],
+    );
   });
 
   it('works by HTTP and at an MQTT gateway, and a token alone logs the device in', async () => {

@@ -75,6 +75,14 @@ describe('wanted state', () => {
     assert.deepEqual((await cluster.settle(devices.get('p/a'))).wanted?.values, { pid: { p: 3 } });
   });
 
+  it('replaces an object that is wanted again, and keeps the other properties', async () => {
+    const { cluster, devices } = await startFleet();
+    await cluster.settle(devices.put('p/a'));
+    await cluster.settle(devices.want('p/a', { limit: 80, pid: { p: 1, i: 2 } }));
+    await cluster.settle(devices.want('p/a', { pid: { p: 3 } }));
+    assert.deepEqual((await cluster.settle(devices.get('p/a'))).wanted?.values, { limit: 80, pid: { p: 3 } });
+  });
+
   it('believes the last report of a device that returns, and undoes nothing when it ends', async () => {
     const { fleet, cluster, devices } = await startFleet();
     const first = Thing.connect(fleet, 'n2', 'p/a').say('report', { limit: 50 });
