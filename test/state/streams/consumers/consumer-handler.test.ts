@@ -54,6 +54,27 @@ describe('a handler of a consumer that stops', () => {
     }
   }
 
+  for (const stopsNode of [false, true]) {
+    it(`uses up no attempt of an event that is on its way to it${stopsNode ? ', if its node stops too' : ''}`, async () => {
+      await begin();
+      const seen: string[] = [];
+      const consumer = (await open('other')).consumer('worker', { retry: { attempts: 1 } });
+      const stop = consumer.handle(() => void seen.push('other'));
+      await cluster.pass(100);
+      let stopping: Promise<void> | undefined;
+      // Each member gets one of the two events in the same turn.
+      jobs.consumer('worker').handle(({ value, attempt }) => {
+        seen.push(`${String(value)} ${attempt}`);
+        stopping ??= stop().then(() => (stopsNode ? cluster.stop('other') : undefined));
+      });
+      await cluster.pass(100);
+      await append('a', 'b');
+      await cluster.until(() => seen.length === 2, 1000);
+      await cluster.settle(Promise.resolve(stopping));
+      assert.deepEqual(seen.toSorted(), ['a 1', 'b 1']);
+    });
+  }
+
   it('leaves new events to the other members at once', async () => {
     await begin();
     const consumer = jobs.consumer('worker', { retry: { attempts: 1 } });

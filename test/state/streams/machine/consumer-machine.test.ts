@@ -64,6 +64,20 @@ describe('ConsumerMachine', () => {
     assert.deepEqual(out.take(), ['1#2 to 2', 'forget 1', '2#1 to 2']);
   });
 
+  it('counts an attempt once, although it was given back and delivered again', () => {
+    const out = new Effects();
+    const machine = new ConsumerMachine(rules, 1);
+    machine.addCredit(1, 2);
+    machine.offer(1, 'a');
+    machine.offer(2, 'b', 1);
+    machine.deliver(0, out);
+    for (const sequence of [1, 2]) machine.giveBack(sequence, 1);
+    machine.addCredit(2, 2);
+    machine.deliver(0, out);
+    assert.deepEqual(out.take(), ['1#1 to 1', '2#2 to 1', '1#1 to 2', '2#2 to 2']);
+    assert.deepEqual([machine.delivered, machine.redelivered], [2, 1]);
+  });
+
   it('delivers the events of one key one at a time, in order, also after a failure', () => {
     const out = new Effects();
     const machine = new ConsumerMachine(rules, 1);
