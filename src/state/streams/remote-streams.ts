@@ -183,8 +183,9 @@ class RemoteMember implements MemberPort {
     });
   }
 
-  leave(): void {
+  leave(isSettled = false): void {
     this.#hasLeft = true;
+    if (isSettled) this.send({ kind: 'settled' });
     this.messages.end();
   }
 

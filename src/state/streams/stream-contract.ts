@@ -8,11 +8,15 @@ export type SentResult =
   | Extract<AppendResult, { readonly sequence: number }>
   | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean; readonly reason?: string };
 
-/** What a member sends to the home of its consumer. The first message joins. */
+/**
+ * What a member sends to the home of its consumer. The first message joins. `settled` is the last one of a member that leaves with `isSettled`,
+ * see `MemberPort.leave`; earlier releases ignore it.
+ */
 export type MemberMessage =
   | { readonly kind: 'join'; readonly request: ConsumerRequest }
   | { readonly kind: 'request'; readonly count: number }
-  | { readonly kind: 'settle'; readonly number: number; readonly settlements: readonly Settlement[] };
+  | { readonly kind: 'settle'; readonly number: number; readonly settlements: readonly Settlement[] }
+  | { readonly kind: 'settled' };
 
 /** What the home sends to a member. `stored` answers the `settle` of this number. */
 export type HomeMessage =

@@ -80,7 +80,8 @@ export interface MemberPort {
   request(count: number): void;
   /** Resolves when the home has stored it. */
   settle(settlements: readonly Settlement[]): Promise<void>;
-  leave(): void;
+  /** `isSettled`: the member has settled every event that its program has seen, so the other deliveries do not count as attempts. */
+  leave(isSettled?: boolean): void;
 }
 
 /** Names a consumer, and says how it is to be if it is new. */

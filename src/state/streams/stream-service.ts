@@ -90,6 +90,7 @@ async function obey(
   for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
     const message = next.value;
     if (message.kind === 'request') port.request(message.count);
+    if (message.kind === 'settled') port.leave(true);
     if (message.kind !== 'settle') continue;
     port.settle(message.settlements).then(
       () => queue.push({ kind: 'stored', number: message.number }),

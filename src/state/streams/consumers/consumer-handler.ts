@@ -87,7 +87,7 @@ export class ConsumerHandler implements SessionUser {
     this.#stopped ??= new Promise<void>((resolve) => {
       if (this.#open === 0) resolve();
       else this.#onIdle = resolve;
-    }).then(() => this.#session.stop());
+    }).then(() => this.#session.stop(true));
     return this.#stopped;
   }
 

@@ -139,8 +139,10 @@ export class ConsumerHome {
         this.#planTurn();
       },
       settle: (settlements) => this.settle(settlements, id),
-      leave: () => {
+      leave: (isSettled) => {
         if (!this.#members.delete(id)) return;
+        const unseen = isSettled === true ? this.#machine.listInFlight(id) : [];
+        for (const sequence of unseen) this.#settleOne({ kind: 'later', sequence, isStopping: true }, id);
         this.#machine.leave(this.#now(), id, this.#effects);
         this.#planTurn();
       },

@@ -113,13 +113,14 @@ export class MemberSession {
     }
   }
 
-  stop(): void {
+  /** See `MemberPort.leave`. */
+  stop(isSettled = false): void {
     this.#clearConcern?.();
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#waiting = [];
     this.#cancelTimer();
-    this.#port?.leave();
+    this.#port?.leave(isSettled);
     this.#port = undefined;
   }
 

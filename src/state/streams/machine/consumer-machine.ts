@@ -110,6 +110,15 @@ export class ConsumerMachine {
     return { position: this.#position, open };
   }
 
+  /** The sequences of the events that a member has. */
+  listInFlight(member: number): readonly number[] {
+    const sequences: number[] = [];
+    for (let item = this.#flights.first; item !== undefined; item = item.nextFlying) {
+      if (item.member === member) sequences.push(item.sequence);
+    }
+    return sequences;
+  }
+
   /** Takes the next event of the stream. Sequences grow with each call; those left out are finished. */
   offer(sequence: number, key: string, attempt = 0): void {
     const item = createWorkItem(sequence, key);
@@ -168,8 +177,7 @@ export class ConsumerMachine {
       item.member = member;
       item.attempt += 1;
       item.dueMs = now + this.#rules.ackWaitMs;
-      this.delivered += 1;
-      if (item.attempt > 1) this.redelivered += 1;
+      this.#count(item);
       this.#flights.append(item);
       out.deliver(member, item.sequence, item.attempt);
     }
@@ -229,6 +237,14 @@ export class ConsumerMachine {
       this.#repeat(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
     }
     for (let item = this.#rests.take(now); item !== undefined; item = this.#rests.take(now)) this.#queueAgain(item);
+  }
+
+  /** The counts never fall, so an attempt that was given back is left out when it is made again. */
+  #count(item: WorkItem): void {
+    if (item.countedAttempt === item.attempt) return;
+    item.countedAttempt = item.attempt;
+    this.delivered += 1;
+    if (item.attempt > 1) this.redelivered += 1;
   }
 
   #takeQueued(): WorkItem | undefined {

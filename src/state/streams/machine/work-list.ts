@@ -4,6 +4,8 @@ export interface WorkItem {
   readonly key: string;
   /** Deliveries so far. */
   attempt: number;
+  /** The last attempt that the counts of the consumer include. */
+  countedAttempt: number;
   /**
    * `queued`: waits for a member. `behind`: waits until an earlier event of its key is finished. `flying`: a member has it. `resting`: waits
    * for its next delivery. `burying`: goes to the dead-letter stream. `finished`: is in no list any more.
@@ -27,6 +29,7 @@ export function createWorkItem(sequence: number, key: string): WorkItem {
     sequence,
     key,
     attempt: 0,
+    countedAttempt: 0,
     state: 'queued',
     member: -1,
     dueMs: 0,
