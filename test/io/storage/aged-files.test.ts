@@ -127,3 +127,44 @@ describe('a log with records from a node whose clock is behind', () => {
     assert.ok(await sim.simulator.runUntil(() => log.first === 3, 15_000));
   });
 });
+
+describe('a log with records from a node whose clock is ahead', () => {
+  /** Record 2 has no origin and is `ownAheadMs` ahead of the clock. Record 3 comes from the other node. */
+  async function openAfterKill(sim: SimFolder, options: LogOptions, ownAheadMs = 0): Promise<Log> {
+    const killed = await open(sim, options);
+    killed.append(record);
+    const [batch] = await settle(sim, killed.read(1).next(1000));
+    assert.ok(batch?.kind === 'records');
+    const { body, timeMs } = batch;
+    const origin = { log: killed.id, life: 1, first: 1, next: 2 };
+    killed.appendBatch({ body, count: 1, timeMs: timeMs + ownAheadMs });
+    killed.appendBatch({ body, count: 1, timeMs: timeMs + 4 * ageMs, origin });
+    await settle(sim, killed.stored());
+    sim.disk.kill();
+    return open(sim, options);
+  }
+
+  it('deletes them at its age after a crash', async () => {
+    const sim = new SimFolder();
+    const log = await openAfterKill(sim, { retention: { ageMs } });
+    await sim.simulator.runUntil(() => false, ageMs - 5000);
+    assert.deepEqual([log.first <= 3, log.next], [true, 4]);
+    assert.ok(await sim.simulator.runUntil(() => log.first === 4, 15_000));
+  });
+
+  it('gives new records its own time after a crash', async () => {
+    const sim = new SimFolder();
+    const log = await openAfterKill(sim, {});
+    log.append(record);
+    const [batch] = await settle(sim, log.read(4).next(1000));
+    assert.ok(batch?.kind === 'records');
+    assert.ok(batch.timeMs <= sim.simulator.wallMs());
+  });
+
+  it('trusts their times after a crash if its clock is behind its own records', async () => {
+    const sim = new SimFolder();
+    const log = await openAfterKill(sim, { retention: { ageMs } }, ageMs);
+    await sim.simulator.runUntil(() => false, 4 * ageMs);
+    assert.deepEqual([log.first <= 3, log.next], [true, 4]);
+  });
+});
