@@ -108,10 +108,14 @@ export class LogStore implements Logs {
     }
   }
 
-  /** The age of a record counts from its arrival. If a crash has taken that time, the record may have come a moment ago. */
+  /**
+   * The age of a record counts from its arrival. If a crash has taken that time, the record may have come a moment ago, but not in the future.
+   * A clock that is behind the log's own times cannot say what the future is.
+   */
   #mendTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
-    if (found.hasOrigins !== true || retention.ageMs === undefined) return found;
-    return { ...found, timeMs: Math.max(found.timeMs, this.#context.clock.wallMs()) };
+    const wallMs = this.#context.clock.wallMs();
+    if (found.hasOrigins !== true || wallMs < (found.ownMs ?? 0)) return found;
+    return { ...found, timeMs: retention.ageMs === undefined ? Math.min(found.timeMs, wallMs) : wallMs };
   }
 
   #reportLoss(name: string, loss: LogLoss): void {

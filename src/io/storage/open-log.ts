@@ -22,6 +22,8 @@ export interface OpenedLog {
   readonly timeMs: number;
   /** See `SegmentEnd.hasOrigins`. Not set after a closing mark, which has the time of this node. */
   readonly hasOrigins?: boolean;
+  /** See `SegmentEnd.ownMs`. Set together with `hasOrigins`. */
+  readonly ownMs?: number;
   /** The file to go on in; a new one is made without. */
   readonly segment: WriterSegment | undefined;
   readonly loss: LogLoss | undefined;
@@ -140,7 +142,7 @@ async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, se
   // Without a header nothing can be verified, so nothing is found.
   const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
   const walk = new SegmentWalk(start, checksum);
-  const search = new SegmentSearch(walk, { first, next: limit });
+  const search = new SegmentSearch(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
   if (head.kind !== 'good') return { ...search.finish(bytes), life, restBytes: bytes };
   const file = await files.openForReading(segment);
   try {

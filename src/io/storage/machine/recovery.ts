@@ -23,6 +23,8 @@ export interface SegmentEnd {
   readonly timeMs: number;
   /** Some records came from another log. They have its times, so `timeMs` does not say when they were stored here. */
   readonly hasOrigins?: boolean;
+  /** The latest time that did not come from another log: that of the file's header, a mark or a batch. */
+  readonly ownMs?: number;
   /** Bytes behind the last readable batch. */
   readonly restBytes: number;
 }
@@ -31,14 +33,16 @@ export interface SegmentEnd {
 export class SegmentSearch {
   readonly #walk: SegmentWalk;
   readonly #range: SequenceRange;
+  readonly #createdMs: number;
   readonly #gaps: SequenceRange[] = [];
   #hasRecords = false;
   #hasOrigins = false;
 
-  /** `range`: from the first sequence of the segment to that of the next one. */
-  constructor(walk: SegmentWalk, range: SequenceRange) {
+  /** `range`: from the first sequence of the segment to that of the next one. `createdMs` is 0 without a header. */
+  constructor(walk: SegmentWalk, range: SequenceRange, createdMs: number) {
     this.#walk = walk;
     this.#range = range;
+    this.#createdMs = createdMs;
   }
 
   /** Reads on. True at the end of the segment; false when the window must hold more, from `walk.at` on. */
@@ -58,7 +62,7 @@ export class SegmentSearch {
   }
 
   finish(fileBytes: number): SegmentEnd {
-    const { expected, life, term, timeMs, goodEnd, synced } = this.#walk;
+    const { expected, life, term, timeMs, ownMs, goodEnd, synced } = this.#walk;
     const { first, next: limit } = this.#range;
     return {
       first,
@@ -66,6 +70,7 @@ export class SegmentSearch {
       next: Math.min(expected, limit),
       hasRecords: this.#hasRecords,
       hasOrigins: this.#hasOrigins,
+      ownMs: Math.max(ownMs, this.#createdMs),
       gaps: this.#gaps,
       synced,
       life,
@@ -89,6 +94,8 @@ export interface LogEnd {
   readonly life: number;
   readonly term: number;
   readonly timeMs: number;
+  /** See `SegmentEnd.ownMs`. */
+  readonly ownMs: number;
   /** Everything before this sequence is known to be on the disk. */
   readonly synced: number;
   /** Unreadable bytes behind the end: a write that was not finished, or damage. */
@@ -126,6 +133,7 @@ export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): 
     life: Math.max(...ends.map((end) => end.life)),
     term: Math.max(...ends.map((end) => end.term)),
     timeMs: Math.max(...ends.map((end) => end.timeMs)),
+    ownMs: Math.max(...ends.map((end) => end.ownMs ?? 0)),
     synced: Math.min(synced, next),
     lostBytes: cut === undefined ? restBytes : Math.max(1, restBytes),
     canContinue: cut === undefined && restBytes === 0 && last?.next === next,

@@ -3,6 +3,7 @@ import {
   alignedAt,
   BatchHeader,
   batchAlignment,
+  batchFlags,
   batchHeaderBytes,
   batchKinds,
   batchMagic,
@@ -48,6 +49,8 @@ export class SegmentWalk {
   /** Term and time of the last sound batch. */
   term = 0;
   timeMs = 0;
+  /** Like `timeMs`, without the batches that came from another log. */
+  ownMs = 0;
   wantedBytes: number = batchHeaderBytes;
   readonly #seed: number;
   #limit: number;
@@ -141,6 +144,7 @@ export class SegmentWalk {
     this.#life = header.life;
     this.term = header.term;
     this.timeMs = Math.max(this.timeMs, header.timeMs);
+    if ((header.flags & batchFlags.origin) === 0) this.ownMs = Math.max(this.ownMs, header.timeMs);
     this.#synced = Math.max(this.#synced, header.first - header.unsynced);
     this.#at += header.totalBytes;
     this.#goodEnd = this.#at;
