@@ -7,6 +7,7 @@ import { sessionMs } from '../../src/console/access/session-table.js';
 import { spreadBytesMax } from '../../src/core/limits.js';
 import { packageVersion } from '../../src/core/version.js';
 import { findColumns } from '../../src/features/devices/commands/device-columns.js';
+import { questionNames } from '../../src/features/devices/gateway/json-questions.js';
 import { moduleStopMsMax } from '../../src/host/node-modules.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../src/node/create-node.js';
@@ -45,6 +46,12 @@ describe('a prepared token of a device', () => {
     await site.read('root', 'devices/put', bodyOf('TOKEN'));
     assert.match(await site.read('root', 'devices/try-put', bodyOf('TOKEN')), /unchanged/);
     assert.match(await site.read('root', 'devices/try-put', bodyOf('OTHER')), /secrets\.accessToken/);
+  });
+});
+
+describe('a device with the JSON topics', () => {
+  it('has no question for the values that it has reported', () => {
+    assert.deepEqual([...questionNames].toSorted(), ['file', 'firmware', 'provision', 'wanted']);
   });
 });
 

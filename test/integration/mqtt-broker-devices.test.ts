@@ -109,6 +109,19 @@ describe('devices on the port of an MQTT broker', function devices() {
     assert.deepEqual(reported, ['on']);
   });
 
+  it('get what another client publishes on their command topic, also if it does not fit the model', async () => {
+    const { node, url } = await real.start({ devices: true });
+    const model = 'name: room\ncommands: { fan: { input: { on: boolean } } }';
+    await loadProducts(node, [{ file: 'room.yaml', text: model }]);
+    const [device, backEnd] = [await real.connect(url), await real.connect(url)];
+    await device.subscribeAsync('room/r1/command/+');
+    await assert.rejects(node.bus.request(fan, { on: 'maybe' }), { code: 'invalid-value' });
+    const got = nextMessage(device);
+    const text = '{"id":"1","input":{"on":"maybe"}}';
+    await backEnd.publishAsync('room/r1/command/fan', text, { qos: 1 });
+    assert.equal(await got, `room/r1/command/fan ${text}`);
+  });
+
   it('are taken over by a newer subscriber of their commands', async () => {
     const { node, url } = await real.start({ devices: true });
     const [older, newer] = [await real.connect(url), await real.connect(url)];

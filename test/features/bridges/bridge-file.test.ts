@@ -34,6 +34,7 @@ describe('a bridge file', function () {
     ['password: { env: OTHER }', /begin with BRIDGE_/],
     ['password: { file: ../other }', /only files in \S*run.secrets.bridges;/],
     ['forwards: [{ from: /a, where: "valu > 1" }]', /forwards\[0\].where: expected/],
+    ['forwards: [{ from: /a, where: "size(labels) > 1" }]', /forwards\[0\].where: expected/],
     ['forwards: [{ local_topic: a/+, remote_topic: "b/#" }]', /no # to fill/],
     ['forwards: []', /at least one/],
   ];

@@ -4,7 +4,9 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { parse } from 'yaml';
 import { textToBytes } from '../../../src/core/text.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { readNamedBlock } from '../../docs/snippets.js';
+import { settleLoading } from '../../settle-loading.js';
 import { runRuleText } from '../rules/cluster-rules.js';
 import { BridgeLab } from './bridge-lab.js';
 import { EndRig } from './ends/end-rig.js';
@@ -84,6 +86,32 @@ describe('a bridge, as its guide says', () => {
     lab.node.bus.publish('/in', 1);
     await lab.cluster.pass(1000);
     assert.deepEqual(lab.texts, ['7', '[null]']);
+  });
+
+  it('gets the labels of a device from a rule', async () => {
+    const lab = await new BridgeLab().open();
+    const { cluster, node } = lab;
+    await cluster.settle(node.devices.put('p/a', { labels: { site: 'north' } }));
+    const text = 'name: r\nfrom: /device/p/{device}/message/**\nselect: { report: value, labels: labels }\nbridge: up';
+    await cluster.settle(runRuleText(node, text));
+    node.bus.publish('/device/p/a/message/property/report', { properties: { t: 1 } });
+    await cluster.pass(2000);
+    assert.deepEqual(lab.texts, ['{"report":{"properties":{"t":1}},"labels":{"site":"north"}}']);
+  });
+
+  it('sends to the MQTT broker of another cluster', async () => {
+    const lab = await new BridgeLab().open();
+    const { cluster, node } = lab;
+    const far = await cluster.settle(cluster.start('far', { label: 'far', seeds: [] }));
+    const broker = createMqttBroker(far, { listen: 'mqtt://far:1883', slots: 4, logins: [{ kind: 'anonymous' }] });
+    await settleLoading(cluster.simulator, broker.start());
+    await cluster.pass(6000);
+    const topics: string[] = [];
+    far.bus.subscribe('/mqtt/plant/*', ({ topic }) => void topics.push(topic));
+    await cluster.settle(lab.startOn('a', { server: 'tcp://far:1883', backup_server: [] }, 'second'));
+    node.bus.publish('/plant/x', 1);
+    await cluster.pass(3000);
+    assert.deepEqual(topics, ['/mqtt/plant/x']);
   });
 
   it('has a queue of 1 GiB on one disk, and stops while that node is away', async () => {

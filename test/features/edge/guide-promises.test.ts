@@ -4,6 +4,7 @@ import { call, defineService } from '../../../src/cluster/rpc/contract.js';
 import { bytesToText } from '../../../src/core/text.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
 import { SendWindow } from '../../../src/features/edge/send-window.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -129,6 +130,30 @@ describe('an edge, as its guide says', () => {
     cluster.network.faults.heal();
     await cluster.pass(20_000);
     assert.deepEqual([(await pair.settle(hub.bus.request('/ask', 1))).value, seen], [1, []]);
+  });
+
+  it('has its own labels and settings of devices, which it can change while it is cut off @slow', async () => {
+    const pair = new EdgePair(7, { account: { publish: ['/device/**'], answer: ['/device/**'] } });
+    const { cluster } = pair;
+    await pair.start();
+    const [hub, edge] = [cluster.node('hub'), cluster.node('edge')];
+    const fleet = new SimFleet(cluster);
+    await pair.settle(fleet.open(edge));
+    await pair.settle(hub.devices.put('p/a', { labels: { site: 'hub' } }));
+    fleet.connect('edge', 'p/a').subscribe();
+    await cluster.pass(3000);
+    cluster.network.faults.isolate('edge');
+    await cluster.pass(40_000);
+    await pair.settle(edge.devices.put('p/a', { labels: { floor: '2' }, settings: { limit: 90 } }));
+    const read = async ({ devices }: typeof hub): Promise<unknown[]> => {
+      const { state, labels, settings } = await pair.settle(devices.get('p/a'));
+      return [state, labels, settings?.['limit']];
+    };
+    const atEdge = ['online', { floor: '2' }, 90];
+    assert.deepEqual(await read(edge), atEdge);
+    cluster.network.faults.heal();
+    await cluster.pass(60_000);
+    assert.deepEqual([await read(edge), await read(hub)], [atEdge, ['online', { site: 'hub' }, undefined]]);
   });
 
   it('reaches another edge through the hub if the rights allow it, and can be a hub itself', async () => {

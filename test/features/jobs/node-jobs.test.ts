@@ -70,6 +70,18 @@ describe('jobs that are started', () => {
     assert.equal(runs.length, 1);
   });
 
+  it('show their input only in the registry, which lists them by id', async () => {
+    await startNodes('a');
+    await start('y', 1);
+    await start('x', 2);
+    assert.deepEqual(await status('x'), { id: 'x', state: 'waiting', attempt: 0 });
+    const { entries } = await sim.settle(sim.node('a').registry.list('/jobs/work/live/runs'));
+    assert.deepEqual(
+      entries.map(({ value }) => /"id":"\w","input":\d/.exec(value)?.[0]),
+      ['"id":"x","input":2', '"id":"y","input":1'],
+    );
+  });
+
   it('are spread evenly, up to the concurrency', async () => {
     await startNodes('a', 'b', 'c');
     for (const name of sim.running) await define(name, { concurrency: 4 }, workLong);

@@ -1,5 +1,6 @@
 /** Statements of the guides to rules and alarms that no example block shows. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { textToBytes } from '../../../src/core/text.js';
 import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
 import type { TrialEvent } from '../../../src/features/rules/rule-view.js';
@@ -27,6 +28,15 @@ describe('a rule, as its guide says', () => {
       [await rule.pass(1), rule.stats.counters.filtered, rule.stats.counters.failed],
       [[{ t: 81 }], 1, 0],
     );
+  });
+
+  it('runs no onFailure and publishes nothing for an error in where, and keeps its cause', async () => {
+    const rule = await LocalRule.start(`${head}where: value.t > 80\nto: /out/x\nonFailure: [{ to: /out/failed }]`);
+    const topics: string[] = [];
+    rule.bus.subscribe('/**', ({ topic }) => void topics.push(topic));
+    rule.send('a', {});
+    await rule.pass(1000);
+    assert.deepEqual([topics, rule.stats.counters.failed, rule.stats.lastError?.event?.topic], [['/in/a'], 1, '/in/a']);
   });
 
   it('gets each event that it selects, also if another rule selects it too', async () => {
@@ -107,6 +117,22 @@ describe('an alarm, as its guide says', () => {
     }
     assert.deepEqual(changes, [[], [], ['stops raised'], [], [], ['a raised']]);
   });
+
+  for (const [when, expected] of [
+    ['too low or too high', [[], ['a raised'], ['a cleared'], ['a raised'], []]],
+    ['higher than the one before', [[], [], ['a raised'], [], ['a cleared']]],
+  ] as const) {
+    it(`is raised by the row of the table for a value that is ${when}`, async () => {
+      const [, raise = ''] = new RegExp(`${when} \\| \`(.*)\``).exec(readFileSync(alarms, 'utf8')) ?? [];
+      const rule = await LocalRule.start(`${head}alarm:\n  ${raise.replaceAll('\\|', '|')}`);
+      const changes: string[][] = [];
+      for (const level of [10, 4, 20, 31, 31]) {
+        rule.send('a', { properties: { level } });
+        changes.push(await rule.changes(1000));
+      }
+      assert.deepEqual(changes, expected);
+    });
+  }
 
   it('is raised and acknowledged by itself for each error bit', async () => {
     const ofBit = (bit: number): string =>

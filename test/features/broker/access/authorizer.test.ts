@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import type { IConnectPacket } from 'mqtt-packet';
 import { sleep } from '../../../../src/core/time/waiting.js';
+import { allRights } from '../../../../src/features/broker/access.js';
 import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
 import { AskedRights, type Authorizer, type Ruling } from '../../../../src/features/broker/access/asked-rights.js';
 import { BrokerFixture, leave, message } from '../broker-fixture.js';
@@ -63,6 +64,23 @@ describe('a broker with an authorizer', () => {
       [false, true, false, false, true],
     );
     assert.deepEqual(events, ['allow/a', 'allow/a', 'ignore/yes']);
+  });
+
+  it('asks neither the service nor the ACL file about a client whose login gives rights', async () => {
+    const ask = mock.fn<Authorizer['ask']>(async () => 'deny');
+    const file = readAclFile('topic deny a');
+    const fixture = new BrokerFixture({
+      authenticate: () => ({ kind: 'admitted', ...allRights }),
+      gate: {
+        authorizer: { cacheMs: 60_000, cacheMax: 2, ask },
+        defaultRights: (names) => aclFileToRights(() => file, names),
+      },
+    });
+    await fixture.start();
+    const listener = fixture.bus.subscribe('/mqtt/a', () => undefined);
+    (await fixture.connect('c')).send(message('a', 'x', 1));
+    await fixture.simulator.runAsync(10 * answerMs);
+    assert.deepEqual([listener.stats.received, ask.mock.callCount()], [1, 0]);
   });
 
   it('keeps a few answers for a while, also for topics with an alias', async () => {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { type LogFields, silentLogger } from '../../../../src/core/logger.js';
 import { textToBytes } from '../../../../src/core/text.js';
 import { nameToRef, refToName } from '../../../../src/features/devices/directory/device-name.js';
 import { DirectoryWire, hashHolder, readHead } from '../../../../src/features/devices/directory/device-record.js';
@@ -80,6 +81,36 @@ describe('the device directory', () => {
       state: 'unknown',
       registered: false,
     });
+  });
+
+  it('knows nothing of a refused device without an entry, whose node logs the reason', async () => {
+    const reasons: unknown[] = [];
+    const warn = (_text: string, fields?: LogFields): void => void reasons.push(fields?.['reason']);
+    const options = { logger: { ...silentLogger, warn } };
+    const { fleet, cluster, devices } = await startFleet({ policy: { ifUnknown: 'refuse' }, options });
+    fleet.connect('n2', 'p/a').say('report', { t: 1 });
+    await cluster.pass(2000);
+    const { registered, node, kept } = await cluster.settle(devices.get('p/a'));
+    assert.deepEqual([registered, node, kept], [false, undefined, undefined]);
+    assert.ok(reasons.includes('the device directory refuses p/a'));
+    await cluster.settle(devices.put('p/a'));
+    fleet.connect('n2', 'p/a').say('report', { t: 1 });
+    await cluster.pass(2000);
+    assert.equal((await cluster.settle(devices.get('p/a'))).state, 'online');
+  });
+
+  it('gets an event for each report, also for one that repeats the last values', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    const reports = watchTopics(node, '/device/p/a/message/property/report');
+    await cluster.pass(100);
+    const device = fleet.connect('n2', 'p/a').say('report', { t: 1 });
+    await cluster.pass(3000);
+    device.say('report', { t: 1 });
+    await cluster.pass(3000);
+    assert.deepEqual(
+      reports.map((report) => report['properties']),
+      [{ t: 1 }, { t: 1 }],
+    );
   });
 
   it('says when a state has begun, and when each value has arrived', async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { loseNode } from '../../../../bench/devices/lose-node.js';
+import { nameToRef } from '../../../../src/features/devices/directory/device-name.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
@@ -152,6 +153,29 @@ describe('the state of a device', () => {
     hub.close('lost');
     await cluster.pass(10_000);
     assert.deepEqual(seen.slice(2), ['p/child offline parent-offline', 'p/own silent silent']);
+  });
+
+  it('is not online for a child that has never sent, whose kept command waits for its first message', async () => {
+    const [device, via] = [nameToRef('p/child'), nameToRef('p/hub')];
+    const json = new JsonProtocol();
+    const protocol: DeviceProtocol = {
+      name: 'children',
+      decode: (message) =>
+        message.topic === 'p/hub/child' ? { kind: 'report', device, via, properties: {} } : json.decode(message),
+      findCommandTarget: (filter) => json.findCommandTarget(filter),
+      encode: (target, command) => json.encode(target, command),
+    };
+    const { fleet, cluster, devices } = await startFleet({ protocol });
+    await cluster.settle(devices.put('p/child', { parent: 'p/hub' }));
+    const hub = fleet.connect('n2', 'p/hub').subscribe();
+    await cluster.pass(1000);
+    assert.equal(await cluster.settle(endOf(devices.command('p/child', 'fan', 1))), 'offline');
+    assert.equal(await cluster.settle(endOf(devices.command('p/child', 'fan', 2, { ifOffline: 'keep' }))), 'kept');
+    await cluster.pass(3000);
+    assert.equal(fleet.received.length, 0);
+    hub.say('child', {});
+    await cluster.pass(3000);
+    assert.deepEqual(fleet.received, [2]);
   });
 
   it('appears at the hub with the name of its edge, and is unknown while the edge is cut off @slow', async () => {

@@ -147,6 +147,7 @@ describe('a handler of a consumer', () => {
     const [letter] = await read(await open('home', 'jobs.dead.worker'));
     assert.ok(letter?.key !== undefined);
     assert.deepEqual([letter.topic, letter.headers['dead-letter-reason']], ['/a', 'its handler failed']);
+    assert.equal((await read(jobs))[0]?.value, 'bad');
     await cluster.settle(jobs.append(letter.value, { topic: letter.topic, key: letter.key }));
     await cluster.until(() => seen.length === 12);
     assert.deepEqual(seen, [...Array.from({ length: 10 }, () => 'bad'), 'next', 'bad']);
