@@ -201,7 +201,7 @@ const steps: Field<unknown, unknown, 'optional'> = having(
 export const actionFields = {
   /** A condition. Only the events for which it is true go on. */
   where: condition('a condition, such as value.properties.temperature > 30'),
-  /** At most one output of each key passes in this time; not with `alarm`. Without `each` it counts by `key` or by topic, and only in the memory of one node. */
+  /** At most one output of each key passes in this time. It cannot be used with `alarm`. Without `each`, one node counts in its memory, by `key` or else by topic. */
   everyMs: duration({ expected: 'the least time between two outputs, such as 5s' }),
   /** The value that actions send. Each text in it is an expression. @defaultValue the value of the event, or the aggregates */
   select: value(),
