@@ -72,7 +72,7 @@ describe('memory of events that wait', () => {
   it('shrinks again after an event of just under 1 MiB', () => {
     const slab = new BodySlab();
     write(slab, 1_048_540, 1);
-    assert.equal([...write(slab, 100, 20)].at(-1)?.length, 65_536);
+    assert.equal([...write(slab, 100, 20_000)].at(-1)?.length, 8192);
   });
 
   it('goes to another writer when one is not given back', () => {
