@@ -114,7 +114,9 @@ export class LogStore implements Logs {
    */
   #mendTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
-    if (found.hasOrigins !== true || wallMs < (found.ownMs ?? 0)) return found;
+    const { hasOrigins = false, ownMs = 0 } = found;
+    if (!hasOrigins) return found;
+    if (wallMs < ownMs) return { ...found, timeMs: Math.max(found.timeMs, ownMs) };
     return { ...found, timeMs: retention.ageMs === undefined ? Math.min(found.timeMs, wallMs) : wallMs };
   }
 

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import type { Clock } from '../../../src/core/clock.js';
 import type { Log, LogOptions } from '../../../src/io/storage/log.js';
+import { SimHost } from '../../../src/testing/simulator-host.js';
 import { SimFolder } from './sim-folder.js';
 
 const ageMs = 60_000;
@@ -12,10 +14,10 @@ async function settle<Result>({ simulator }: SimFolder, work: Promise<Result>): 
   return work;
 }
 
-function open(sim: SimFolder, options: LogOptions): Promise<Log> {
+function open(sim: SimFolder, options: LogOptions, clock?: Clock): Promise<Log> {
   return settle(
     sim,
-    sim.open().then(({ logs }) => logs.open('a', options)),
+    sim.open(clock).then(({ logs }) => logs.open('a', options)),
   );
 }
 
@@ -125,6 +127,25 @@ describe('a log with records from a node whose clock is behind', () => {
     await sim.simulator.runUntil(() => false, ageMs - 5000);
     assert.deepEqual([log.first <= 2, log.next], [true, 3]);
     assert.ok(await sim.simulator.runUntil(() => log.first === 3, 15_000));
+  });
+
+  it('keeps them after a crash, if its own clock is then behind the start of their file', async () => {
+    const source = new SimFolder();
+    const other = await open(source, {});
+    other.append(record);
+    const [batch] = await settle(source, other.read(1).next(1000));
+    assert.ok(batch?.kind === 'records');
+    const sim = new SimFolder();
+    const options = { retention: { ageMs } };
+    const killed = await open(sim, options);
+    const origin = { log: other.id, life: 1, first: 1, next: 2 };
+    killed.appendBatch({ body: batch.body, count: 1, timeMs: batch.timeMs - 4 * ageMs, origin });
+    await settle(sim, killed.stored());
+    sim.disk.kill();
+    const log = await open(sim, options, new SimHost('late', sim.simulator, { wallClockOffsetMs: -10_000 }).clock);
+    await sim.simulator.runUntil(() => false, ageMs - 5000);
+    assert.deepEqual([log.first, log.next], [1, 2]);
+    assert.ok(await sim.simulator.runUntil(() => log.first === 2, 30_000));
   });
 });
 

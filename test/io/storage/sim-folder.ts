@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import type { Clock } from '../../../src/core/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
@@ -32,10 +33,10 @@ export class SimFolder {
     }
   }
 
-  open(): Promise<DataFolder> {
+  open(clock: Clock = this.simulator): Promise<DataFolder> {
     return openDataFolder({
       files: new SimFiles(this.disk),
-      clock: this.simulator,
+      clock,
       logger: silentLogger,
       metrics: noMetrics,
       // Each process makes other ids.
