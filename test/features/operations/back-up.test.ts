@@ -10,7 +10,15 @@ import { FakeGuest, KeptTerminal } from '../../cli/cli-fixture.js';
 import { makeFolder } from '../../io/storage/real-folder.js';
 
 /** What the node `a` knows of `b`. `starting`: only gossip names it. `unlinked`: its services are still known. */
-type Stage = 'starting' | 'suspect' | 'unlinked' | 'gone' | 'refusing' | 'ready';
+type Stage = 'starting' | 'suspect' | 'unlinked' | 'stopping' | 'withdrawn' | 'frozen' | 'gone' | 'refusing' | 'ready';
+
+const errors: Partial<Record<Stage, ClusterError>> = {
+  unlinked: new ClusterError('unavailable', 'no link'),
+  stopping: new ClusterError('not-executed', 'the node is stopping'),
+  withdrawn: new ClusterError('not-found', 'no such service'),
+  frozen: new ClusterError('deadline-exceeded', 'no answer in time'),
+  refusing: new ClusterError('unauthorized', 'no right'),
+};
 
 const timeoutMs = 5000;
 
@@ -18,7 +26,7 @@ function toMember(name: string, status: string): MemberView {
   return { name, epoch: 1, address: `${name}:7700`, status, self: name === 'a' };
 }
 
-function makeGuest(readStage: () => Stage | undefined): GuestNode {
+function makeGuest(readStage: () => Stage, wait: (durationMs: number) => Promise<void>): GuestNode {
   const answers: Pick<GuestNode, 'members' | 'instances' | 'invoke'> = {
     members: async () => {
       const other = toMember('b', readStage() === 'suspect' ? 'suspect' : 'alive');
@@ -29,8 +37,9 @@ function makeGuest(readStage: () => Stage | undefined): GuestNode {
       return nodes.map((node) => ({ service: operationsContract.description, node, epoch: 1, id: 'node', tags: {} }));
     },
     invoke: async (_service, method, _input, options) => {
-      if (options?.node === 'b' && readStage() === 'unlinked') throw new ClusterError('unavailable', 'no link');
-      if (options?.node === 'b' && readStage() === 'refusing') throw new ClusterError('unauthorized', 'no right');
+      const error = options?.node === 'b' ? errors[readStage()] : undefined;
+      if (error === errors.frozen) await wait(Number(options?.timeoutMs));
+      if (error !== undefined) throw error;
       return method === 'condition' ? { storage: 'folder', slots: 0 } : [];
     },
   };
@@ -40,11 +49,13 @@ function makeGuest(readStage: () => Stage | undefined): GuestNode {
 /** Each pause of the command begins the next stage, and the last one stays. */
 async function runBackup(terminal: KeptTerminal, stages: readonly Stage[]): Promise<void> {
   let pauses = 0;
+  const wait = (durationMs: number): Promise<void> =>
+    terminal.clock.settle(sleep(terminal.clock, durationMs), 2 * timeoutMs);
   const pause = (durationMs: number): Promise<void> => {
     pauses += 1;
-    return terminal.clock.settle(sleep(terminal.clock, durationMs), timeoutMs);
+    return wait(durationMs);
   };
-  const guest = makeGuest(() => stages[pauses] ?? stages.at(-1));
+  const guest = makeGuest(() => stages[pauses] ?? stages.at(-1) ?? 'ready', wait);
   const work = createWork({ terminal, connect: () => Promise.resolve(guest) }, { timeoutMs, json: false }, []);
   const { path, remove } = makeFolder();
   try {
@@ -55,7 +66,7 @@ async function runBackup(terminal: KeptTerminal, stages: readonly Stage[]): Prom
 }
 
 describe('the command backup', () => {
-  for (const stage of ['starting', 'suspect', 'unlinked'] as const) {
+  for (const stage of ['starting', 'suspect', 'unlinked', 'stopping', 'withdrawn'] as const) {
     it(`waits for a member that is ${stage}`, async () => {
       const terminal = new KeptTerminal();
       await runBackup(terminal, [stage, stage, 'ready']);
@@ -67,6 +78,7 @@ describe('the command backup', () => {
     ['starting', /would lack b: it is still starting/],
     ['suspect', /would lack b: it is suspect/],
     ['unlinked', /would lack b: it does not answer: no link/],
+    ['frozen', /would lack b: it does not answer: no answer in time/],
     ['gone', /would lack b: it has left the cluster or failed/],
   ] as const) {
     it(`fails after its timeout, and says why, if a member stays ${stage}`, async () => {

@@ -99,7 +99,14 @@ describe('several processes', function processes() {
     const first = await start();
     await type('stream', 'define', 'orders');
     await type('stream', 'append', 'orders', 'before');
-    assert.match(await type('backup', backup), /^copied a: \d+ bytes\ncopied a\.2: \d+ bytes$/m);
+    let output = '';
+    // A node holds its writes back for 3 s at most, which may be too short on a busy machine. It then asks to try again.
+    await eventually(
+      'a backup',
+      async () => !(output = await type('backup', backup)).includes('took too long'),
+      120_000,
+    );
+    assert.match(output, /^copied a: \d+ bytes\ncopied a\.2: \d+ bytes$/m);
     await type('stream', 'append', 'orders', 'after');
     first.kill('SIGTERM');
     assert.equal(await first.exit(100_000), 0, first.errors);

@@ -1,9 +1,18 @@
-import { ClusterError, withoutCode } from '../../../core/errors.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.js';
 import { writeBackup } from '../backup-folder.js';
 import { type NodeCondition, operate, operationsContract } from '../operations-contract.js';
 import type { GuestWork } from '../../../host/commands/command.js';
 
 const lookEveryMs = 250;
+
+/** The services of a node that stops, hangs or starts again stay known for a while. */
+const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'unavailable',
+  'link-lost',
+  'not-executed',
+  'not-found',
+  'deadline-exceeded',
+]);
 
 /** The answers of the members by name, or why one is missing. */
 type Answers = ReadonlyMap<string, NodeCondition> | ClusterError;
@@ -38,14 +47,18 @@ async function waitForMembers(work: GuestWork): Promise<ReadonlyMap<string, Node
   for (;;) {
     for (const name of statuses.keys()) statuses.set(name, 'gone');
     for (const { name, status } of await guest.members()) statuses.set(name, status);
-    const answers = await askMembers(work, statuses);
+    const answers = await askMembers(work, statuses, untilMs);
     if (!(answers instanceof ClusterError)) return answers;
     if (terminal.clock.now() >= untilMs) throw answers;
     await pause(lookEveryMs);
   }
 }
 
-async function askMembers({ guest, timeoutMs }: GuestWork, statuses: ReadonlyMap<string, string>): Promise<Answers> {
+async function askMembers(
+  { guest, terminal }: GuestWork,
+  statuses: ReadonlyMap<string, string>,
+  untilMs: number,
+): Promise<Answers> {
   const able = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
   for (const [node, status] of statuses) {
     if (status === 'gone') return lackError(node, 'it has left the cluster or failed; the next backup leaves it out');
@@ -54,12 +67,12 @@ async function askMembers({ guest, timeoutMs }: GuestWork, statuses: ReadonlyMap
   }
   const conditions = new Map<string, NodeCondition>();
   for (const node of statuses.keys()) {
+    const timeoutMs = Math.max(lookEveryMs, Math.ceil(untilMs - terminal.clock.now()));
     try {
       conditions.set(node, await operate(guest, { node, timeoutMs }, 'condition', undefined));
     } catch (error) {
       const { code, message } = ClusterError.from(error, 'internal');
-      // The services of a node that starts again stay known for a while, without a link to it.
-      if (code !== 'unavailable' && code !== 'link-lost') throw error;
+      if (!passingCodes.has(code)) throw error;
       return lackError(node, `it does not answer: ${withoutCode(message)}`, error);
     }
   }
