@@ -130,7 +130,7 @@ export interface StreamGap {
    * were published. `merged`: the reader goes on where it has read the other half of a partition, and these sequences have other records now.
    */
   readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
-  /** For `not-recorded`: the time that nothing was recorded in. */
+  /** For `not-recorded`: the time in which events may be missing. It can begin earlier than the real gap. */
   readonly sinceMs?: number;
   readonly untilMs?: number;
 }
