@@ -72,7 +72,7 @@ export class LogKeeper {
     const last = this.#files.all.at(-1);
     if (ageMs === undefined || last === undefined || last.first >= next) return false;
     if (this.#files.all.length >= agedFilesMax) return false;
-    // A file is at least as old as its newest record. That must do until its header is read.
+    // A file is at least as old as its newest record. That time is used until its header is read.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
     if (this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
     if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);

@@ -110,7 +110,7 @@ export class LogStore implements Logs {
 
   /**
    * The age of a record counts from its arrival. If a crash has taken that time, the record may have come a moment ago, but not in the future.
-   * A clock that is behind the log's own times cannot say what the future is.
+   * If the clock is behind a time that this node has stored itself, the clock is wrong, so the stored times count.
    */
   #mendTime(found: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
