@@ -14,6 +14,7 @@ import { buildSchemas } from './described-fields.js';
 import { cutPrefix, planCoreChunks } from './package/core-chunks.js';
 import { findModuleOnly, isModuleOnly, readLicences, takeOwnParts } from './package/dependencies.js';
 import { dropSpaces } from './package/drop-spaces.js';
+import { nameChunks } from './package/name-chunks.js';
 import { loaderCode, toCommonJs } from './package/to-commonjs.js';
 
 const checkout = resolve(import.meta.dirname, '..');
@@ -82,22 +83,22 @@ writeFileSync(loaderFile, loaderCode);
 writeFileSync(join(outdir, 'chunks', pageFile), packPage(await buildPage()));
 writeFileSync(join(outdir, 'chunks/LICENSES.txt'), toAscii(readLicences()));
 
+const rename = nameChunks(metafile);
 for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
-  const file = join(checkout, output);
-  if (entryPoint.includes(cutPrefix)) {
-    rmSync(file);
-    continue;
-  }
+  const written = readFileSync(join(checkout, output), 'utf8');
+  rmSync(join(checkout, output));
+  if (entryPoint.includes(cutPrefix)) continue;
+  const file = join(checkout, rename(output));
   const findAwaited = (path?: string): string[] =>
     findModuleOnly(metafile.outputs, path === undefined ? output : posix.join(output, '..', path));
-  const { code, names } = toCommonJs(dropSpaces(await dropComments(readFileSync(file, 'utf8'))), {
+  const { code, names } = toCommonJs(dropSpaces(await dropComments(written)), {
     file: output,
     loader: `./${relative(dirname(file), loaderFile).replaceAll('\\', '/')}`,
     isProgram: entryPoint === program,
     isModuleOnly,
     findAwaited,
   });
-  writeFileSync(file, toAscii(code));
+  writeFileSync(file, toAscii(rename(code)));
   const moduleFile = file.replace(/\.cjs$/, '.js');
   if (entryPoint === program) {
     // An import would scan the whole file for the names of its exports.
