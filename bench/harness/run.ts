@@ -387,8 +387,9 @@ export function costOf(
     written += 'writtenBytes' in usage ? usage.writtenBytes : 0;
     read += 'readBytes' in usage ? usage.readBytes : 0;
   }
-  // The bytes of a broker are counted by its clients. Without a broker, both ends count the same bytes.
-  const wire = Math.max(written, sides.some(([side]) => side === 'broker') ? written + read : 0);
+  // The bytes of a broker are counted by its clients. Without a broker, both ends count the same bytes,
+  // but a socket does not count what is written directly to its descriptor.
+  const wire = sides.some(([side]) => side === 'broker') ? written + read : Math.max(written, read);
   return {
     cpuUsPerOpBySide: bySide,
     rssPeakMiB: rss / 2 ** 20,

@@ -77,7 +77,7 @@ async function measure(run: Run, entry: Entry, count: number): Promise<Round> {
 }
 
 /**
- * Waits until all nodes know all interests, and returns the bytes written for that. A probe event checks it after the
+ * Waits until all nodes know all interests, and returns the bytes that they read for that. A probe event checks it after the
  * traffic has ended. The bytes of the probe do not count.
  */
 async function spread(crew: Crew, nodes: readonly Agent[], lastOf: TopicsOf): Promise<number> {
@@ -85,7 +85,7 @@ async function spread(crew: Crew, nodes: readonly Agent[], lastOf: TopicsOf): Pr
   await until('all interest to spread', async () => {
     const before = bytes;
     const usages = await crew.end(nodes);
-    bytes = usages.reduce((sum, { writtenBytes }) => sum + writtenBytes, 0);
+    bytes = usages.reduce((sum, { readBytes }) => sum + readBytes, 0);
     return bytes > 0 && bytes === before && (await probe(nodes, 1, lastOf));
   });
   return bytes;

@@ -84,6 +84,11 @@ describe('bench costs', () => {
     assert.deepEqual(cost, { cpuUsPerOpBySide: { subscriber: 20 }, rssPeakMiB: 3, wireBytesPerOp: 10 });
   });
 
+  it('have the bytes that only their reader has counted', () => {
+    const usage = { cpuUs: 100, rssPeakBytes: 2 ** 20, writtenBytes: 0, readBytes: 50 };
+    assert.equal(costOf(10, [['server', usage]]).wireBytesPerOp, 5);
+  });
+
   it('are memory alone where operations are not alike', () => {
     const usage = { cpuUs: 100, rssPeakBytes: 2 ** 20, writtenBytes: 50, readBytes: 50 };
     assert.deepEqual(costOf(10, memoryAlone([['client', usage]])), { cpuUsPerOpBySide: {}, rssPeakMiB: 1 });

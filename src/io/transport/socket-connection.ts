@@ -21,8 +21,8 @@ export interface SocketConnectionDeps {
   readonly awake: AwakeLoop | undefined;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
-  /** Tries each write without the stream of the socket first. MUST NOT be set with TLS. */
-  readonly writesAtOnce?: boolean;
+  /** A write up to this length is tried without the stream of the socket first. MUST NOT be set with TLS. */
+  readonly atOnceBytesMax?: number;
   readonly countBytes?: () => number;
   /** Only for the connection of a client. */
   readonly unread?: UnreadBytes | undefined;
@@ -49,7 +49,7 @@ export class SocketConnection implements Connection {
   readonly #heldBytesMax: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;
-  readonly #writesAtOnce: boolean;
+  readonly #atOnceBytesMax: number;
   readonly #held = new ByteQueue();
   readonly #unread: UnreadBytes | undefined;
   /** Made when the first bytes must wait. */
@@ -81,7 +81,7 @@ export class SocketConnection implements Connection {
     this.#awake = deps.awake;
     this.#reset = deps.reset;
     this.#unread = deps.unread;
-    this.#writesAtOnce = deps.writesAtOnce ?? false;
+    this.#atOnceBytesMax = deps.atOnceBytesMax ?? 0;
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
     });
@@ -98,7 +98,7 @@ export class SocketConnection implements Connection {
 
   write(bytes: Uint8Array): void {
     if (this.#state !== 'open' || bytes.length === 0) return;
-    const taken = this.#writesAtOnce ? writeAtOnce(this.#socket, bytes) : 0;
+    const taken = bytes.length <= this.#atOnceBytesMax ? writeAtOnce(this.#socket, bytes) : 0;
     if (taken < bytes.length) this.#writeRest(bytes, taken);
     if (this.#socket.writableLength > 0) {
       this.#isDrainOwed = true;
@@ -110,7 +110,8 @@ export class SocketConnection implements Connection {
   /** A broker gives one long packet to all subscribers. Without TLS, nothing copies it. */
   #writeRest(bytes: Uint8Array, taken: number): void {
     const rest = taken === 0 ? bytes : bytes.subarray(taken);
-    const reader = this.#writesAtOnce && bytes.length > sharedBytesMin ? this.#findReader() : undefined;
+    const isShared = bytes.length > sharedBytesMin && bytes.length <= this.#atOnceBytesMax;
+    const reader = isShared ? this.#findReader() : undefined;
     if (reader === undefined) this.#socket.write(rest, this.#onWritten);
     else this.#writeShared(reader, bytes, rest);
   }

@@ -30,7 +30,7 @@ export interface TcpConnectionsOptions {
   readonly receiveBytesMax?: number;
   /** Time that reading all connections may take in one turn of the event loop, before they take turns. @defaultValue 25 */
   readonly readingMsMax?: number;
-  /** Faster for many small writes, slower when the other side is often full. @defaultValue false */
+  /** Long writes also pass by the stream of the socket, as short ones do. That is slower when the other side is often full. @defaultValue false */
   readonly writesAtOnce?: boolean;
   /** The processes of one machine share such ports. @defaultValue false */
   readonly isForClients?: boolean;
@@ -39,6 +39,9 @@ export interface TcpConnectionsOptions {
   /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
+
+/** For a write up to this length, the stream of the socket is a noticeable part of the cost. */
+const shortBytesMax = 16_384;
 
 /**
  * Connections over TCP, without Nagle's delay, and over Unix sockets (a host that begins with `/`). All sockets of one object read into
@@ -49,7 +52,7 @@ export class TcpConnections implements Connections {
   readonly #lingerMs: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #failures: ListenFailures;
-  readonly #writesAtOnce: boolean;
+  readonly #atOnceBytesMax: number;
   readonly #isForClients: boolean;
   readonly #unread: UnreadBytes | undefined;
   readonly #buffer: Uint8Array;
@@ -59,7 +62,7 @@ export class TcpConnections implements Connections {
     this.#clock = options.clock;
     this.#lingerMs = options.lingerMs ?? lingerDefaultMs;
     this.#awake = options.awake;
-    this.#writesAtOnce = options.writesAtOnce ?? false;
+    this.#atOnceBytesMax = options.writesAtOnce === true ? Number.POSITIVE_INFINITY : shortBytesMax;
     this.#isForClients = options.isForClients ?? false;
     this.#unread = options.unread;
     const faults = new FaultLog(options.clock, options.logger ?? silentLogger);
@@ -116,7 +119,7 @@ export class TcpConnections implements Connections {
       awake: this.#awake,
       remote,
       certificate: undefined,
-      writesAtOnce: this.#writesAtOnce,
+      atOnceBytesMax: this.#atOnceBytesMax,
       unread,
       reset: () => resetSocket(socket),
     });

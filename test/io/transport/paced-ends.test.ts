@@ -29,7 +29,7 @@ function toConnection(socket: Socket, clock: TurnClock, writesAtOnce: boolean): 
     awake: undefined,
     remote: 'client',
     certificate: undefined,
-    writesAtOnce,
+    atOnceBytesMax: writesAtOnce ? Number.POSITIVE_INFINITY : 0,
     reset: () => socket.destroy(),
   });
   socket.on('data', (bytes: Buffer) => connection.take(new Uint8Array(bytes)));

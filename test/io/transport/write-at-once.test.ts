@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import type { Connection } from '../../../src/io/transport/connections.js';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+
+describe('the short writes of a link', () => {
+  const { writeSync } = fs;
+  let server: Server;
+  let connection: Connection;
+  let accepted: Socket;
+
+  beforeEach(async () => {
+    server = createServer();
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const coming = once(server, 'connection');
+    const to = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
+    connection = await new TcpConnections({ clock: new NodeClock() }).dial(to, { timeoutMs: 9000 });
+    [accepted] = (await coming) as [Socket];
+  });
+
+  afterEach(() => {
+    connection.destroy();
+    accepted.destroy();
+    server.close();
+  });
+
+  /** Only for the time of `work`, because the reporter writes with the same function. */
+  function replaceWriteSync(replacement: (descriptor: number, bytes: Uint8Array) => unknown, work: () => void): void {
+    Reflect.set(fs, 'writeSync', replacement);
+    syncBuiltinESMExports();
+    try {
+      work();
+    } finally {
+      Reflect.set(fs, 'writeSync', writeSync);
+      syncBuiltinESMExports();
+    }
+  }
+
+  function readAll(): Promise<Buffer> {
+    connection.end();
+    return buffer(accepted);
+  }
+
+  it('pass by the stream of the socket, and long ones do not', () => {
+    const direct: number[] = [];
+    replaceWriteSync(
+      (descriptor, bytes) => (direct.push(bytes.length), writeSync(descriptor, bytes)),
+      () => [100, 16_384, 16_385].forEach((length) => connection.write(new Uint8Array(length))),
+    );
+    assert.deepEqual(direct, [100, 16_384]);
+  });
+
+  it('keep their order with long ones, also after the system has become full', async () => {
+    const written: Buffer[] = [];
+    const write = (length: number): void => {
+      const bytes = randomBytes(length);
+      written.push(bytes);
+      connection.write(bytes);
+    };
+    for (const length of [1, 20_000, 7]) write(length);
+    while (connection.bufferedBytes === 0) write(9999);
+    for (const length of [1, 20_000, 7]) write(length);
+    assert.ok((await readAll()).equals(Buffer.concat(written)));
+  });
+
+  const mocks: Record<string, () => void> = {
+    'does nothing': () => undefined,
+    'has its own files': () => {
+      throw Object.assign(new Error('bad file descriptor'), { code: 'EBADF' });
+    },
+  };
+  for (const [name, mock] of Object.entries(mocks)) {
+    it(`arrive in a program whose node:fs ${name}`, async () => {
+      replaceWriteSync(mock, () => connection.write(Buffer.from('call')));
+      assert.equal(String(await readAll()), 'call');
+    });
+  }
+});
