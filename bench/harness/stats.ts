@@ -22,3 +22,17 @@ export function tidyNumber(value: number): number {
   if (!Number.isFinite(value)) return value;
   return Math.abs(value) >= 1000 ? Math.round(value) : Number(value.toPrecision(3));
 }
+
+/** The median ratio of two figures that are measured one right after the other. Each is the first in half of the pairs. */
+export async function compareInTurns(
+  ours: () => Promise<number>,
+  theirs: () => Promise<number>,
+  pairs: number,
+): Promise<number> {
+  const ratios: number[] = [];
+  while (ratios.length < pairs) {
+    const early = ratios.length % 2 === 0 ? undefined : await theirs();
+    ratios.push((await ours()) / (early ?? (await theirs())));
+  }
+  return median(ratios);
+}

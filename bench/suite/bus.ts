@@ -221,6 +221,13 @@ export async function measureBus(run: Run, entry: Entry, one: BusCase): Promise<
   }
 }
 
+/** Publishes for a moment with processes that stay. The round has no costs. */
+export async function floodOnce(entry: Entry, crew: BusCrew, one: BusCase, seconds: number): Promise<Round> {
+  await resetBus(crew);
+  const floods = await ask<FloodResult>(crew.publishers, 'run', { window: one.concurrency, seconds });
+  return floodRound(entry, one, floods, { seen: await ask<Seen>(crew.subscribers, 'seen'), sides: [] });
+}
+
 function watchedOf({ publishers, subscribers }: BusCrew): Watched[] {
   return [
     ...publishers.map((agent) => ({ side: 'publisher', agent })),

@@ -1,9 +1,15 @@
 /** A call or an event that has nobody to share a write with, beside the same in the last release. */
 import { recordedRelease } from '../../test/compatibility/history.js';
-import type { Bench, Case } from '../harness/run.js';
-import { type BusCase, measureBus } from './bus.js';
+import type { Entry } from '../contender.js';
+import { chooseEntries } from '../contenders.js';
+import { Crew } from '../harness/agents.js';
+import type { LoopResult } from '../harness/closed-loop.js';
+import type { Round } from '../harness/lines.js';
+import type { Bench, Case, Place, Run } from '../harness/run.js';
+import { compareInTurns } from '../harness/stats.js';
+import { assembleBus, type BusCase, floodOnce, measureBus, warmUpBus } from './bus.js';
 import { chooseReleased, released, withPackage } from './released.js';
-import { measureCalls } from './rpc.js';
+import { assembleRpc, measureCalls, roundOf, warmUp } from './rpc.js';
 
 const call: Case = { name: 'call', payload: 100, concurrency: 1 };
 const event: BusCase = {
@@ -16,18 +22,63 @@ const event: BusCase = {
   confirm: undefined,
 };
 
+/** The time that a core needs to wake up changes from second to second, by more than two releases differ. */
+const turnSeconds = 0.025;
+const ratioName = `p50 / ${released}`;
+
+/** Starts and warms the processes of one release. Returns a function that lets them work for one turn. */
+type Prepare = (run: Run, entry: Entry, place: Place) => Promise<() => Promise<Round>>;
+
+const prepareCalls: Prepare = async (run, entry, place) => {
+  const { client } = await assembleRpc(run, entry, 100, place);
+  await warmUp(run, client, { payload: 100, concurrency: 1 });
+  return async () => roundOf(await client.ask<LoopResult>('run', { concurrency: 1, seconds: turnSeconds }), []);
+};
+
+const prepareEvents: Prepare = async (run, entry, place) => {
+  const crew = await assembleBus(run, entry, event, place);
+  await warmUpBus(run, entry, crew, event);
+  return () => floodOnce(entry, crew, event, turnSeconds);
+};
+
 /** The bench `lone`. */
 export const loneBench: Bench = {
   name: 'lone',
   summary: `one call or one event at a time between two nodes, beside the release ${recordedRelease}`,
-  cases: 2,
+  cases: 4,
   async run(run) {
     const more = chooseReleased(run);
     await run.measure('rpc', [call], (entry) => measureCalls(run, withPackage(entry), call), more);
     await run.measure('bus', [event], (entry) => measureBus(run, withPackage(entry), event), more);
     for (const { name } of [call, event]) {
       const [now, before] = [run.line(name, 'scalebus')?.p50us, run.line(name, released)?.p50us];
-      if (now !== undefined && before !== undefined) run.goal(name, `p50 / ${released}`, now / before, { atMost: 1 });
+      if (now !== undefined && before !== undefined) run.goal(name, ratioName, now / before, { atMost: 1 });
     }
+    const entries = chooseEntries({ kind: 'rpc', ours: true, peers: [released], payload: undefined });
+    const [ours, theirs] = ['scalebus', released].map((name) => entries.find((entry) => entry.name === name));
+    if (ours === undefined || theirs === undefined || !run.options.ours || more.takesPart?.(theirs) !== true) return;
+    await measureInTurns(run, call, prepareCalls, [ours, withPackage(theirs)]);
+    await measureInTurns(run, event, prepareEvents, [ours, withPackage(theirs)]);
   },
 };
+
+/** Both releases have their processes at the same time, and take short turns. */
+async function measureInTurns(run: Run, one: Case, prepare: Prepare, entries: readonly [Entry, Entry]): Promise<void> {
+  const name = `${one.name}, in turns`;
+  await run.alone({ ...one, name }, async () => {
+    const crew = new Crew();
+    const start = async (entry: Entry): Promise<() => Promise<number>> => {
+      const turn = await prepare(run, entry, { crew, broker: await run.broker(crew, entry) });
+      return async () => (await turn()).p50us ?? Number.NaN;
+    };
+    try {
+      const pairs = Math.ceil(run.options.seconds / turnSeconds);
+      const ratio = await compareInTurns(await start(entries[0]), await start(entries[1]), pairs);
+      return { figures: { [ratioName]: ratio } };
+    } finally {
+      await crew.stop();
+    }
+  });
+  const ratio = run.line(name, 'scalebus')?.figures?.[ratioName];
+  if (ratio !== undefined) run.goal(name, ratioName, ratio, { atMost: 1 });
+}

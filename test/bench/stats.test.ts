@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { median, spread, tidyNumber } from '../../bench/harness/stats.js';
+import { compareInTurns, median, spread, tidyNumber } from '../../bench/harness/stats.js';
 
 describe('bench statistics', () => {
   it('takes the middle value, or the mean of the two middle ones', () => {
@@ -18,6 +18,12 @@ describe('bench statistics', () => {
         return Math.max(below, above) <= values.length / 2;
       }),
     );
+  });
+
+  it('finds a difference of 2 % in turns, while the machine becomes three times as slow', async () => {
+    let slowness = 100;
+    const measure = (cost: number) => () => Promise.resolve(cost * (slowness += 1));
+    assert.equal((await compareInTurns(measure(1.02), measure(1), 100)).toFixed(2), '1.02');
   });
 
   it('calls the spread zero when all rounds agree', () => {
