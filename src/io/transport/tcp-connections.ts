@@ -30,7 +30,7 @@ export interface TcpConnectionsOptions {
   readonly receiveBytesMax?: number;
   /** Time that reading all connections may take in one turn of the event loop, before they take turns. @defaultValue 25 */
   readonly readingMsMax?: number;
-  /** Long writes also pass by the stream of the socket, as short ones do. That is slower when the other side is often full. @defaultValue false */
+  /** Long writes also bypass the stream of the socket, as short ones do. That is slower when the other side is often full. @defaultValue false */
   readonly writesAtOnce?: boolean;
   /** The processes of one machine share such ports. @defaultValue false */
   readonly isForClients?: boolean;

@@ -1,5 +1,5 @@
 import { type Address, addressToText } from '../../core/address.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import type { DialFault } from './connections.js';
 
 /** Creates the error of a failed dial, with the fault as its `details`. */
@@ -32,10 +32,10 @@ export function bindError(local: Address, cause: unknown): ClusterError {
   return new ClusterError('unavailable', `cannot listen on ${where}: ${causeToText(cause)}`, { cause });
 }
 
-/** The code of an error of the operating system, such as `ECONNREFUSED`. */
+/** The code of an error of the operating system, such as `ECONNREFUSED`. In Jest, such an error is no instance of `Error`. */
 export function findSystemCode(cause: unknown): string | undefined {
-  if (!(cause instanceof Error) || !('code' in cause)) return undefined;
-  return typeof cause.code === 'string' ? cause.code : undefined;
+  const code = readField(cause, 'code');
+  return typeof code === 'string' ? code : undefined;
 }
 
 function causeToText(cause: unknown): string {

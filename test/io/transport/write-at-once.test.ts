@@ -5,6 +5,7 @@ import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { runInNewContext } from 'node:vm';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import type { Connection } from '../../../src/io/transport/connections.js';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
@@ -47,7 +48,7 @@ describe('the short writes of a link', () => {
     return buffer(accepted);
   }
 
-  it('pass by the stream of the socket, and long ones do not', () => {
+  it('bypass the stream of the socket, and long ones do not', () => {
     const direct: number[] = [];
     replaceWriteSync(
       (descriptor, bytes) => (direct.push(bytes.length), writeSync(descriptor, bytes)),
@@ -69,8 +70,24 @@ describe('the short writes of a link', () => {
     assert.ok((await readAll()).equals(Buffer.concat(written)));
   });
 
+  it('report a reset that they are the first to meet', async () => {
+    const closed = new Promise((onClosed) =>
+      connection.listen({ onBytes: () => assert.fail(), onDrain: () => undefined, onClosed }),
+    );
+    // On loopback, the reset is at the other side when the call returns.
+    accepted.resetAndDestroy();
+    connection.write(Uint8Array.of(1));
+    assert.equal(await closed, 'reset');
+  });
+
   const mocks: Record<string, () => void> = {
     'does nothing': () => undefined,
+    'lacks the function': () => {
+      throw new TypeError('writeSync is not a function');
+    },
+    'says that the system is full, with an error of another context': () => {
+      throw runInNewContext("Object.assign(new Error('try again'), { code: 'EAGAIN' })");
+    },
     'has its own files': () => {
       throw Object.assign(new Error('bad file descriptor'), { code: 'EBADF' });
     },
