@@ -123,9 +123,9 @@ export class KeyStore {
     return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseMs;
   }
 
-  /** The latest time at which a key with an active alarm can have had an event. An earlier owner may not have written it, also under an earlier version. */
-  findUsedMsMax(slot: OwnedSlot, state: KeyState): number {
-    return this.#mayOmitUses() ? toLatestUseMs(slot, state) : state.usedMs;
+  findUse(slot: OwnedSlot, state: KeyState): KeyUse {
+    const usedMs = slot.findLastUseMs(state.key, state.usedMs);
+    return { state, usedMs, usedMsMax: Math.max(usedMs, this.#mayOmitUses() ? toLatestUseMs(slot, state) : usedMs) };
   }
 
   /** Finds a key, or makes room for it. Throws `overloaded`. */
@@ -205,6 +205,7 @@ export class KeyStore {
     if (changed.size === 0) return { changes, confirmed };
     for (const state of changed.values()) {
       if (slot.usedMs.size > 0) slot.usedMs.delete(state.key);
+      if (!state.isStored) slot.askedMs.delete(state.key);
       changes.push({ key: state.key, value: this.#toRecord(slot, state) });
     }
     this.changedCount -= changed.size;
@@ -243,6 +244,7 @@ export class KeyStore {
     try {
       const state = this.#convert(key, record, shiftMs ?? 0, slot);
       slot.usedMs.delete(key);
+      slot.askedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
       state.wakeMs = undefined;
       this.save(slot, state);
@@ -294,7 +296,7 @@ export class KeyStore {
     const { shape, clock } = readRecordHead(record);
     const state = readKeyRecord(key, record, codec);
     const isActive = state.alarm?.active === true;
-    const usedMs = slot?.usedMs.get(key);
+    const usedMs = slot?.findUnwrittenUseMs(key, state.usedMs);
     if (isActive && usedMs !== undefined) state.usedMs = usedMs;
     shiftState(plan, state, shiftMs + (cluster?.aheadOf(clock) ?? 0));
     // A version that begins to count hits counts `within` from the last use. In doubt the alarm clears late, and never early.
@@ -350,12 +352,14 @@ export class KeyStore {
     if (slot.phase !== 'loaded' || slot.alarms.has(key) || slot.unread?.has(key) === true) return undefined;
     const changed = slot.changed.get(key);
     if (changed !== undefined) {
-      return changed.isStored && changed.isIdle ? { slot, key, usedMs: changed.usedMs } : undefined;
+      return changed.isStored && changed.isIdle
+        ? { slot, key, usedMs: slot.findLastUseMs(key, changed.usedMs) }
+        : undefined;
     }
     const record = this.#deps.placed.read(key);
     if (record === undefined) return undefined;
     const { usedMs, wakeMs } = readRecordTimes(record);
-    return wakeMs === undefined ? { slot, key, usedMs: slot.usedMs.get(key) ?? usedMs } : undefined;
+    return wakeMs === undefined ? { slot, key, usedMs: slot.findLastUseMs(key, usedMs) } : undefined;
   }
 
   #forget({ slot, key, usedMs }: IdleKey): boolean {
@@ -364,6 +368,14 @@ export class KeyStore {
     this.#deps.monitor.forgot(key);
     return true;
   }
+}
+
+/** A key with an active alarm, and the time of its last event. */
+export interface KeyUse {
+  readonly state: KeyState;
+  readonly usedMs: number;
+  /** The latest time at which it can have had an event. An earlier owner may not have written that, also under an earlier version. */
+  readonly usedMsMax: number;
 }
 
 function toLatestUseMs({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {

@@ -14,7 +14,7 @@ import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { ChangeQuestions } from './change-questions.js';
-import type { FrozenKey } from './key-store.js';
+import type { FrozenKey, KeyUse } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
 import { OwnedSlot } from './owned-slot.js';
@@ -195,11 +195,11 @@ export class KeyedRule {
     });
   }
 
-  /** The state of a key, if this node serves it. See `KeyStore.findUsedMsMax`. */
-  findOwn(key: string): { readonly state: KeyState; readonly usedMsMax: number } | undefined {
+  /** The state of a key, if this node serves it. */
+  findOwn(key: string): KeyUse | undefined {
     const slot = this.serves(key) ? this.state.slot(this.#role.placed.slotOf(key)) : undefined;
     const state = slot && this.state.store.find(slot, key);
-    return slot && state && { state, usedMsMax: this.state.store.findUsedMsMax(slot, state) };
+    return slot && state && this.state.store.findUse(slot, state);
   }
 
   /** The first keys with an active alarm behind a key. */

@@ -54,9 +54,9 @@ export class MissedRemovals {
     const keys = keyed?.findAlarmKeys(this.#afterKey, alarmsMax) ?? [];
     this.#afterKey = keys.length < alarmsMax ? '' : (keys.at(-1) ?? '');
     return keys.flatMap((key) => {
-      const state = keyed?.findOwn(key)?.state;
-      const device = state && removed.findDevice(state);
-      return state === undefined || device === undefined ? [] : [{ ...device, key, usedMs: state.usedMs }];
+      const own = keyed?.findOwn(key);
+      const device = own && removed.findDevice(own.state);
+      return own === undefined || device === undefined ? [] : [{ ...device, key, usedMs: own.usedMs }];
     });
   }
 
@@ -68,7 +68,7 @@ export class MissedRemovals {
       devices.map(async ({ key, topic, usedMs }, at) => {
         const own = keyed?.findOwn(key);
         // The device may have come back since the directory has answered.
-        if (own?.state.usedMs !== usedMs) return;
+        if (own?.usedMs !== usedMs) return;
         if (own.usedMsMax <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
       }),
     );

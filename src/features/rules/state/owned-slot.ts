@@ -43,6 +43,8 @@ export class OwnedSlot {
   readonly unconfirmedKeys: UnconfirmedKeys = new UnconfirmedKeys();
   /** The last use of stored keys, where an event has changed nothing else. It decides which key is forgotten first. */
   readonly usedMs: Map<string, number> = new Map();
+  /** The same for questions. It is kept apart because no event counts before the last use of its key, and a question must not delay one. */
+  readonly askedMs: Map<string, number> = new Map();
   /** Other changes for the next write. */
   changes: SlotChange[] = [];
   /** The outputs that the confirmation of the next write releases. */
@@ -59,6 +61,18 @@ export class OwnedSlot {
 
   constructor(index: number) {
     this.index = index;
+  }
+
+  /** The last use of a key, also by a question, if only this node knows it. `knownMs` is the time in its state or record. */
+  findUnwrittenUseMs(key: string, knownMs: number): number | undefined {
+    const [usedMs, askedMs] = [this.usedMs.get(key), this.askedMs.get(key)];
+    if (usedMs === undefined && askedMs === undefined) return undefined;
+    return Math.max(knownMs, usedMs ?? -Infinity, askedMs ?? -Infinity);
+  }
+
+  /** The last use of a key, whether it is written or not. */
+  findLastUseMs(key: string, knownMs: number): number {
+    return this.findUnwrittenUseMs(key, knownMs) ?? knownMs;
   }
 
   /** True if all its keys have their timers, and `alarms` is complete. */

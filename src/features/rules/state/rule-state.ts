@@ -149,7 +149,7 @@ export class RuleState {
     pacer?.open();
     const outcome = this.#useDryRun().judge(state, event, nowMs);
     pacer?.close();
-    if (outcome !== undefined && state.isStored) slot.usedMs.set(key, state.usedMs);
+    if (outcome !== undefined && state.isStored) slot.askedMs.set(key, state.usedMs);
     return outcome ?? null;
   }
 

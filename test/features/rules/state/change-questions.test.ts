@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
+import { readField } from '../../../../src/core/errors.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
@@ -99,6 +100,20 @@ describe('a report that changes nothing in a rule', function () {
     for (const value of [20, 90, 20, 20]) await report('a', value, 50);
     await cluster.pass(1000);
     assert.deepEqual([sum('held'), sum('out')], [3, 2]);
+  });
+
+  it('does not move the time of the reports that waited for its answer @slow', async () => {
+    const { cluster, report } = await start(`${head}alarm: { raise: value > 80, for: 300ms }`);
+    const changes: unknown[] = [];
+    cluster.node('c').bus.subscribe('/alarm/**', ({ value }) => void changes.push(readField(value, 'change')));
+    // The key keeps the record of an alarm that has ended.
+    assert.deepEqual([await report('a', 90, 1000), await report('a', 20, 1000)], [true, true]);
+    cluster.network.machine('b').loop.pause(700);
+    await report('a', 20, 50);
+    await report('a', 90, 400);
+    await report('a', 90, 50);
+    assert.ok(await report('a', 20, 2000));
+    assert.deepEqual(changes, ['raised', 'cleared', 'raised', 'cleared']);
   });
 
   it('waits for the confirmation of the change by which it has no effect @slow', async () => {
