@@ -63,10 +63,10 @@ async function measure(suite: Suite, options: BenchOptions): Promise<Outcome> {
 
 function turnPage(bench: string, { lines, isBroken }: Outcome, options: BenchOptions): void {
   if (!isKept(options)) return;
-  const { ours, peers, only, rounds, short } = options;
+  const { ours, peers, nodes, only, rounds, short } = options;
   const page = readPage();
   // Any other run is checked case by case.
-  const isComplete = ours && peers.includes('all') && rounds >= roundsMin;
+  const isComplete = ours && nodes === undefined && peers.includes('all') && rounds >= roundsMin;
   let next: readonly Line[];
   if (!isComplete) next = nextPage(page, lines).lines;
   else next = short || isBroken || only !== undefined ? replaceCases(page, lines) : renewPage(page, bench, lines);

@@ -5,7 +5,7 @@
 import { toPlantCase } from '../goals.js';
 import { budgetSpent, type Line } from './lines.js';
 import { amount, bold, isOther } from './table.js';
-import { findFigure } from './verdicts.js';
+import { findFigure, findResult, isWithinSpread } from './verdicts.js';
 
 /** The marks in README.md between which the report writes. */
 export const digestMarks = {
@@ -33,7 +33,7 @@ const plant = { bench: 'plant', case: toPlantCase(3000), figure: 'CPU us' };
 const headlines: readonly Headline[] = [
   {
     ...plant,
-    text: 'CPU for a report through broker, rule and stream, 3,000 a second, one node',
+    text: 'CPU for a report through broker, rule and stream, 3,000 a second, one node; the stack is mosquitto, Node.js and PostgreSQL',
     ours: 'scalebus-one-node',
     needs: ['stack'],
     except: ['mosquitto'],
@@ -56,7 +56,7 @@ const headlines: readonly Headline[] = [
     ...rate,
     bench: 'copies',
     case: 'write, synced',
-    text: 'synced records to a stream with three copies',
+    text: 'synced records to a stream with three copies; Kafka waits for three of them, the others for two',
     needs: ['jetstream', 'kafka'],
   },
   { ...rate, bench: 'rpc', case: '100 B x64', text: 'calls, 100 B, 64 in flight', needs: ['rsocket-java', 'nats-go'] },
@@ -78,7 +78,7 @@ export function digestText(lines: readonly Line[]): string {
     '| --- | ---: | ---: | --- | --- |',
     ...rows,
     '',
-    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure.`,
+    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure, unless the rounds differ by more than the systems.`,
   ].join('\n');
 }
 
@@ -100,8 +100,8 @@ export function findDigest(readme: string): string | undefined {
 function rowOf(headline: Headline, lines: readonly Line[]): string[] {
   const { bench, figure, needs, except = [] } = headline;
   const all = lines.filter((line) => line.bench === bench && line.case === headline.case);
-  const own = all.find((line) => (line.kind === 'figure' || line.kind === 'failed') && line.peer === headline.ours);
-  if (own === undefined) return [];
+  const own = findResult(lines, bench, headline.case, headline.ours);
+  if (own === undefined || own.kind === 'skipped') return [];
   const isRate = figure === 'ops/s';
   const ours = own.kind === 'figure' ? findFigure(own, figure) : undefined;
   const others = all
@@ -109,7 +109,7 @@ function rowOf(headline: Headline, lines: readonly Line[]): string[] {
     .filter(({ peer }) => isOther(peer) && !except.includes(peer))
     .flatMap((line) => {
       const value = findFigure(line, figure);
-      return value === undefined ? [] : [{ peer: line.peer, value }];
+      return value === undefined ? [] : [{ peer: line.peer, value, line }];
     })
     .toSorted((left, right) => (isRate ? right.value - left.value : left.value - right.value));
   const isWhole =
@@ -117,7 +117,8 @@ function rowOf(headline: Headline, lines: readonly Line[]): string[] {
     !all.some((line) => line.kind === 'skipped' && line.why === budgetSpent);
   const best = isWhole ? others[0] : undefined;
   // Equal ones both win.
-  const wins = (value: number, than: number): boolean => (isRate ? value >= than : value <= than);
+  const wins = (value: number, than: number): boolean =>
+    (isRate ? value >= than : value <= than) && !isWithinSpread(value, than, [own, best?.line]);
   const text = (value: number, isBest: boolean): string => bold(`${amount(value)}${isRate ? '/s' : ' µs'}`, isBest);
   const cells = [
     headline.text,

@@ -71,7 +71,7 @@ export function nextPage(page: readonly Line[], kept: readonly Line[]): NextPage
     const key = caseOf(first);
     const known = cases.get(key) ?? [];
     if (first.at <= startOf(known)) continue;
-    const fault = isFull(run) ? absentFrom(run, known) : `fewer than ${roundsMin.toString()} rounds of scalebus`;
+    const fault = isFull(run, known) ? absentFrom(run, known) : `fewer than ${roundsMin.toString()} rounds of scalebus`;
     if (fault === '') cases.set(key, run);
     if (fault === '') refused.delete(key);
     else refused.set(key, `${first.bench}, ${first.case}, ${first.at}: ${fault}`);
@@ -102,9 +102,11 @@ function hasOurs(run: readonly Line[]): boolean {
   return run.some((line) => (line.kind === 'figure' || line.kind === 'failed') && line.peer.startsWith('scalebus'));
 }
 
-function isFull(run: readonly Line[]): boolean {
-  const ours = run.filter((line) => line.kind === 'figure').filter(({ peer }) => peer.startsWith('scalebus'));
-  return ours.length > 0 && ours.every(({ rounds }) => rounds >= roundsMin);
+/** A failure needs no rounds, and some cases have only one. */
+function isFull(run: readonly Line[], known: readonly Line[]): boolean {
+  const listRounds = (lines: readonly Line[]): number[] =>
+    lines.flatMap((line) => (line.kind === 'figure' && line.peer.startsWith('scalebus') ? [line.rounds] : []));
+  return hasOurs(run) && Math.min(...listRounds(run)) >= Math.min(roundsMin, ...listRounds(known));
 }
 
 /** Names the contenders of the page that a run skipped. A missing server or a failure does not count as skipped. */
@@ -114,7 +116,9 @@ function absentFrom(run: readonly Line[], known: readonly Line[]): string {
       line.kind === 'goal' || (line.kind === 'skipped' && line.why === budgetSpent) ? [] : [line.peer],
     ),
   );
-  const gone = known.flatMap((line) => (line.kind === 'figure' && !tried.has(line.peer) ? [line.peer] : []));
+  const gone = known.flatMap((line) =>
+    (line.kind === 'figure' || line.kind === 'failed') && !tried.has(line.peer) ? [line.peer] : [],
+  );
   return gone.length === 0 ? '' : `without ${gone.join(', ')}`;
 }
 

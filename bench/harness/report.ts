@@ -88,6 +88,7 @@ function head(): string {
     'Figures of scalebus, of the bare sockets of Node (`limit`) and of other systems, each from one run on one machine: compare',
     'inside a table, never across machines. How it is measured: [METHOD.md](METHOD.md).',
     '`npm run bench -- all` measures and writes this page, and `npm run bench -- all --short` only its goals. A commit with `+` had changes.',
+    'The column `±%` is the spread of the rounds. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
     'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured.',
     'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
@@ -121,7 +122,8 @@ function goalsText(lines: readonly Line[]): string {
 function runsText(lines: readonly Line[]): string {
   const runs = new Map<string, Set<string>>();
   for (const line of lines) {
-    const text = [...machineTexts([line]), ...(line.method === undefined ? [] : [line.method])].join('; ');
+    const time = `${machineTexts([line]).join('')} ${line.at.slice(11, 16)} UTC`;
+    const text = line.method === undefined ? time : `${time}; ${line.method}`;
     runs.set(text, (runs.get(text) ?? new Set<string>()).add(line.case));
   }
   return [...runs]

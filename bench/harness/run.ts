@@ -235,10 +235,11 @@ export class Run {
     this.#keep(this.#lines.filter(({ kind }) => kind === 'goal'));
   }
 
-  /** A short run has the contenders of the goals, and all other systems where the best one is named. */
-  #shorten({ name }: Case, chosen: readonly Entry[]): Entry[] {
+  /** A short run has the contenders of the goals, and all other systems where the best one is named or they cost no time. */
+  #shorten({ name, hasCheapRounds = false }: Case, chosen: readonly Entry[]): Entry[] {
     const needed = listNeeded(this.bench, name);
-    return chosen.filter((entry) => needed.includes(entry.name) || (this.#headlines.includes(name) && !isOurs(entry)));
+    const hasOthers = hasCheapRounds || this.#headlines.includes(name);
+    return chosen.filter((entry) => needed.includes(entry.name) || (hasOthers && !isOurs(entry)));
   }
 
   #keep(lines: readonly Line[]): void {

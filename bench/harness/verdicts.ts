@@ -1,5 +1,5 @@
 /** Judges goals by result lines. */
-import type { FigureLine, Line } from './lines.js';
+import { type FigureLine, type Line, wholeBench } from './lines.js';
 import { amount } from './table.js';
 
 /** One figure of a bench. Its name is the heading of its column. */
@@ -16,6 +16,8 @@ export interface Verdict {
   readonly goal: Goal;
   readonly result: 'met' | 'missed' | 'not measured';
   readonly value?: number;
+  /** The goal is met by less than the rounds differ. */
+  readonly isClose?: boolean;
   readonly commit?: string;
 }
 
@@ -25,10 +27,22 @@ export function findFigure(line: FigureLine | undefined, figure: string): number
   return figure === 'p50 us' ? line?.p50us : line?.figures?.[figure];
 }
 
+/** The result of a contender in a case, or the failure of a later run that ended before that case. */
+export function findResult(lines: readonly Line[], bench: string, name: string, peer: string): Line | undefined {
+  const own = lines.filter((line) => line.bench === bench);
+  const result = own.find((line) => line.kind !== 'goal' && line.case === name && line.peer === peer);
+  return own.find((line) => line.case === wholeBench && line.at > (result?.at ?? '')) ?? result;
+}
+
+/** Says whether two values differ by less than the rounds of one of these lines do. */
+export function isWithinSpread(left: number, right: number, lines: readonly (Line | undefined)[]): boolean {
+  const difference = Math.max(left, right) / Math.min(left, right) - 1;
+  return lines.some((line) => line?.kind === 'figure' && difference < (line.spread ?? 0));
+}
+
 /** Figures of different runs make no ratio. */
 export function judge(goal: Goal, lines: readonly Line[]): Verdict {
-  const find = ([name, peer]: Cell): Line | undefined =>
-    lines.find((line) => line.kind !== 'goal' && line.bench === goal.bench && line.case === name && line.peer === peer);
+  const find = ([name, peer]: Cell): Line | undefined => findResult(lines, goal.bench, name, peer);
   const own = find(goal.of);
   if (own?.kind === 'failed') return { goal, result: 'missed', commit: own.commit };
   const read = (cell: Cell): number => {
@@ -38,17 +52,19 @@ export function judge(goal: Goal, lines: readonly Line[]): Verdict {
   const value = read(goal.of) / (goal.by === undefined ? 1 : read(goal.by));
   if (own === undefined || !Number.isFinite(value)) return { goal, result: 'not measured' };
   const isMet = 'atLeast' in goal ? value >= goal.atLeast : value <= goal.atMost;
-  return { goal, result: isMet ? 'met' : 'missed', value, commit: own.commit };
+  const bound = 'atLeast' in goal ? goal.atLeast : goal.atMost;
+  const isClose = isMet && isWithinSpread(value, bound, [own, goal.by && find(goal.by)]);
+  return { goal, result: isMet ? 'met' : 'missed', value, isClose, commit: own.commit };
 }
 
 /** The headings, and a row for each verdict. */
 export function verdictRows(verdicts: readonly Verdict[]): string[][] {
-  const rows = verdicts.map(({ goal, result, value, commit = '' }) => [
+  const rows = verdicts.map(({ goal, result, value, isClose = false, commit = '' }) => [
     goal.text,
     goal.bench,
     value === undefined && result === 'missed' ? 'failed' : amount(value),
     'atLeast' in goal ? `at least ${goal.atLeast}` : `at most ${goal.atMost}`,
-    result,
+    isClose ? `${result}, within the spread` : result,
     commit,
   ]);
   return [['work', 'bench', 'value', 'goal', 'result', 'commit'], ...rows];

@@ -3,6 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause, until } from '../harness/clock.js';
+import type { Load } from './fleet.js';
 import { toPayload, toTopic } from './reports.js';
 
 /** What the devices have done. */
@@ -49,8 +50,18 @@ export const roles: Roles = {
       await until('the acknowledgements', () => devices.every(({ isSettled }) => isSettled), 90_000);
       return progress;
     };
+    // For the check after the end.
+    const report = async ({ rate, seconds, firstHot = 0 }: Load): Promise<void> => {
+      const first = progress.sent;
+      for (const device of devices) device.firstHot = firstHot;
+      for (const startMs = performance.now(); progress.sent < first + rate * seconds; await pause(1)) {
+        const due = first + rate * Math.min(seconds, (performance.now() - startMs) / 1000);
+        for (; progress.sent < due; progress.sent += 1) devices[progress.sent % count]?.report(progress.sent);
+      }
+      await finish();
+    };
     return {
-      verbs: { start: (pace: Pace) => void run(pace), finish, sent: () => progress.sent },
+      verbs: { start: (pace: Pace) => void run(pace), finish, report, sent: () => progress.sent },
       countsNoBytes: true,
       stop: () => undefined,
     };
@@ -58,6 +69,8 @@ export const roles: Roles = {
 };
 
 class Device {
+  /** See `toPayload`. */
+  firstHot = 0;
   readonly #index: number;
   readonly #ports: readonly number[];
   readonly #progress: Progress;
@@ -112,7 +125,7 @@ class Device {
   }
 
   #send(messageId: number, n: number): void {
-    const [topic, payload] = [toTopic(this.#index), toPayload(n, this.#index)];
+    const [topic, payload] = [toTopic(this.#index), toPayload(n, this.#index, this.firstHot)];
     this.#socket?.write(generate({ cmd: 'publish', topic, payload, messageId, qos: 1, dup: false, retain: false }));
   }
 }

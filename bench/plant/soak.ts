@@ -1,15 +1,17 @@
 /** `npm run bench -- plant --soak`: three nodes for a long time, with devices that reconnect and one restart. */
+import { errorText } from '../../src/core/errors.js';
 import { soakCase } from '../goals.js';
 import { pause } from '../harness/clock.js';
 import { keepLines, type Outcome } from '../harness/lines.js';
 import { Sheet } from '../harness/sheet.js';
 import { alignRows, amount } from '../harness/table.js';
 import { type BenchOptions, isKept, soakMinutes } from '../options.js';
-import { check, readCpuUs, readMemoryMiB, readOpenFiles, untilStored } from './costs.js';
+import { checkWithNewAlarms, readCpuUs, readMemoryMiB, readOpenFiles, untilStored } from './costs.js';
 import { judgeTrends, restartSample, type Sample, sampleCount, sampleFigures, type Trend } from './flatness.js';
 import type { Progress } from './roaming-fleet.js';
 import { type System, withSystem } from './systems.js';
 
+const peer = 'scalebus-three-nodes';
 const full = { devices: 3000, rate: 500, reconnectsPerSecond: 30 };
 const smokeLoad = { devices: 100, rate: 100, reconnectsPerSecond: 20 };
 
@@ -25,8 +27,13 @@ export async function runSoak(options: BenchOptions): Promise<Outcome> {
     const taken = await takeSamples(system, (minutes * 60_000) / sampleCount, options);
     const end = await system.fleet.ask<Progress>('finish', undefined, 120_000);
     await untilStored(system);
-    await check(system, load.devices);
+    await checkWithNewAlarms(system, load.devices);
     return { samples: taken, progress: end };
+  }).catch((cause: unknown) => {
+    // Otherwise the page would keep the verdict of an earlier soak.
+    sheet.addAbsent('failed', soakCase, peer, errorText(cause));
+    if (isKept(options)) keepLines('soak', sheet.lines);
+    throw cause;
   });
   const trends = judgeTrends(samples);
   const notFlat = trends.filter(({ isFlat }) => !isFlat).length;
@@ -37,12 +44,7 @@ export async function runSoak(options: BenchOptions): Promise<Outcome> {
     [`${figure}, end`, after] as const,
   ]);
   if (minutes === soakMinutes) {
-    sheet.addFigures(
-      soakCase,
-      'scalebus-three-nodes',
-      { ...Object.fromEntries(figures), 'not flat': notFlat },
-      sampleCount,
-    );
+    sheet.addFigures(soakCase, peer, { ...Object.fromEntries(figures), 'not flat': notFlat }, sampleCount);
   }
   if (isKept(options)) keepLines('soak', sheet.lines);
   return { lines: sheet.lines, isBroken: false, isFailed: notFlat > 0 && !smoke };

@@ -1,4 +1,5 @@
 /** A call or an event that has nobody to share a write with, beside the same in the last release. */
+import assert from 'node:assert/strict';
 import { recordedRelease } from '../../test/compatibility/history.js';
 import type { Entry } from '../contender.js';
 import { chooseEntries } from '../contenders.js';
@@ -69,7 +70,11 @@ async function measureInTurns(run: Run, one: Case, prepare: Prepare, entries: re
     const crew = new Crew();
     const start = async (entry: Entry): Promise<() => Promise<number>> => {
       const turn = await prepare(run, entry, { crew, broker: await run.broker(crew, entry) });
-      return async () => (await turn()).p50us ?? Number.NaN;
+      return async () => {
+        const { p50us } = await turn();
+        assert.ok(p50us !== undefined, `a turn of ${entry.name} has measured no delay`);
+        return p50us;
+      };
     };
     try {
       const pairs = Math.ceil(run.options.seconds / turnSeconds);

@@ -53,6 +53,12 @@ describe('bench digest', () => {
     assert.match(digestText(costs), /\| 40 µs \| \*\*30 µs\*\* \(mosquitto\) \|/);
   });
 
+  it('has no winner where the rounds differ by more than the systems', () => {
+    const row = (rate: number): string => digestText([{ ...line('scalebus', rate), spread: 0.3 }, ...needed]);
+    for (const rate of [16_000, 25_000]) assert.match(row(rate), /\| \d+k\/s \| 20k\/s \(rsocket-java\) \|/);
+    assert.match(row(27_000), /\*\*27k\/s\*\*/);
+  });
+
   it('names no best without the strongest rivals or when the budget left somebody out', () => {
     const ours = line('scalebus', 300_000);
     const skipped = (why: string): Line => {

@@ -98,6 +98,18 @@ describe('the lines of the page', () => {
     assert.deepEqual(replaceCases(page, [failed]), [failed]);
   });
 
+  it('take a failure from a single run, and lose it only to a run that has tried again', () => {
+    const failed: Line = { kind: 'failed', bench: 'rpc', case: '100 B x64', peer: 'scalebus-awake', why: '', ...early };
+    const again = { ...failed, ...late };
+    assert.deepEqual(nextPage([figure(early, 'scalebus-awake')], [again]).lines, [again]);
+    assert.deepEqual(nextPage([failed], newer).lines, [failed]);
+  });
+
+  it('take one round for a case that has no more', () => {
+    const once = [figure(late, 'scalebus', 1)];
+    assert.deepEqual(nextPage([figure(early, 'scalebus', 1)], once).lines, once);
+  });
+
   it('keep the commit of each case that a short run leaves out, and no old peer in the others', () => {
     const other = { ...figure(early, 'scalebus'), case: '16 B x64' };
     assert.deepEqual(replaceCases([...page, other], newer), [...newer, other]);

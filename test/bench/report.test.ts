@@ -74,6 +74,12 @@ describe('bench report', () => {
     assert.match(textOf(of('rpc'), of('bus'), older), /not all from one commit.+abc1234.+--suites bus,log`/);
   });
 
+  it('names the cases that were measured again on the same day', () => {
+    const again = { ...figure('scalebus', 1), case: 'again', at: '2026-01-01T07:53:00.000Z' };
+    const text = makeReport({ lines: [figure('scalebus', 1), again], benches, entries: [], versions: {} }).at(-1)?.text;
+    assert.match(text ?? '', /00:00 UTC: 100 B x64\.\n.+07:53 UTC: again\./);
+  });
+
   it('says so when nothing was measured', () => {
     const [readme] = makeReport({ lines: [], benches, entries: [], versions: {} });
     assert.ok(readme?.text.includes('Nothing was measured yet'));

@@ -55,6 +55,12 @@ describe('bench/harness/run', () => {
     assert.deepEqual(measured, ['100 B x1024: scalebus', '100 B x1024: limit']);
   });
 
+  it('keeps the other systems in a short run if their rounds cost no time', async () => {
+    const run = new Run('rpc', { ...smoke(), short: true, peers: ['cote'] });
+    await run.measure('rpc', [{ ...one, name: '100 B x1024', hasCheapRounds: true }], () => Promise.resolve({}));
+    assert.ok(run.lines.some((line) => line.kind !== 'goal' && line.peer === 'cote'));
+  });
+
   it('leaves other systems out of a marked case on the page, but not in the bench itself', async () => {
     const listAsked = async (bench: string): Promise<string[]> => {
       const run = new Run('local', { ...smoke(), bench, peers: ['events'] });

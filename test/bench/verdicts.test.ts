@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
+import { figureLine, type Line, type Machine, wholeBench } from '../../bench/harness/lines.js';
 import { addRows } from '../../bench/harness/program-lines.js';
 import { Sheet } from '../../bench/harness/sheet.js';
 import { type Goal, judge, verdictRows } from '../../bench/harness/verdicts.js';
@@ -29,6 +29,27 @@ describe('the goals of the bench page', () => {
     for (const lines of [[], [cost('scalebus', 1)], [cost('scalebus', 1), later]]) {
       assert.equal(cells(...lines), ' | at most 4 | not measured | ');
     }
+  });
+
+  it('are missed after a later run that ended before their case', () => {
+    const lines = [cost('scalebus', 120), cost('mosquitto', 30)];
+    const broken: Line = {
+      kind: 'failed',
+      bench: 'plant',
+      case: wholeBench,
+      peer: 'scalebus',
+      why: '',
+      ...someMachine,
+    };
+    assert.match(cells(...lines, broken), /\| met \|/);
+    assert.match(cells(...lines, { ...broken, at: '2026-02-01T00:00:00.000Z' }), /^failed \| at most 4 \| missed/);
+  });
+
+  it('say when they are met by less than the rounds differ', () => {
+    const peer = { ...cost('mosquitto', 30), spread: 0.3 };
+    assert.match(cells(cost('scalebus', 100), peer), /\| met, within the spread \|/);
+    assert.match(cells(cost('scalebus', 90), peer), /\| met \|/);
+    assert.match(cells(cost('scalebus', 123), peer), /\| missed \|/);
   });
 
   it('are missed where scalebus has failed', () => {
