@@ -138,6 +138,7 @@ pieces:
   io/storage/machine/segment-rewriter: rowMax
   io/storage/sync-gate: placesMax
   io/transport/accept-batches: batchMax
+  io/transport/tcp-connections: shortBytesMax
   io/transport/transport-defaults: readingMsMax
   state/placement/machine/placement-limits: placementLimits.pieceBytes placementLimits.handoversMax placementLimits.startsMax placementLimits.sparesMax
   state/placement/machine/record-memory: packedBytesMax
