@@ -12,6 +12,7 @@ import { askAgain } from './ask-again.js';
 import { DevDevices } from './dev-devices.js';
 import { DevNodes } from './dev-nodes.js';
 import { applyResources } from './dev-resources.js';
+import { withoutNodeVariables } from './dev-variables.js';
 import { SavedParts } from './file-stamps.js';
 import { findNodeFiles, layout } from './project-layout.js';
 
@@ -21,7 +22,7 @@ const parentPid = process.ppid;
 /** `scalebus dev`: runs the project of the current folder until the command is interrupted, or its parent process has ended. */
 export async function runDev(given: Terminal): Promise<void> {
   const end = new AbortController();
-  const terminal = { ...given, signal: end.signal };
+  const terminal = { ...withoutNodeVariables(given), signal: end.signal };
   const files = findNodeFiles('.');
   if (files.length === 0) {
     const text = `this folder has no ${layout.node} and no files in ${layout.nodes}/: run scalebus init first`;

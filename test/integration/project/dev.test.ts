@@ -124,6 +124,19 @@ describe('scalebus dev', function dev() {
     await eventually('the end of the node', () => !nodePids().some(isRunning), 60_000);
   });
 
+  it('ignores the variables of another cluster, and names them', async () => {
+    const env = {
+      SCALEBUS_NAME: 'other',
+      SCALEBUS_DATA_KEY: 'ab'.repeat(32),
+      SCALEBUS_KEY: 'the key of another cluster',
+    };
+    program = new Program('dev', [builtCommand(), 'dev'], { cwd: folder, env });
+    await program.until(/node main runs[^]*Ctrl-C stops/, 0, 120_000);
+    assert.match(program.errors, /ignores SCALEBUS_DATA_KEY, SCALEBUS_KEY, SCALEBUS_NAME\n/);
+    program.kill('SIGINT');
+    assert.equal(await program.exit(60_000), 0, program.errors);
+  });
+
   it('stops in order when the process that has started it ends, as npx does at SIGTERM', async () => {
     const parent = `require('node:child_process').spawn(process.execPath, process.argv.slice(1), { stdio: 'inherit' })`;
     program = new Program('parent', ['-e', parent, builtCommand(), 'dev'], { cwd: folder });
