@@ -7,6 +7,11 @@ export function inNamespace(command: string): string {
   return `unshare --net ${inShell(`unset NODE_EXTRA_CA_CERTS; ip link set lo up && ${command}`)}`;
 }
 
+/** The line for the shell that runs a command in the network namespace of a process. */
+export function inNamespaceOf(pid: number, command: string): string {
+  return `nsenter --target ${pid} --net ${inShell(command)}`;
+}
+
 /** Namespaces need Linux, the rights of root, and the programs `unshare` and `ip`. */
 export function hasNamespaces(): boolean {
   return spawnSync(inNamespace('true'), { shell: true, stdio: 'ignore' }).status === 0;

@@ -35,6 +35,7 @@ export async function runExample({ snippets, outputs }: Example, folder: UserFol
   const label = drawLabel();
   const tens = drawTens();
   const running: Program[] = [];
+  await folder.isolate();
   for (const [index, snippet] of snippets.entries()) {
     const own = withPorts(withLabel(withPatientJoin(snippet.code, index), label), tens);
     const { code } = await transform(own, { loader: 'ts' });

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { readlinkSync } from 'node:fs';
+import { hasNamespaces } from '../../scripts/gates/run-command.js';
 import { findExamples, runExample } from '../docs/run-snippets.js';
 import { installedFolder, installTimeoutMs, type UserFolder } from '../package/user-folder.js';
+import { skipBecause } from '../servers/needs.js';
 import { rootFolder } from './process-fixture.js';
 
 describe('every example of the documents', function examples() {
@@ -15,6 +18,12 @@ describe('every example of the documents', function examples() {
 
   it('is found', () => {
     assert.ok(found.some(({ name }) => name === 'README.md hello'));
+  });
+
+  it('has a network of its own, where the machine has namespaces', async function alone() {
+    if (!hasNamespaces()) skipBecause(this, 'a network namespace needs Linux and root');
+    await folder.isolate();
+    assert.notEqual((await folder.type('readlink /proc/self/ns/net')).trim(), readlinkSync('/proc/self/ns/net'));
   });
 
   for (const example of found) {

@@ -21,6 +21,7 @@ describe('the tutorial "Services and events"', function tutorial() {
 
   before(async () => {
     folder = await installedFolder();
+    await folder.isolate();
     const label = drawLabel();
     for (const { name, text } of findAllBlocks(page)) {
       if (name?.endsWith('.mts') !== true) continue;

@@ -1,6 +1,7 @@
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { hasNamespaces, inNamespace, inNamespaceOf } from '../../scripts/gates/run-command.js';
 import { Program, rootFolder } from '../integration/process-fixture.js';
 
 /** npm asks the registry only for what it does not have yet. */
@@ -10,6 +11,8 @@ const env = { npm_config_prefer_offline: 'true', npm_config_audit: 'false', npm_
 export class UserFolder {
   readonly path: string = mkdtempSync(join(tmpdir(), 'scalebus-user-'));
   readonly #running: Program[] = [];
+  /** The process that holds the namespace of `isolate`. */
+  #holderPid: number | undefined;
 
   write(name: string, text: string): void {
     const file = join(this.path, name);
@@ -20,10 +23,22 @@ export class UserFolder {
   /** Starts what a person types in a terminal. */
   start(line: string): Program {
     // Only npm may need the machine's own authorities, and they slow down each start of Node.js 20.
-    const own = /\bnpm /.test(line) ? env : { ...env, NODE_EXTRA_CA_CERTS: '' };
-    const program = new Program(line, [line], { cwd: this.path, terminal: true, env: own });
+    const isNpm = /\bnpm /.test(line);
+    const own = isNpm ? env : { ...env, NODE_EXTRA_CA_CERTS: '' };
+    const whole = isNpm || this.#holderPid === undefined ? line : `exec ${inNamespaceOf(this.#holderPid, line)}`;
+    const program = new Program(line, [whole], { cwd: this.path, terminal: true, env: own });
     this.#running.push(program);
     return program;
+  }
+
+  /**
+   * Until `stop`, all lines but those with npm run in one network namespace, if this machine can make one. A node without options takes
+   * the usual ports, and looks for other nodes on them.
+   */
+  async isolate(): Promise<void> {
+    if (!hasNamespaces()) return;
+    const holder = this.start(inNamespace(`echo $$ && exec tail --pid=${process.pid} -f /dev/null`));
+    this.#holderPid = Number((await holder.until(/^\d+(?=\n)/))[0]);
   }
 
   /** Types a line, waits for its end, and returns what it printed; throws if it fails. */
@@ -36,6 +51,7 @@ export class UserFolder {
 
   /** Ends what still runs here. */
   async stop(): Promise<void> {
+    this.#holderPid = undefined;
     const running = this.#running.splice(0).filter((program) => program.isRunning);
     for (const program of running) program.kill('SIGKILL');
     await Promise.all(running.map((program) => program.exit()));
