@@ -101,9 +101,22 @@ describe('the tutorial of the device platform', function platform() {
     skipWithout(this, ['which', 'mosquitto_pub']);
     await type('register');
     await assert.rejects(folder.type(toScript(block('report').replace('b1-password', 'admin-password'))), /refused/i);
+    // The broker refuses these in different ways. The history shows below that it has got neither.
+    const refused = [
+      block('report').replace('b1/report', 'sim-2/report').replace('85', '149'),
+      block('report').replace('85', '900'),
+    ];
+    for (const lines of refused) await folder.type(toScript(`${lines.split('\n')[0] ?? ''} || true`));
     await type('call');
     await shows('report', /temperature = 85/);
     await dev.until(/alarm too-hot b1 raised/, 0, waitMs);
+    const readRows = async (device: string): Promise<string> =>
+      (
+        await ask(`readings/rows?device=boiler/${device}&property=temperature&from=1h&aggregate=max`, 'operator')
+      ).text();
+    await eventually('the row of b1', async () => (await readRows('b1')).includes('"max":85'), waitMs);
+    assert.match(await readRows('sim-2'), /"max":(?!149\b)\d/);
+    assert.equal((await ask('alarms/acknowledge', 'operator', { rule: 'too-hot', key: 'b1' })).status, 200);
   });
 
   it('applies the changed rule, and clears the alarm after the command', async () => {
@@ -133,10 +146,17 @@ describe('the tutorial of the device platform', function platform() {
     assert.match(await type('apply'), /nothing changed\na: ready/);
 
     const [, pid = ''] = await dev.until(/node b runs as process (\d+)/);
+    await folder.type(
+      toScript(
+        block('after')
+          .replace(':99}', ':42}')
+          .replace(/-p \d+/, ports.inText('-p 1884')),
+      ),
+    );
     await folder.type(block('kill').replace(/\d+$/, pid));
     await dev.until(/node b has ended with SIGKILL/);
     await type('after');
-    await shows('found', /b1 +\| +99\n\(1 row\)[^]*too-hot b1 +critical/);
+    await shows('found', /(?=[^]*b1 +\| +42\n)(?=[^]*b1 +\| +99\n)[^]*\(2 rows\)[^]*too-hot b1 +critical/);
     await dev.until(/has ended with SIGKILL[^]*node b runs as process/, 0, waitMs);
     await stopDev();
   });
