@@ -56,7 +56,7 @@ const headlines: readonly Headline[] = [
     ...rate,
     bench: 'copies',
     case: 'write, synced',
-    text: 'synced records to a stream with three copies; Kafka waits for three of them, the others for two',
+    text: 'synced records to a stream with three copies; Kafka waits for three disks, the others for two',
     needs: ['jetstream', 'kafka'],
   },
   { ...rate, bench: 'rpc', case: '100 B x64', text: 'calls, 100 B, 64 in flight', needs: ['rsocket-java', 'nats-go'] },
@@ -78,7 +78,7 @@ export function digestText(lines: readonly Line[]): string {
     '| --- | ---: | ---: | --- | --- |',
     ...rows,
     '',
-    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure, unless the rounds differ by more than the systems.`,
+    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure. Two rates that are closer than the noise of the run are both plain.`,
   ].join('\n');
 }
 
