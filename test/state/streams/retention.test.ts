@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
 import type { EventStream, ReadOptions, StreamSettings } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -34,6 +35,26 @@ describe('the retention of a stream', () => {
     await append('a', 'b', 'c');
     await cluster.pass(5000);
     assert.deepEqual(await values(), ['b', 'c']);
+  });
+
+  it('lets a consumer go on with the oldest event that is left, and warns of the others', async () => {
+    const warnings: string[] = [];
+    cluster = new SimCluster(1, ['home']);
+    await cluster.startAll({ data: 'data', logger: { ...silentLogger, warn: (text) => void warnings.push(text) } });
+    jobs = await cluster.settle(cluster.node('home').streams.define('jobs', { retention: { events: 2 } }));
+    const seen: unknown[] = [];
+    const handle = () => jobs.consumer('worker').handle(({ value }) => seen.push(value));
+    const stop = handle();
+    await append('a');
+    await cluster.until(() => seen.length === 1);
+    await cluster.settle(stop());
+    await append('read ahead');
+    await cluster.pass(100);
+    await append('b', 'c', 'd');
+    await cluster.pass(5000);
+    handle();
+    await cluster.until(() => seen.includes('d'));
+    assert.deepEqual([seen, warnings], [['a', 'read ahead', 'c', 'd'], ['a consumer misses events']]);
   });
 
   it('keeps events up to an age, however few they are', async () => {
