@@ -78,7 +78,7 @@ export function digestText(lines: readonly Line[]): string {
     '| --- | ---: | ---: | --- | --- |',
     ...rows,
     '',
-    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure. Two rates that are closer than the noise of the run are both plain.`,
+    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure. If the noise of the run can explain the difference between two rates, neither is bold.`,
   ].join('\n');
 }
 

@@ -31,8 +31,11 @@ export async function compareInTurns(
 ): Promise<number> {
   const ratios: number[] = [];
   while (ratios.length < pairs) {
-    const early = ratios.length % 2 === 0 ? undefined : await theirs();
-    ratios.push((await ours()) / (early ?? (await theirs())));
+    if (ratios.length % 2 === 0) ratios.push((await ours()) / (await theirs()));
+    else {
+      const their = await theirs();
+      ratios.push((await ours()) / their);
+    }
   }
   return median(ratios);
 }

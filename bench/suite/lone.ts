@@ -23,7 +23,7 @@ const event: BusCase = {
   confirm: undefined,
 };
 
-/** The time that a core needs to wake up changes from second to second, by more than two releases differ. */
+/** Turns are short, because the speed of the machine changes from second to second. */
 const turnSeconds = 0.025;
 const ratioName = `p50 / ${released}`;
 
