@@ -107,8 +107,11 @@ export class SharedEncoder implements LaneEncoder {
 
   encodeInto(value: unknown, writer: ByteWriter): void {
     const known = this.#packKnown(value);
-    if (known === undefined) this.#writeAny(value, writer);
-    else writePacked(known, writer);
+    if (known !== undefined) return writePacked(known, writer);
+    if (this.#write(value, writer)) return;
+    if (!isRaw(value)) return this.#packInto(value, writer);
+    writeRaw(value, writer);
+    this.needed = 0;
   }
 
   encodeLent(value: unknown): Uint8Array {
@@ -117,26 +120,18 @@ export class SharedEncoder implements LaneEncoder {
     const writer = this.#lent ?? new ByteWriter(blockBytes);
     this.#lent = undefined;
     writer.reset();
-    this.#writeAny(value, writer);
+    // Not `writeRaw`: its receiver shares memory among values, and the byte arrays of calls have their own.
+    if (!this.#write(value, writer)) this.#packInto(value, writer);
     if (writer.length <= lentBytesMax && writer.buffer.length <= keptBytesMax) this.#lent = writer;
     return writer.view();
   }
 
-  #writeAny(value: unknown, writer: ByteWriter): void {
-    if (!this.#write(value, writer)) this.#writeOther(value, writer);
-  }
-
   /** Writes a value that fits no shape and no known records. */
-  #writeOther(value: unknown, writer: ByteWriter): void {
-    if (isRaw(value)) {
-      writeRaw(value, writer);
-      this.needed = 0;
-    } else {
-      const own = this.#check(value);
-      if (this.#isWide) return writer.bytes(this.#packAlone(own));
-      packInto(this.#packr, own, sharedByte, writer);
-      this.needed = this.#definitions.length;
-    }
+  #packInto(value: unknown, writer: ByteWriter): void {
+    const own = this.#check(value);
+    if (this.#isWide) return writer.bytes(this.#packAlone(own));
+    packInto(this.#packr, own, sharedByte, writer);
+    this.needed = this.#definitions.length;
   }
 
   /**

@@ -7,6 +7,7 @@ const service = defineService('echo', {
   version: '1.0.0',
   methods: { echo: call<unknown, unknown>(), items: stream<string>() },
 });
+const checked = defineService('checked', { version: '1.0.0', methods: { echo: call<unknown, unknown>() } });
 
 describe('calls with values of some KiB', () => {
   let cluster: SimCluster;
@@ -44,6 +45,20 @@ describe('calls with values of some KiB', () => {
       assert.deepEqual(items, valuesOf(kind));
     });
   }
+
+  it('give each byte array a buffer of its own, whatever came before it', async () => {
+    const spares: number[] = [];
+    const check = (value: unknown): unknown => {
+      assert.ok(value instanceof Uint8Array);
+      spares.push(value.buffer.byteLength - value.length);
+      return value;
+    };
+    cluster.node('a').rpc.register(checked, { echo: check });
+    await cluster.pass(2000);
+    const client = cluster.node('b').rpc.client(checked);
+    for (const length of [8, 2048, 2048, 8, 2048]) check(await cluster.settle(client.echo(new Uint8Array(length))));
+    assert.deepEqual(new Set(spares), new Set([0]));
+  });
 
   it('are encoded into the same memory again, on both sides', async () => {
     const targets = new Set<ArrayBufferLike>();
