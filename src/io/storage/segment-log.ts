@@ -312,10 +312,9 @@ export class SegmentLog implements Log, ReadableLog {
     if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).takes()) return this.#beginTurn();
     // Those who wait already must not share a promise with this record.
     if (!writer.isHolding) this.#waiters.endTurn();
-    const wallMs = clock.wallMs();
     this.#wasUsed = true;
-    writer.hold(wallMs);
-    return wallMs;
+    writer.hold();
+    return clock.wallMs();
   }
 
   readonly #endTick = (): void => {

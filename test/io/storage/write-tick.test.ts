@@ -120,15 +120,17 @@ describe('records for which nobody waits', () => {
     assert.ok(tickMs < turnMs * 1.1 + 5 * writeTickMs, `${tickMs} ms instead of ${turnMs}`);
   });
 
-  it('are found by their time, while they wait and afterwards', async () => {
-    const { simulator, log, appendDensely, pass, settle } = await start();
-    await appendDensely();
-    await pass(3);
-    const [wallMs, sequence] = [simulator.wallMs(), log.append(record, 'tick')];
-    assert.equal(await settle(log.findTime(wallMs)), sequence);
-    await settle(log.stored());
-    assert.equal(await settle(log.findTime(wallMs)), sequence);
-  });
+  for (const pace of ['tick', 'turn'] as const) {
+    it(`do not hide a later record with the pace ${pace} from a search by time`, async () => {
+      const { simulator, log, appendDensely, pass, settle } = await start();
+      await appendDensely();
+      await pass(3);
+      const [wallMs, sequence] = [simulator.wallMs(), log.append(record, pace)];
+      assert.equal(await settle(log.findTime(wallMs)), sequence);
+      await settle(log.stored());
+      assert.equal(await settle(log.findTime(wallMs)), sequence);
+    });
+  }
 
   it('include changes of the state, until somebody asks that they are stored', async () => {
     const { disk, folder, runDensely, timeOf } = await start();

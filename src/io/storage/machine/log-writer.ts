@@ -162,9 +162,8 @@ export class LogWriter {
     return this.#waitingBytes < heldBytesMax;
   }
 
-  /** The next record waits for `endTurn`, perhaps over many turns. Each time gets its own batch, because a search by time finds only batches. */
-  hold(wallMs: number): void {
-    if (this.#open !== undefined && this.#open.timeMs < wallMs) this.#closeBatch();
+  /** The next record waits for `endTurn`, perhaps over many turns. */
+  hold(): void {
     this.#heldFrom = Math.min(this.#heldFrom, this.#next);
   }
 
@@ -177,6 +176,8 @@ export class LogWriter {
   /** Takes one record, see `Log.append`. */
   append(record: LogRecord, wallMs: number, out: WriterEffects): number {
     const bytes = recordBytesAtMost(record);
+    // A batch can stay open over many turns. Each time gets its own, because a search by time finds only batches.
+    if (this.#open !== undefined && this.#open.timeMs < wallMs) this.#closeBatch();
     let batch = this.#open;
     if (batch === undefined || !batch.fits(bytes)) batch = this.#openBatch(bytes, wallMs, out);
     batch.add(record, Math.max(wallMs, batch.timeMs));
