@@ -227,7 +227,8 @@ export class Subscriber implements SubscriptionStats {
     }
     const { state } = this;
     state.running += 1;
-    if (result === state.lastResult && result instanceof Promise) {
+    // `#await` wraps the promise of a subclass, so its first event would end after the others.
+    if (result === state.lastResult && result instanceof Promise && result.constructor === Promise) {
       const sharing = (state.sharing ??= this.#share(result));
       sharing.topics.push(event.topic);
       sharing.barriers.push(done);

@@ -25,4 +25,19 @@ describe('events whose handlers return one promise', () => {
     const { handled, failed, queued } = subscription.stats;
     assert.deepEqual({ handled, failed, queued }, { handled: 4, failed: 3, queued: 0 });
   });
+
+  it('end also if the promise is of a subclass, and an event comes while the others end', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const { bus } = await cluster.settle(cluster.start('a'));
+    class Write extends Promise<void> {}
+    const ends: (() => void)[] = [];
+    const write = new Write((resolve) => void ends.push(resolve));
+    const subscription = bus.subscribe('/a', () => write, { concurrencyMax: 4 });
+    const publish = () => bus.publishConfirmed('/a', 1, { level: 'handled' });
+    const all = Promise.all([publish(), publish().then(publish)]);
+    await cluster.pass(10);
+    ends[0]?.();
+    const missing = (await cluster.settle(all)).flatMap((report) => report.missing);
+    assert.deepEqual([missing, subscription.stats.handled], [[], 3]);
+  });
 });
