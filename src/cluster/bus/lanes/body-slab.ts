@@ -53,9 +53,10 @@ export class BodySlab {
   /** The chunk takes no more events. Its last one had `eventBytes`. */
   #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
-    if (this.#roomBytes > roomMinBytes) {
-      this.#fit(Math.max(roomMinBytes, eventBytes + headBytes, this.#roomBytes * kept));
-    }
+    if (this.#roomBytes <= roomMinBytes) return;
+    // Above `chunkMaxBytes` a chunk closes after a few short events, so a slow decrease would waste many long chunks.
+    const earlierBytes = this.#roomBytes > chunkMaxBytes ? 0 : this.#roomBytes * kept;
+    this.#fit(Math.max(roomMinBytes, eventBytes + headBytes, earlierBytes));
   }
 
   #fit(expectedBytes: number): void {

@@ -75,6 +75,13 @@ describe('memory of events that wait', () => {
     assert.equal([...write(slab, 100, 20_000)].at(-1)?.length, 8192);
   });
 
+  it('takes little memory for the short events after a long one, because a lane counts whole chunks', () => {
+    const slab = new BodySlab();
+    write(slab, 1_000_000, 1);
+    const bytes = [...write(slab, 100, 1000)].reduce((sum, { length }) => sum + length, 0);
+    assert.ok(bytes < 1_400_000, `${bytes} bytes`);
+  });
+
   it('goes to another writer when one is not given back', () => {
     const slab = new BodySlab();
     const first = slab.take();
