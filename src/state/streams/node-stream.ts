@@ -104,10 +104,11 @@ export class NodeStream implements EventStream {
   }
 
   #toRecord(value: unknown, options: AppendOptions): NewRecord {
-    const { topic = `/stream/${this.name}`, id, expect, headers = {}, key } = options;
+    const { topic = `/stream/${this.name}`, id, expect, headers, key } = options;
     checkAppendOptions(options);
     const { self, edge, codec } = this.#parts;
-    const head = { source: self, id, key, edge, headers, missed: undefined };
+    // The record may wait for its turn, while the program uses the object for the next one.
+    const head = { source: self, id, key, edge, headers: { ...headers }, missed: undefined };
     return { topic: normalizeTopic(topic), head, value: codec.encode(value), expect };
   }
 }

@@ -306,6 +306,8 @@ export function isAtLimit(error: unknown): boolean {
 /** The result is valid until the next call. A head MUST NOT change once it was written. */
 function headToBytes(head: RecordHead): Uint8Array {
   if (head === lastHead.head) return lastHead.bytes;
+  // If the next lines throw, the bytes are those of no head.
+  lastHead.head = undefined;
   headWriter.reset();
   writeRecordHead(headWriter, head);
   lastHead.head = head;
@@ -318,7 +320,7 @@ function toFailure(error: unknown): { readonly error: ClusterError } {
 
 /** All streams share these, so that an idle one stays small. */
 const headWriter = new ByteWriter();
-const lastHead: { head?: RecordHead; bytes: Uint8Array } = { bytes: headWriter.view() };
+const lastHead: { head?: RecordHead | undefined; bytes: Uint8Array } = { bytes: headWriter.view() };
 const completeIndexes = new WeakSet<StreamIndex>();
 
 const durabilities: Readonly<Record<NonNullable<StreamDefinition['sync']>, Durability>> = {
