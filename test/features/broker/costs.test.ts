@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import { wan } from '../../../src/cluster/membership/node-profiles.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
 
@@ -23,8 +25,8 @@ async function count(cluster: SimCluster, work: () => Promise<unknown>): Promise
 }
 
 /** Three brokers with gateways, and a stream that takes their reports. */
-async function startPlant(deviceSlots = 8): Promise<SimBrokers> {
-  const brokers = new SimBrokers(1, nodes, { slots: 2 }, withCopies(nodes));
+async function startPlant(deviceSlots = 8, options: NodeOptions = {}): Promise<SimBrokers> {
+  const brokers = new SimBrokers(1, nodes, { slots: 2 }, { ...withCopies(nodes), ...options });
   brokers.cluster.deviceSlots = deviceSlots;
   const fleet = new SimFleet(brokers.cluster);
   brokers.openDevices = async (node) => {
@@ -101,6 +103,22 @@ describe('the writes and syncs of three brokers', function () {
     await cluster.pass(1000);
     assert.deepEqual([reader.state, reader.payloads], ['connected', numbers(100)]);
   });
+
+  it('hold back the acknowledgement of a subscriber for at most 20 ms, at any phase of the tick', async () => {
+    const brokers = await startBrokers({}, { data: 'data' });
+    const { cluster } = brokers;
+    const { owner, copy } = brokers.placeOf('reader');
+    const reader = await connect(brokers, otherNode(owner, copy), { clientId: 'reader', filters: ['t'] });
+    const publisher = await connect(brokers, owner, { clientId: 'publisher', clean: true });
+    for (const payload of numbers(5)) {
+      await cluster.pass(985);
+      publisher.publish('t', payload, 1);
+      while (!reader.payloads.includes(payload)) await cluster.pass(1);
+      // The way to the slot and its write take some of this time.
+      await cluster.pass(35);
+      assert.equal((await count(cluster, () => cluster.pass(100))).syncs, 0, `message ${payload}`);
+    }
+  });
 });
 
 describe('the last values of acknowledged reports, in more slots than have their turn in a second', function () {
@@ -175,6 +193,19 @@ describe('the last values of acknowledged reports, in more slots than have their
     await report([2]);
     for (const name of ['a', 'c', 'b']) await cluster.settle(cluster.stop(name));
     await brokers.startAll();
+    assert.deepEqual(await readLevels(), [2]);
+  });
+
+  it('are kept when their node dies unnoticed, and its backup stops at once @slow', async () => {
+    // With these options, a silent node stays a member for longer than a stop takes.
+    const brokers = await startPlant(256, { profile: wan(), drainMs: 100 });
+    const { cluster } = brokers;
+    const { report, readLevels } = await connectMeters(cluster);
+    await report([2]);
+    cluster.kill('b', 'silent');
+    await cluster.settle(cluster.stop('c'));
+    await brokers.open(['b', 'c']);
+    await cluster.pass(10_000);
     assert.deepEqual(await readLevels(), [2]);
   });
 

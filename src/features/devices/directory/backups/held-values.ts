@@ -105,8 +105,11 @@ export class HeldValues {
   async stop(own: readonly DeviceNews[]): Promise<void> {
     this.#isStopped = true;
     const { logger, count } = this.#context;
-    const orphans = [...this.#orphans].flatMap((news) => Array.from(news.values()));
-    const left = [...orphans, ...own].filter(({ activity }) => (activity?.values.length ?? 0) > 0);
+    // A node that still counts as a member may have died.
+    const held = [...this.#orphans, ...Array.from(this.#held.values(), ({ news }) => news)];
+    const left = [...held.flatMap((news) => Array.from(news.values())), ...own].filter(
+      ({ activity }) => (activity?.values.length ?? 0) > 0,
+    );
     if (left.length === 0) return;
     const fields = { devices: left.length };
     let error: unknown;
