@@ -22,6 +22,11 @@ export interface Clock {
   afterTurn(run: () => void): void;
 }
 
+/** See `Clock.setSharedTimer`. */
+export function setSharedTimer(clock: Clock, at: MonotonicMs, fire: () => void): CancelTimer {
+  return clock.setSharedTimer?.(at, fire) ?? clock.setTimer(at, fire);
+}
+
 /** Returns the time `delayMs` after `start`. */
 export function after(start: MonotonicMs, delayMs: number): MonotonicMs {
   return (start + delayMs) as MonotonicMs;

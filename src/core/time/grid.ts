@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs } from '../clock.js';
+import { type CancelTimer, type Clock, type MonotonicMs, setSharedTimer, toMonotonicMs } from '../clock.js';
 
 /**
  * Calls `run` once, when the wall clock next shows a multiple of `periodMs`. All work of such a moment shares one timer and one turn, so also
@@ -109,6 +109,6 @@ class Grid {
   }
 
   #setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
-    return this.#clock.setSharedTimer?.(at, fire) ?? this.#clock.setTimer(at, fire);
+    return setSharedTimer(this.#clock, at, fire);
   }
 }

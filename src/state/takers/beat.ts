@@ -1,4 +1,4 @@
-import { after, type Clock } from '../../core/clock.js';
+import { after, type Clock, setSharedTimer } from '../../core/clock.js';
 
 /** The longest wait of a report for others. */
 export const beatMs = 20;
@@ -80,7 +80,8 @@ export class Beat {
   #plan(): void {
     const clock = this.#clock;
     this.#isOn = true;
-    clock.setTimer(after(clock.now(), beatMs - (clock.wallMs() % beatMs)), () => {
+    // The timer serves all reports, so it must not carry the trace or the deadline of the first one.
+    setSharedTimer(clock, after(clock.now(), beatMs - (clock.wallMs() % beatMs)), () => {
       this.#isOn = false;
       if (this.#turnCount > 1) this.#plan();
       this.#turnCount = 0;

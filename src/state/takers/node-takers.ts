@@ -7,7 +7,6 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { Pending } from '../../core/pending.js';
-import { textToBytes } from '../../core/text.js';
 import { nextOnGrid, onGrid } from '../../core/time/grid.js';
 import { sleep } from '../../core/time/waiting.js';
 import { concernsOf } from '../../host/concerns.js';
@@ -33,6 +32,7 @@ import type {
 } from './api.js';
 import { explainSilence, findAwaitedConcern } from './awaited-concern.js';
 import { Beat } from './beat.js';
+import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
 import { OwnTakers } from './own-takers.js';
 import { awaitedRoot, entryToPath, type TakerEntry, takerId } from './taker-entry.js';
@@ -58,6 +58,8 @@ interface Kept {
   readonly options: ConfirmOptions;
   readonly id: string | undefined;
   readonly untilMs: number;
+  /** It counts the event. Each event waits for the beat of reports while that is on. */
+  readonly beat: Beat;
 }
 
 /** The takers of the cluster as one node knows them, and its lines to them. */
@@ -69,12 +71,13 @@ export class NodeTakers implements Takers, TakerDirectory {
   /** Each report needs the ids of its takers, and a new text must be hashed again. */
   readonly #ids = new WeakMap<TakerEntry, string>();
   readonly #beat: Beat;
+  /** On the beat of reports, the output of a lone report would hold back the next report of its sender. */
+  readonly #outputBeat: Beat;
   readonly #loaded = new Pending();
   readonly #ends: Unlisten[] = [];
   readonly #changes = new Listeners<string | undefined>();
   readonly #isPlain: boolean;
-  readonly #idPrefix: string;
-  #idCount = 0;
+  readonly #eventIds: EventIds;
   #client: ServiceClient<typeof takersContract.methods> | undefined;
   #streams: ServedStreams | undefined;
   #memory: TakerMemory | undefined;
@@ -91,8 +94,9 @@ export class NodeTakers implements Takers, TakerDirectory {
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
     this.#host = host;
     this.#beat = new Beat(clock);
+    this.#outputBeat = new Beat(clock);
     this.#isPlain = copiesOf(host) === undefined;
-    this.#idPrefix = `${newSalt()}-`;
+    this.#eventIds = new EventIds(newSalt(), secrets);
     this.#list = new TakerList({ ...deps, changed: () => this.#changed() });
     this.#own = new OwnTakers({
       ...deps,
@@ -191,7 +195,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     const untilMs = this.#host.environment.clock.now() + waitMs;
     const keeping = new Keeping();
     try {
-      this.#publish({ topic, value, options, id, untilMs }, keeping);
+      this.#publish({ topic, value, options, id, untilMs, beat: this.#beat }, keeping);
     } catch (error) {
       keeping.thrown(error);
     }
@@ -199,7 +203,7 @@ export class NodeTakers implements Takers, TakerDirectory {
   }
 
   keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
-    const kept = { topic, value, options, id, untilMs: Infinity };
+    const kept = { topic, value, options, id, untilMs: Infinity, beat: this.#outputBeat };
     const keeping = new Keeping();
     if (this.#list.isLoaded) {
       try {
@@ -258,8 +262,9 @@ export class NodeTakers implements Takers, TakerDirectory {
       takers = found.takers;
       deliveries = this.#toDeliveries(takers, draft, kept, keeping);
       if (!deliveries.some(Boolean)) return found;
-      keeping.onEnd = this.#beat.begin();
-      later = this.#beat.isOn ? this.#beat.later : undefined;
+      keeping.onEnd = kept.beat.begin();
+      const beat = this.#beat.isOn ? this.#beat : kept.beat;
+      later = beat.isOn ? beat.later : undefined;
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     };
     const { topic, value, options } = kept;
@@ -284,7 +289,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     const { name: source, clusterParts } = this.#host;
     const { headers = noHeaders, key, exceptGroups } = draft.options;
     const published = { topic: draft.topic, value: draft.value, headers, source, captures: noHeaders };
-    const id = this.#createId(draft.topic, kept.id);
+    const id = this.#eventIds.create(draft.topic, kept.id, this.#list.salt);
     return takers.map((taker) => {
       if (taker.group !== undefined && exceptGroups?.includes(taker.group) === true) return undefined;
       const seen = clusterParts.bus.bypass.viewOf(published, this.#idOf(taker));
@@ -292,13 +297,6 @@ export class NodeTakers implements Takers, TakerDirectory {
       const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
       return new Delivery(event, key, kept.untilMs, done);
     });
-  }
-
-  /** Bridges show the id to servers that other clusters use too, and these may have devices with the same names. */
-  #createId(topic: string, given: string | undefined): string {
-    if (given === undefined) return this.#idPrefix + (this.#idCount += 1).toString(36);
-    const salt = textToBytes(this.#list.salt ?? '');
-    return bytesToHex(this.#host.environment.secrets.hmac(salt, textToBytes(`${topic}\n${given}`)), 0, 12);
   }
 
   #idOf(taker: TakerEntry): string {
@@ -338,11 +336,12 @@ export class NodeTakers implements Takers, TakerDirectory {
   #send(id: string, { event, key }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
     const taker = this.#list.newest.get(id);
     if (taker === undefined) return Promise.resolve();
-    if (taker.group === undefined) return this.#streams?.append(taker.name, event, this.#beat.isOn);
+    const isOnBeat = this.#beat.isOn || this.#outputBeat.isOn;
+    if (taker.group === undefined) return this.#streams?.append(taker.name, event, isOnBeat);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
     if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
-    return own === undefined ? undefined : this.#takeHere(id, event, isFirst && event.id.startsWith(this.#idPrefix));
+    return own === undefined ? undefined : this.#takeHere(id, event, isFirst && this.#eventIds.isOwn(event.id));
   }
 
   /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the taker has no other. */

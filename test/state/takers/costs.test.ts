@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { headersMax } from '../../../src/core/limits.js';
 import { must } from '../../../src/core/assert.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import type { KeepOutcome } from '../../../src/state/takers/api.js';
 import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
 import { beatMs } from '../../../src/state/takers/beat.js';
@@ -17,6 +18,10 @@ alarm: { raise: value > 80 }
 kind: stream
 name: reports
 topics: [/report/*]
+---
+kind: stream
+name: outputs
+topics: [/output/*]
 `;
 
 async function startPlant(): Promise<SimCluster> {
@@ -84,6 +89,35 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     await cluster.pass(1000);
     const loneMs = await cluster.settle(reportAlone(cluster));
     assert.ok(ends.length === 0 && loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
+  });
+
+  it('do not wait for the outputs that they cause themselves @slow', async () => {
+    const cluster = await startPlant();
+    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    const reportWithOutputs = async (): Promise<number> => {
+      const startMs = cluster.simulator.now();
+      for (let at = 0; at < 40; at += 1) {
+        await report(cluster, 1, 'b');
+        keeper.keepOutput('/output/one', 20, { id: `output ${at}` });
+        // The acknowledgement travels to the device, and its next report comes in a later turn.
+        await sleep(cluster.simulator, 1);
+      }
+      return (cluster.simulator.now() - startMs) / 40;
+    };
+    const loneMs = await cluster.settle(reportWithOutputs());
+    assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
+  });
+
+  it('let a storm of outputs share writes and syncs, also without reports @slow', async () => {
+    const cluster = await startPlant();
+    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    const [, before] = count(cluster);
+    for (let at = 0; at < 500; at += 1) {
+      keeper.keepOutput('/output/one', 20, { id: `output ${at}` });
+      await cluster.pass(1);
+    }
+    const syncs = (count(cluster)[1] - before) / 500;
+    assert.ok(syncs < 0.35, `${syncs} syncs for an output`);
   });
 
   it('do not wait for an output that the bus has refused @slow', async () => {
