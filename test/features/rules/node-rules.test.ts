@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Pending } from '../../../src/core/pending.js';
+import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../../src/node/create-node.js';
 import { startRules } from '../../../src/features/rules/node-rules.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -27,6 +30,25 @@ describe('rules on a node', () => {
     assert.match(metrics, /^scalebus_rule_events_total\{rule="hot",event="in"\} 2$/m);
     assert.match(metrics, /^scalebus_rule_events_total\{rule="hot",event="published"\} 1$/m);
     await rules.stop();
+  });
+
+  it('show an action that fails after the metrics were read', async () => {
+    const cluster = new SimCluster(8, ['n1']);
+    const metrics = new ProcessMetrics();
+    const node = await cluster.settle(cluster.start('n1', { metrics }), 20_000);
+    const write = new Pending();
+    const later = defineRuleStep({ read: (field) => field.count('a number'), compile: () => () => write.promise });
+    writeFileSync(file, 'name: r\nfrom: /t\nlater: 1\n');
+    const rules = await startRules(node, [file], { steps: { later } });
+    const readFailed = async (): Promise<string | undefined> => {
+      await cluster.pass(2000);
+      return /event="failed"\} (\d+)/.exec(metrics.toPrometheusText())?.[1];
+    };
+    node.bus.publish('/t', 1);
+    assert.notEqual(await readFailed(), '1');
+    write.reject(new Error('the disk is full'));
+    assert.equal(await readFailed(), '1');
+    await cluster.settle(rules.stop(), 5000);
   });
 
   it('are checked against the product that the node knows when they start', async () => {

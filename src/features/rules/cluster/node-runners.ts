@@ -105,10 +105,10 @@ function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
   return () =>
     runner.stats().flatMap((stats) => {
       const { name, counters } = stats;
-      const total = Object.values(counters).reduce((sum, count) => sum + count, 0);
+      // `out` falls when an action fails, and a counter of Prometheus must not. In the sum it would hide that failure.
+      const total = Object.values(counters).reduce((sum, count) => sum + count, -counters.out);
       if (totals.get(name) === total) return stateToReadings(stats);
       totals.set(name, total);
-      // `out` falls when an action fails, and a counter of Prometheus must not.
       const { out: _out, ...events } = counters;
       return stateToReadings(stats).concat(ruleMetrics.events.reading(events, { rule: name }));
     });
