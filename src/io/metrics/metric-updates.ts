@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { onGrid } from '../../core/time/grid.js';
+import { visitInTurns } from '../../core/time/turns.js';
 import type { Metrics } from './api.js';
 import { noMetrics } from './no-metrics.js';
 
@@ -14,6 +15,11 @@ export function updateOnRead(metrics: Metrics): void {
 /** The functions that bring the metrics up to date. */
 export function updatesOf(metrics: Metrics): Iterable<() => void> {
   return updates.get(metrics) ?? [];
+}
+
+/** Brings the metrics up to date. Each bridge and each rule has an update of its own, so all of them are too much for one turn. */
+export function updateInTurns({ metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock }): Promise<void> {
+  return visitInTurns(clock, updatesOf(metrics), (update) => update());
 }
 
 /**

@@ -1,7 +1,6 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
-import { visitInTurns } from '../../core/time/turns.js';
 import type { MetricLabels, Metrics } from '../../io/metrics/api.js';
-import { updatesOf } from '../../io/metrics/metric-updates.js';
+import { updateInTurns } from '../../io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 
 /** The share of one node in the figures of the fleet. */
@@ -69,8 +68,7 @@ export async function readFigures(
   { metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock },
   startedAt: MonotonicMs,
 ): Promise<NodeFigures> {
-  // Each bridge and each rule has an update of its own, so all of them are too much for one turn.
-  await visitInTurns(clock, updatesOf(metrics), (update) => update());
+  await updateInTurns({ metrics, clock });
   const readable = metrics instanceof ProcessMetrics ? metrics : copies.get(metrics);
   const sum = (figure: keyof typeof figureMetrics, counts: (labels: MetricLabels) => boolean = () => true): number =>
     readable?.sum(figureMetrics[figure], counts) ?? 0;

@@ -5,6 +5,7 @@ import type { RunningParts } from '../assemble.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import type { NodeStats } from '../../host/commands/guest-node.js';
 import { readConnections } from '../guests/node-stats.js';
+import { updateInTurns } from '../../io/metrics/metric-updates.js';
 import { ProcessMetrics } from '../../io/metrics/process-metrics.js';
 import type { TopicMeter } from '../guests/topic-meter.js';
 import { compareWith } from './similar-subscriptions.js';
@@ -37,6 +38,7 @@ export async function readSummary(
   });
   const { links, lanes, ...rest } = readConnections(parts);
   const rates = await meter.readRates(rowsMax);
+  await updateInTurns({ metrics, clock });
   return {
     ...rest,
     links: links.toSorted((left, right) => right.bufferedBytes - left.bufferedBytes).slice(0, rowsMax),
