@@ -50,7 +50,7 @@ export class ChaosRun {
     else if (kind === 'powerFailures') cluster.failPower(name);
     else if (kind === 'partitions') faults.isolate(name);
     else if (kind === 'stalls') cluster.network.machine(name).loop.stall(random.below(4000), 'timer');
-    else if (kind === 'clockJumps') cluster.network.machine(name).loop.setWallClock((random.below(49) - 24) * hourMs);
+    else if (kind === 'clockJumps') cluster.network.machine(name).loop.setWallClock((random.below(49) - 24) * jumpMs);
     else {
       faults.heal();
       faults.setEverywhere({ lossPercent: random.below(15) });
@@ -89,4 +89,5 @@ export class ChaosRun {
   }
 }
 
-const hourMs = 3_600_000;
+/** A whole hour is a multiple of every period, so it would move no tick and no beat. */
+const jumpMs = 3_600_137;

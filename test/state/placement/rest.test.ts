@@ -27,6 +27,17 @@ describe('placement at rest', function () {
     });
   }
 
+  it('keeps its leases when wall clocks step by a part of the period', async () => {
+    const nodes = await startAtRest(true);
+    const { simulator, network } = nodes.cluster;
+    const role = nodes.role(nodes.placesOf('k').owner);
+    const slot = role.slotOf('k');
+    for (const [at, offsetMs] of [137, -499, 3_600_251, -1, -86_400_350, 499].entries()) {
+      for (const [other, name] of names.entries()) network.machine(name).loop.setWallClock(offsetMs * (at + other));
+      assert.equal(await simulator.runUntil(() => !role.isServing(slot), 3170), false, `a step of ${offsetMs} ms`);
+    }
+  });
+
   it('replaces a silent holder as soon after its last lease as a busy node does', async () => {
     const nodes = await startAtRest(true);
     const { simulator, network } = nodes.cluster;
