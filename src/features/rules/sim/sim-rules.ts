@@ -23,6 +23,7 @@ export interface SimRulesOptions {
   rules(clock: Clock): readonly CompiledRule[];
   readonly node?: NodeOptions;
   readonly host?: Partial<RuleHost>;
+  readonly keysMax?: number | undefined;
   /** The rules of a node have started, and own no key yet. */
   started?(name: string, runner: RuleRunner): void;
 }
@@ -90,7 +91,12 @@ export class SimRules {
     const node = this.cluster.node(name);
     const cluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
     const host = { ...this.#options.host, cluster: async () => cluster };
-    const { runner } = await startRunner(node, this.#options.rules(node.parts.clock), {}, host);
+    const { runner } = await startRunner(
+      node,
+      this.#options.rules(node.parts.clock),
+      { keysMax: this.#options.keysMax },
+      host,
+    );
     this.#options.started?.(name, runner);
     this.#started.set(name, { runner, placement: await node.parts.placement() });
   }

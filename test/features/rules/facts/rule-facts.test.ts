@@ -331,20 +331,25 @@ describe('a rule that reads its device in a cluster', () => {
     }
   });
 
-  it('judges the acknowledged reports of a node with an earlier version by their facts @slow', async () => {
-    const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
-    const { rules, cluster, got, fill } = await start((name) => (name === 'a' ? before : overLimit), withCopies(names));
-    await fill();
-    await rules.calm();
-    const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
-    const others = ids.filter((id) => rules.ownerOf(id) !== 'a');
-    for (const n of [0, 95]) {
-      await cluster.settle(Promise.all(others.map((id) => keeper.keep(topicOf(id), { n }, { key: id }))));
-      await cluster.pass(2000);
-    }
-    assert.ok(others.length > 0);
-    assert.deepEqual(got.map(String).toSorted(), others.map((id) => `${id},raised,90`).toSorted());
-  });
+  for (const guard of ['', 'settings != null && ', 'has(settings.limit) && ']) {
+    it(`judges the acknowledged reports of a node with an earlier version by their facts: ${guard}value.n @slow`, async () => {
+      const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;
+      const { rules, cluster, got, fill } = await start(
+        (name) => (name === 'a' ? before : overLimit.replace('raise: ', `raise: ${guard}`)),
+        withCopies(names),
+      );
+      await fill();
+      await rules.calm();
+      const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+      const others = ids.filter((id) => rules.ownerOf(id) !== 'a');
+      for (const n of [0, 95]) {
+        await cluster.settle(Promise.all(others.map((id) => keeper.keep(topicOf(id), { n }, { key: id }))));
+        await cluster.pass(2000);
+      }
+      assert.ok(others.length > 0);
+      assert.deepEqual(got.map(String).toSorted(), others.map((id) => `${id},raised,90`).toSorted());
+    });
+  }
 
   it('lets no cool report overtake a hot one of an earlier version that waits for its facts @slow', async () => {
     const before = `${head}each: device\nalarm: { raise: value.n > 100 }`;

@@ -12,11 +12,12 @@ const head = 'name: r\nfrom: /in/{device}\neach: device\n';
 const alarm = `${head}alarm: { raise: value > 80 }`;
 
 /** The node `b` owns the key of `device`. */
-async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost> = {}) {
+async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost> = {}, keysMax?: number) {
   const rules = new SimRules(1, names, {
     rules: (clock) => textToRules(text, clock, steps),
     node: withCopies(names),
     host,
+    keysMax,
   });
   const { cluster } = rules;
   await rules.start(...names);
@@ -69,6 +70,23 @@ describe('a report that changes nothing in a rule', function () {
     assert.equal(await countSyncs({ on: true, n: 1 }), 0);
     assert.ok((await countSyncs({ on: true, n: 2 })) > 0);
     assert.deepEqual([sum('in'), sum('matched'), sum('filtered')], [7, 1, 6]);
+  });
+
+  it('counts as a use of its key, so that a full rule forgets another one @slow', async () => {
+    const { rules, cluster } = await start(`${head}where: previous == null || value != previous\nto: /out`, {}, {}, 2);
+    const keys = Array.from({ length: 50 }, (_, index) => `d${index}`).filter((key) => rules.ownerOf(key) === 'b');
+    const [used = '', unused = '', next = ''] = keys;
+    for (const key of [used, unused, used, next]) {
+      await cluster.settle(must(keeperOf(cluster.node('a')), 'the keeper').keep(`/in/${key}`, 1));
+      await cluster.pass(1000);
+    }
+    const found = await cluster.settle(
+      Promise.all([used, unused].map((key) => rules.runner('b').describeKey('r', key))),
+    );
+    assert.deepEqual(
+      found.map((key) => key !== undefined),
+      [true, false],
+    );
   });
 
   it('needs no write without an acknowledgement either, while events follow each other closely @slow', async () => {
