@@ -428,13 +428,12 @@ export class LocalStreams implements StreamHost {
     throw new ClusterError('not-found', `stream ${name} does not live on node ${this.#parts.self}`);
   }
 
-  /** A stream that deletes what is acknowledged or too old is often empty. After a kill, no record says then until when it recorded. */
+  /** After a kill, no record of an empty stream says until when it recorded. */
   async #openAgain(name: string): Promise<void> {
     const stored = this.#stored(name);
     const stream = await this.#open(name, stored);
     const { first, next } = stream.home.log;
-    if (stored.stoppedMs !== undefined || first < next) return;
-    if (next > 1 || stored.definition.retention?.untilAcknowledged === true) stream.missedSince(stored.createdMs);
+    if (stored.stoppedMs === undefined && first === next) stream.missedSince(stored.createdMs);
   }
 
   /** `old` is closed first. */

@@ -113,6 +113,15 @@ describe('the retention of a stream', () => {
     assert.equal((await cluster.settle(jobs.append('b'))).sequence, 3);
   });
 
+  it('stores that gap also if the stream never had a record, and none if it records nothing', async () => {
+    await begin({ topics: ['/jobs/*'] });
+    await cluster.settle(cluster.node('home').streams.define('plain'));
+    cluster.kill('home', 'reset');
+    const { streams } = await cluster.settle(cluster.start('home', { data: 'data' }));
+    const appendTo = async (name: string): Promise<number> => (await (await streams.open(name)).append('a')).sequence;
+    assert.deepEqual(await cluster.settle(Promise.all(['jobs', 'plain'].map(appendTo))), [2, 1]);
+  });
+
   it('holds for a copy too, which takes over with the young events', async () => {
     await begin({ retention: { age: '1m' }, copies: 2 }, ['home', 'copy']);
     await append('gone');
