@@ -8,15 +8,14 @@ import type { GuestWork } from '../../../host/commands/command.js';
 
 const stopMaxMs = 120_000;
 const lookEveryMs = 3000;
+const askEveryMs = 100;
 
 /** `scalebus drain`: ends when the node has left the cluster. */
 export async function drainNode(work: GuestWork, name: string, waitMs: number): Promise<void> {
   const { guest, print, timeoutMs } = work;
   const member = (await guest.members()).find((one) => one.name === name);
   if (member === undefined) throw new ClusterError('not-found', `there is no node ${name}; see scalebus members`);
-  if (!(await guest.instances(operationsContract.name)).some(({ node }) => node === name)) {
-    throw new ClusterError('unavailable', `${name} cannot be reached, or its release has no drain; send it SIGTERM`);
-  }
+  await awaitService(work, name);
   const drained = operate(guest, { node: name, timeoutMs: waitMs + timeoutMs }, 'drain', { waitMs });
   await explainWait(work, name, drained);
   const clock = holdProcess(new NodeClock());
@@ -25,9 +24,20 @@ export async function drainNode(work: GuestWork, name: string, waitMs: number): 
     if (clock.now() > untilMs) {
       throw new ClusterError('deadline-exceeded', `${name} has not stopped in time; see its log`);
     }
-    await sleep(clock, 100);
+    await sleep(clock, askEveryMs);
   }
   print({ drained: name }, `drained ${name}`);
+}
+
+/** Gossip tells of a new member before its link has brought its services. */
+async function awaitService({ guest, pause, timeoutMs }: GuestWork, name: string): Promise<void> {
+  for (let waitedMs = 0; ; waitedMs += askEveryMs) {
+    if ((await guest.instances(operationsContract.name)).some(({ node }) => node === name)) return;
+    if (waitedMs >= timeoutMs) {
+      throw new ClusterError('unavailable', `${name} cannot be reached, or its release has no drain; send it SIGTERM`);
+    }
+    await pause(askEveryMs);
+  }
 }
 
 /** Settles like `drained`. Until then it says what the node waits for, whenever that changes. */
