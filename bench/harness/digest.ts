@@ -56,7 +56,7 @@ const headlines: readonly Headline[] = [
     ...rate,
     bench: 'copies',
     case: 'write, synced',
-    text: 'synced records to a stream with three copies; Kafka waits for three disks, the others for two',
+    text: 'synced records to a stream with three copies; JetStream waits for two disks, the others for three',
     needs: ['jetstream', 'kafka'],
   },
   { ...rate, bench: 'rpc', case: '100 B x64', text: 'calls, 100 B, 64 in flight', needs: ['rsocket-java', 'nats-go'] },
