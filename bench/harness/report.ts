@@ -164,7 +164,7 @@ function plotsOf(bench: string, figures: readonly FigureLine[], caption: readonl
       : [
           {
             path: `plots/${bench}.svg`,
-            text: plotSvg({ title: `${bench}: operations a second`, groups, scale: 'log', caption }),
+            text: plotSvg({ title: `${bench}: operations a second; each case has its own scale`, groups, caption }),
           },
         ]),
     ...(delays.length === 0
@@ -172,7 +172,7 @@ function plotsOf(bench: string, figures: readonly FigureLine[], caption: readonl
       : [
           {
             path: `plots/${bench}-p99.svg`,
-            text: plotSvg({ title: `${bench}: p99, us`, groups: delays, scale: 'log', caption }),
+            text: plotSvg({ title: `${bench}: p99, us; each case has its own scale`, groups: delays, caption }),
           },
         ]),
   ];

@@ -1,4 +1,4 @@
-/** Plots as SVG text: horizontal bars in groups, on a linear or a logarithmic axis. No library, no script, no font. */
+/** Plots as SVG text: horizontal bars in groups, each group on a linear axis from 0. No library, no script, no font. */
 
 /** One bar. */
 export interface Bar {
@@ -18,7 +18,6 @@ export interface BarGroup {
 export interface Plot {
   readonly title: string;
   readonly groups: readonly BarGroup[];
-  readonly scale: 'linear' | 'log';
   /** The text below the bars: machine and versions. A picture may be shown without its page. */
   readonly caption?: readonly string[];
 }
@@ -42,7 +41,7 @@ export function plotSvg(plot: Plot): string {
   for (const group of plot.groups) {
     y += groupGap - gap;
     parts.push(text({ x: 8, y: y - 8, size: 13, weight: 'bold' }, group.title));
-    const axis = axisOf(group, plot.scale);
+    const axis = axisOf(group);
     for (const { label, value, text: end } of group.bars) {
       const length = axis(value);
       const middle = y + barHeight - 4;
@@ -99,15 +98,10 @@ function text({ x, y, size, weight, anchor }: TextStyle, content: string): strin
   return `<text x="${x.toFixed(1)}" y="${y}" font-size="${size}" fill="#1f2328"${style}>${escapeXml(content)}</text>`;
 }
 
-function axisOf({ bars }: BarGroup, scale: Plot['scale']): (value: number) => number {
+function axisOf({ bars }: BarGroup): (value: number) => number {
   const room = width - labelWidth - valueWidth;
-  const values = bars.map(({ value }) => value).filter((value) => value > 0);
-  const largest = Math.max(...values);
-  if (scale === 'linear') return (value) => (value > 0 ? (value / largest) * room : 0);
-  // The axis begins a decade below the smallest value, so that the smallest has a bar too.
-  const low = Math.log10(Math.min(...values)) - 1;
-  const span = Math.log10(largest) - low;
-  return (value) => (value > 0 ? ((Math.log10(value) - low) / span) * room : 0);
+  const largest = Math.max(...bars.map(({ value }) => value).filter((value) => value > 0));
+  return (value) => (value > 0 ? (value / largest) * room : 0);
 }
 
 function colourOf(label: string): string {

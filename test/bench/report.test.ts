@@ -80,6 +80,12 @@ describe('bench report', () => {
     assert.match(text ?? '', /00:00 UTC: 100 B x64\.\n.+07:53 UTC: again\./);
   });
 
+  it('draws each bar in proportion to its value', () => {
+    const lines = [figure('scalebus', 100), figure('nats', 1000)];
+    const [plot] = makeReport({ lines, benches, entries: [], versions: {} });
+    assert.deepEqual(widths(plot?.text ?? ''), [59, 590]);
+  });
+
   it('says so when nothing was measured', () => {
     const [readme] = makeReport({ lines: [], benches, entries: [], versions: {} });
     assert.ok(readme?.text.includes('Nothing was measured yet'));
@@ -87,19 +93,9 @@ describe('bench report', () => {
 });
 
 describe('bench plots', () => {
-  it('draw longer bars for larger values, on both scales', () => {
-    for (const scale of ['linear', 'log'] as const) {
-      const [small = 0, large = 0] = widths(
-        plotSvg({ title: 'a plot', scale, groups: [{ title: 'group', bars: [bar('a', 10), bar('b', 1000)] }] }),
-      );
-      assert.ok(small > 0 && small < large, scale);
-    }
-  });
-
   it('draw no bar for a value that is not positive', () => {
     const svg = plotSvg({
       title: 'a plot',
-      scale: 'log',
       groups: [{ title: 'group', bars: [bar('a', 0), bar('b', 5)] }],
     });
     assert.equal(widths(svg)[0], 0);
@@ -108,7 +104,7 @@ describe('bench plots', () => {
 
   it('break a long caption behind commas, inside the picture', () => {
     const parts = Array.from({ length: 60 }, (_, index) => `part ${index},`);
-    const svg = plotSvg({ title: 'a plot', scale: 'log', groups: [], caption: [parts.join(' ')] });
+    const svg = plotSvg({ title: 'a plot', groups: [], caption: [parts.join(' ')] });
     const rows = [...svg.matchAll(/y="(\d+)" font-size="11"[^>]*>([^<]+)</g)];
     assert.equal(rows.map((row) => row[2]).join(' '), parts.join(' '));
     assert.ok(rows.length > 1 && rows.every((row) => (row[2] ?? '').length <= 130));
@@ -117,7 +113,7 @@ describe('bench plots', () => {
 
   it('escape what is not text in XML', () => {
     assert.equal(escapeXml('<a & "b">'), '&lt;a &amp; &quot;b&quot;&gt;');
-    const svg = plotSvg({ title: '<script>', scale: 'linear', groups: [] });
+    const svg = plotSvg({ title: '<script>', groups: [] });
     assert.ok(!svg.includes('<script>'));
   });
 });
