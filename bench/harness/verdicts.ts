@@ -44,7 +44,10 @@ export function isWithinSpread(left: number, right: number, lines: readonly (Lin
 export function judge(goal: Goal, lines: readonly Line[]): Verdict {
   const find = ([name, peer]: Cell): Line | undefined => findResult(lines, goal.bench, name, peer);
   const own = find(goal.of);
-  if (own?.kind === 'failed') return { goal, result: 'missed', commit: own.commit };
+  const divisor = goal.by && find(goal.by);
+  // The divisor can be another case of the same contender.
+  const failure = [own, goal.by?.[1] === goal.of[1] ? divisor : undefined].find((line) => line?.kind === 'failed');
+  if (failure !== undefined) return { goal, result: 'missed', commit: failure.commit };
   const read = (cell: Cell): number => {
     const line = find(cell);
     return (line?.kind === 'figure' && line.at === own?.at ? findFigure(line, cell[2]) : undefined) ?? NaN;
@@ -53,7 +56,7 @@ export function judge(goal: Goal, lines: readonly Line[]): Verdict {
   if (own === undefined || !Number.isFinite(value)) return { goal, result: 'not measured' };
   const isMet = 'atLeast' in goal ? value >= goal.atLeast : value <= goal.atMost;
   const bound = 'atLeast' in goal ? goal.atLeast : goal.atMost;
-  const isClose = isMet && isWithinSpread(value, bound, [own, goal.by && find(goal.by)]);
+  const isClose = isMet && isWithinSpread(value, bound, [own, divisor]);
   return { goal, result: isMet ? 'met' : 'missed', value, isClose, commit: own.commit };
 }
 

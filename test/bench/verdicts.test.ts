@@ -56,6 +56,18 @@ describe('the goals of the bench page', () => {
     const failed: Line = { kind: 'failed', bench: 'plant', case: 'a case', peer: 'scalebus', why: '', ...someMachine };
     assert.equal(cells(failed), 'failed | at most 4 | missed | abc1234');
   });
+
+  it('are missed where scalebus has failed in the divisor, but not where a peer has', () => {
+    const resultOf = (peer: string): string => {
+      const failed: Line = { kind: 'failed', bench: 'plant', case: 'small', peer, why: '', ...someMachine };
+      return judge({ ...goal, by: ['small', peer, 'CPU us'] }, [cost('scalebus', 1), failed]).result;
+    };
+    assert.deepEqual(['scalebus', 'mosquitto', 'scalebus-23bcc59'].map(resultOf), [
+      'missed',
+      'not measured',
+      'not measured',
+    ]);
+  });
 });
 
 describe('the output of a bench program', () => {
