@@ -4,8 +4,9 @@
  */
 import { toPlantCase } from '../goals.js';
 import { budgetSpent, type Line } from './lines.js';
+import { isWithinSpread } from './stats.js';
 import { amount, bold, isOther } from './table.js';
-import { findFigure, findResult, isWithinSpread } from './verdicts.js';
+import { findFigure, findResult, findSpread } from './verdicts.js';
 
 /** The marks in README.md between which the report writes. */
 export const digestMarks = {
@@ -78,7 +79,7 @@ export function digestText(lines: readonly Line[]): string {
     '| --- | ---: | ---: | --- | --- |',
     ...rows,
     '',
-    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure. If the noise of the run can explain the difference between two rates, neither is bold.`,
+    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure. If the run has recorded its noise, and the noise can explain the difference, neither is bold.`,
   ].join('\n');
 }
 
@@ -116,9 +117,10 @@ function rowOf(headline: Headline, lines: readonly Line[]): string[] {
     needs.every((name) => others.some(({ peer }) => peer === name)) &&
     !all.some((line) => line.kind === 'skipped' && line.why === budgetSpent);
   const best = isWhole ? others[0] : undefined;
+  const spreads = [findSpread(own, figure), findSpread(best?.line, figure)];
   // Equal ones both win.
   const wins = (value: number, than: number): boolean =>
-    (isRate ? value >= than : value <= than) && !isWithinSpread(value, than, [own, best?.line]);
+    (isRate ? value >= than : value <= than) && !isWithinSpread(value, than, spreads);
   const text = (value: number, isBest: boolean): string => bold(`${amount(value)}${isRate ? '/s' : ' µs'}`, isBest);
   const cells = [
     headline.text,

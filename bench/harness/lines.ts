@@ -34,6 +34,8 @@ export interface FigureLine extends Machine {
   readonly opsPerSec?: number;
   /** (largest - smallest) / median over the rounds. */
   readonly spread?: number;
+  /** The same for `p50 us` and for each of `figures` that has several rounds. Older lines have none. */
+  readonly spreads?: Readonly<Record<string, number>>;
   readonly p50us?: number;
   readonly p99us?: number;
   readonly p999us?: number;
@@ -117,6 +119,7 @@ export function figureLine(
   const rates = present(rounds.map((round) => round.opsPerSec));
   const bySide = merge(rounds.map((round) => round.cpuUsPerOpBySide));
   const figures = merge(rounds.map((round) => round.figures));
+  const spreads = spreadsOf(rounds);
   const opsPerSec = middle(rates);
   const sum = Object.values(bySide).reduce((total, value) => total + value, 0);
   return {
@@ -125,6 +128,7 @@ export function figureLine(
     rounds: rounds.length,
     ...given('opsPerSec', opsPerSec),
     ...given('spread', rates.length === 0 ? undefined : tidyNumber(spread(rates))),
+    ...(Object.keys(spreads).length === 0 ? {} : { spreads }),
     ...given('p50us', middle(present(rounds.map((round) => round.p50us)))),
     ...given('p99us', middle(present(rounds.map((round) => round.p99us)))),
     ...given('p999us', middle(present(rounds.map((round) => round.p999us)))),
@@ -227,6 +231,20 @@ function middle(values: readonly number[]): number | undefined {
 
 function given<Key extends string>(key: Key, value: number | undefined): { [K in Key]?: number } {
   return (value === undefined ? {} : { [key]: value }) as { [K in Key]?: number };
+}
+
+function spreadsOf(rounds: readonly Round[]): Record<string, number> {
+  const records = rounds.map(({ p50us, figures }): Record<string, number | undefined> => ({
+    'p50 us': p50us,
+    ...figures,
+  }));
+  const keys = new Set(records.flatMap((record) => Object.keys(record)));
+  return Object.fromEntries(
+    [...keys].flatMap((key) => {
+      const values = present(records.map((record) => record[key]));
+      return values.length > 1 && Number.isFinite(spread(values)) ? [[key, tidyNumber(spread(values))]] : [];
+    }),
+  );
 }
 
 function merge(records: readonly (Readonly<Record<string, number>> | undefined)[]): Record<string, number> {

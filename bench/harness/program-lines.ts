@@ -34,13 +34,14 @@ export function measureProgram(bench: string, main: string, args: readonly strin
   return { lines: sheet.lines, isBroken: status !== 0, isFailed: status !== 0 };
 }
 
-/** A line of JSON is a row or has `rows`. The texts of a row name its case, and its numbers are the figures. It may have `goals`. */
+/** A line of JSON is a row or has `rows`. The texts of a row name its case, and its numbers are the figures. It may have `goals`, and `samples` with the rounds of some figures. */
 export function addRows(sheet: Sheet, output: string): void {
   const printed = output.split('\n').flatMap((line) => (line.startsWith('{') ? [JSON.parse(line) as Row] : []));
   for (const row of printed.flatMap((one) => (one['rows'] as Row[] | undefined) ?? [one])) {
     const name = Object.values(row).filter((value) => typeof value === 'string');
+    const samples = (row['samples'] ?? {}) as Readonly<Record<string, readonly number[]>>;
     const figures = Object.entries(row).flatMap(([field, value]) =>
-      typeof value === 'number' ? [[toHeading(field), value] as const] : [],
+      typeof value === 'number' ? [[toHeading(field), samples[field] ?? value] as const] : [],
     );
     if (name.length > 0) sheet.addFigures(name.join(': '), 'scalebus', Object.fromEntries(figures), 0);
   }

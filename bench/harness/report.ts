@@ -114,7 +114,7 @@ function goalsText(lines: readonly Line[]): string {
   const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
   const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
   const intro =
-    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table can say so only for benches that measure a rate. The sections below have further goals.';
+    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. The sections below have further goals.';
   return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
 }
 

@@ -16,10 +16,18 @@ export class Sheet {
     return this.#lines;
   }
 
-  /** `rounds` is 0 where the bench does not say of how many its figures are. */
-  addFigures(name: string, peer: string, figures: Readonly<Record<string, number>>, rounds: number): void {
+  /** A figure is a number, or a list with its value in each round. `rounds` is 0 where the bench does not say of how many its figures are. */
+  addFigures(
+    name: string,
+    peer: string,
+    figures: Readonly<Record<string, number | readonly number[]>>,
+    rounds: number,
+  ): void {
     const subject = { bench: this.#bench, case: name, peer, payload: '', concurrency: 1 };
-    this.#lines.push({ ...figureLine(this.#machine, subject, [{ figures }]), rounds });
+    const samples = Object.entries(figures).flatMap(([figure, values]) =>
+      [values].flat().map((value) => ({ figures: { [figure]: value } })),
+    );
+    this.#lines.push({ ...figureLine(this.#machine, subject, samples), rounds });
   }
 
   addAbsent(kind: 'skipped' | 'failed', name: string, peer: string, why: string): void {

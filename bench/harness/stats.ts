@@ -17,6 +17,12 @@ export function spread(values: readonly number[]): number {
   return (Math.max(...values) - Math.min(...values)) / middle;
 }
 
+/** Says whether two values differ by less than one of these spreads. */
+export function isWithinSpread(left: number, right: number, spreads: readonly (number | undefined)[]): boolean {
+  const difference = Math.max(left, right) / Math.min(left, right) - 1;
+  return spreads.some((one = 0) => difference < one);
+}
+
 /** Rounds for people and JSON: three significant digits below 1,000, whole numbers above. */
 export function tidyNumber(value: number): number {
   if (!Number.isFinite(value)) return value;

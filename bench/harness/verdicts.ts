@@ -1,5 +1,6 @@
 /** Judges goals by result lines. */
 import { type FigureLine, type Line, wholeBench } from './lines.js';
+import { isWithinSpread } from './stats.js';
 import { amount } from './table.js';
 
 /** One figure of a bench. Its name is the heading of its column. */
@@ -34,10 +35,9 @@ export function findResult(lines: readonly Line[], bench: string, name: string, 
   return own.find((line) => line.case === wholeBench && line.at > (result?.at ?? '')) ?? result;
 }
 
-/** Says whether two values differ by less than the rounds of one of these lines do. */
-export function isWithinSpread(left: number, right: number, lines: readonly (Line | undefined)[]): boolean {
-  const difference = Math.max(left, right) / Math.min(left, right) - 1;
-  return lines.some((line) => line?.kind === 'figure' && difference < (line.spread ?? 0));
+/** How far the rounds of a figure differ. A line that has not kept this gives the spread of its rate. */
+export function findSpread(line: Line | undefined, figure: string): number | undefined {
+  return line?.kind === 'figure' ? (line.spreads?.[figure] ?? line.spread) : undefined;
 }
 
 /** Figures of different runs make no ratio. */
@@ -56,7 +56,8 @@ export function judge(goal: Goal, lines: readonly Line[]): Verdict {
   if (own === undefined || !Number.isFinite(value)) return { goal, result: 'not measured' };
   const isMet = 'atLeast' in goal ? value >= goal.atLeast : value <= goal.atMost;
   const bound = 'atLeast' in goal ? goal.atLeast : goal.atMost;
-  const isClose = isMet && isWithinSpread(value, bound, [own, divisor]);
+  const spreads = [findSpread(own, goal.of[2]), goal.by && findSpread(divisor, goal.by[2])];
+  const isClose = isMet && isWithinSpread(value, bound, spreads);
   return { goal, result: isMet ? 'met' : 'missed', value, isClose, commit: own.commit };
 }
 

@@ -19,7 +19,8 @@ import {
 import { findHighestRate, rateMin } from './highest-rate.js';
 import { findMissing, isOurs, type Setup, type System, type SystemName, withSystem } from './systems.js';
 
-type Figures = Partial<Costs> & { readonly idlePercent?: number; readonly rateMax?: number };
+/** The value of each figure in each round. */
+type Figures = { readonly [Name in keyof typeof headings]?: readonly number[] };
 
 /** Runs the work with a new system, after its warm-up. */
 type WithWarm = <Result>(work: (system: System) => Promise<Result>) => Promise<Result>;
@@ -72,7 +73,7 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
     return { lines: [], isBroken: true, isFailed: false };
   }
   const sheet = new Sheet('plant', describeMethod({ ...options, warmSeconds }));
-  const found = new Map<string, Figures>();
+  const found = new Map<string, Record<string, number>>();
   let isFailed = false;
   for (const name of listSystems(options)) {
     for (const part of listParts(name, options)) {
@@ -86,7 +87,10 @@ export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
         continue;
       }
       const { figures } = result;
-      found.set(`${title}: ${name}`, typeof figures === 'string' ? { cpuUs: Infinity, p99Ms: Infinity } : figures);
+      found.set(
+        `${title}: ${name}`,
+        typeof figures === 'string' ? { cpuUs: Infinity, p99Ms: Infinity } : toMedians(figures),
+      );
       if (typeof figures === 'string') sheet.addAbsent('failed', title, peers[name], figures);
       else sheet.addFigures(title, peers[name], withHeadings(figures), 'cpuUs' in figures ? options.rounds : 1);
     }
@@ -162,8 +166,8 @@ async function measureCase(
   while (samples.length < rounds) samples.push(await measureLoad(system, { rate, seconds }));
   // Not before the rounds: the garbage of the check would be collected in them, and a pause lets the system catch up on later writes.
   await checkWithNewAlarms(system, devices);
-  const middle = (name: keyof Costs): [string, number] => [name, median(samples.map((sample) => sample[name]))];
-  return Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(middle));
+  const list = (name: keyof Costs): [string, number[]] => [name, samples.map((sample) => sample[name])];
+  return Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(list));
 }
 
 function toNotHeld(lag: string): string {
@@ -182,21 +186,25 @@ async function climb(system: System, rate: number): Promise<string | undefined> 
 /** Each device has reported, and what that has begun is over. */
 async function measureRest(system: System): Promise<Figures> {
   await measureIdle(system, restSeconds);
-  return { idlePercent: await measureIdle(system, restSeconds) };
+  return { idlePercent: [await measureIdle(system, restSeconds)] };
 }
 
 async function measureHighest(withWarm: WithWarm): Promise<Figures | string> {
   const rateMax = await findHighestRate(lowRate, (work) =>
     withWarm((system) => work({ holds: (load) => holds(system, load), check: () => checkWithNewAlarms(system, 3000) })),
   );
-  return rateMax === undefined ? `it holds no rate of ${rateMin} a second or more` : { rateMax };
+  return rateMax === undefined ? `it holds no rate of ${rateMin} a second or more` : { rateMax: [rateMax] };
 }
 
-function withHeadings(figures: Figures): Record<string, number> {
+function toMedians(figures: Figures): Record<string, number> {
+  return Object.fromEntries(Object.entries(figures).map(([name, values]) => [name, median(values)]));
+}
+
+function withHeadings(figures: Figures): Record<string, readonly number[]> {
   return Object.fromEntries(Object.entries(figures).map(([name, value]) => [headings[name as keyof Figures], value]));
 }
 
-function show({ lines }: Sheet, found: ReadonlyMap<string, Figures>, { json }: BenchOptions): void {
+function show({ lines }: Sheet, found: ReadonlyMap<string, Record<string, number>>, { json }: BenchOptions): void {
   const verdicts = goals.map((goal) => judge(goal, lines)).filter(({ result }) => result !== 'not measured');
   if (json) {
     const judged = verdicts.map(({ goal, value = Infinity }) => ({

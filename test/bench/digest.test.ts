@@ -59,6 +59,17 @@ describe('bench digest', () => {
     assert.match(row(27_000), /\*\*27k\/s\*\*/);
   });
 
+  it('has no winner where the rounds of a CPU time differ by more than the systems', () => {
+    const subject = { bench: 'mqtt', case: 'pairs, QoS 1, singly', payload: '', concurrency: 1 };
+    const cost = (peer: string, ...rounds: number[]): FigureLine =>
+      figureLine(
+        machine,
+        { ...subject, peer },
+        rounds.map((cpuUs) => ({ figures: { 'CPU us': cpuUs } })),
+      );
+    assert.match(digestText([cost('scalebus', 30, 40, 50), cost('mosquitto', 30)]), /\| 40 µs \| 30 µs \(mosquitto\)/);
+  });
+
   it('names no best without the strongest rivals or when the budget left somebody out', () => {
     const ours = line('scalebus', 300_000);
     const skipped = (why: string): Line => {

@@ -21,6 +21,7 @@ describe('bench lines', () => {
     assert.equal(line.opsPerSec, 100);
     assert.equal(line.spread, 0.4);
     assert.equal(line.p50us, 200);
+    assert.deepEqual(line.spreads, { 'p50 us': 0.4 });
     assert.equal(line.ratioToLimit, 0.5);
     assert.equal(line.cpuUsPerOp, 3);
     assert.deepEqual(line.cpuUsPerOpBySide, { client: 1, server: 2 });

@@ -52,6 +52,17 @@ describe('the goals of the bench page', () => {
     assert.match(cells(cost('scalebus', 123), peer), /\| missed \|/);
   });
 
+  it('take the spread of their own figure, which need not be a rate', () => {
+    const cellsOf = (cpuUs: readonly number[]): string => {
+      const sheet = new Sheet('plant');
+      sheet.addFigures('a case', 'scalebus', { 'CPU us': cpuUs, 'p99 ms': [1, 10, 100] }, 3);
+      sheet.addFigures('a case', 'mosquitto', { 'CPU us': 30 }, 1);
+      return cells(...sheet.lines);
+    };
+    assert.match(cellsOf([120, 90, 100]), /^3.33 \| at most 4 \| met, within the spread \|/);
+    assert.match(cellsOf([101, 99, 100]), /^3.33 \| at most 4 \| met \|/);
+  });
+
   it('are missed where scalebus has failed', () => {
     const failed: Line = { kind: 'failed', bench: 'plant', case: 'a case', peer: 'scalebus', why: '', ...someMachine };
     assert.equal(cells(failed), 'failed | at most 4 | missed | abc1234');
@@ -86,6 +97,13 @@ describe('the output of a bench program', () => {
       ['edge: lists', { 'turn ms': 7 }],
       ['move', { 'p99 ms': 3 }],
     ]);
+  });
+
+  it('keeps the spread of the figures that have samples', () => {
+    const sheet = new Sheet('mqtt-sessions');
+    addRows(sheet, JSON.stringify({ name: 'pairs', sameUs: 10, ratio: 2, samples: { sameUs: [9, 10, 12] } }));
+    const found = sheet.lines.map((line) => line.kind === 'figure' && [line.figures, line.spreads]);
+    assert.deepEqual(found, [[{ 'same us': 10, ratio: 2 }, { 'same us': 0.3 }]]);
   });
 
   it('has headings of words', () => {
