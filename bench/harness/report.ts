@@ -89,7 +89,7 @@ function head(): string {
     'inside a table, never across machines. How it is measured: [METHOD.md](METHOD.md).',
     '`npm run bench -- all` measures and writes this page, and `npm run bench -- all --short` only its goals. A commit with `+` had changes.',
     'The column `±%` is the spread of the rounds. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
-    'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured.',
+    'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
     'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
   return intro.join('\n');

@@ -1,5 +1,6 @@
 /** Tables for people, from lines. */
 import type { FigureLine, GoalLine, Line } from './lines.js';
+import { isWithinSpread } from './stats.js';
 
 /** Aligns columns; the first two to the left, figures to the right. */
 export function alignRows(rows: readonly (readonly string[])[], left = 2): string {
@@ -49,7 +50,7 @@ export function isOther(peer: string): boolean {
   return !/^(?:scalebus|limit|bare-node)/.test(peer);
 }
 
-/** The lines with the best rate of each case, scalebus at its defaults against the other systems; none where it is alone. */
+/** The lines with the best rate of each case, scalebus at its defaults against the other systems; none where it is alone, or where the spread can explain its lead. */
 export function bestLines(figures: readonly FigureLine[]): ReadonlySet<FigureLine> {
   const compared = figures.filter(
     ({ peer, opsPerSec }) => opsPerSec !== undefined && (peer === 'scalebus' || isOther(peer)),
@@ -57,7 +58,10 @@ export function bestLines(figures: readonly FigureLine[]): ReadonlySet<FigureLin
   return new Set(
     compared.filter((line) => {
       const rivals = compared.filter((other) => other.case === line.case && other !== line);
-      return rivals.length > 0 && rivals.every(({ opsPerSec = 0 }) => opsPerSec <= (line.opsPerSec ?? 0));
+      const [rival] = rivals.toSorted((left, right) => (right.opsPerSec ?? 0) - (left.opsPerSec ?? 0));
+      if (rival === undefined) return false;
+      const [rate, other] = [line.opsPerSec ?? 0, rival.opsPerSec ?? 0];
+      return rate >= other && !isWithinSpread(rate, other, [line.spread, rival.spread]);
     }),
   );
 }

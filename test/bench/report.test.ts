@@ -23,6 +23,9 @@ describe('bench report', () => {
     assert.deepEqual(ratesOf(...both, figure('nats', 3)), ['limit 9', 'scalebus-awake 8', 'scalebus 2', 'nats **3**']);
     assert.deepEqual(ratesOf(...both, figure('nats', 1)), ['limit 9', 'scalebus-awake 8', 'scalebus **2**', 'nats 1']);
     assert.deepEqual(ratesOf(...both), ['limit 9', 'scalebus-awake 8', 'scalebus 2']);
+    const noisy = { ...figure('nats', 10), spread: 0.3 };
+    assert.deepEqual(ratesOf(figure('scalebus', 12), noisy), ['scalebus 12', 'nats 10']);
+    assert.deepEqual(ratesOf(figure('scalebus', 14), noisy), ['scalebus **14**', 'nats 10']);
   });
 
   it('names machine, versions and settings, and links each plot that it makes', () => {
