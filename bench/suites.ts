@@ -7,6 +7,7 @@ import { runHistoryBench } from './history/history-bench.js';
 import { runMqttBench } from './mqtt/mqtt-bench.js';
 import { type BenchOptions, soakMinutes } from './options.js';
 import { others } from './others.js';
+import { flatnessText } from './plant/flatness.js';
 import { runPlantBench } from './plant/plant-bench.js';
 import { runSoak } from './plant/soak.js';
 import { runProcessesBench } from './processes/processes-bench.js';
@@ -15,6 +16,8 @@ import { runProcessesBench } from './processes/processes-bench.js';
 export interface Suite {
   readonly name: string;
   readonly summary: string;
+  /** What a reader of the section must know, as Markdown. */
+  readonly note?: string;
   /** About how long it takes on two cores: in full, and with `--short`. It is also its share of a budget. */
   readonly minutes: number;
   readonly shortMinutes: number;
@@ -39,9 +42,12 @@ function program(name: string, minutes: readonly [number, number?], main = `benc
 }
 
 export const suites: readonly Suite[] = [
-  suite('plant', [48, 7], (options) =>
-    runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
-  ),
+  {
+    ...suite('plant', [48, 7], (options) =>
+      runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
+    ),
+    note: 'An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too.',
+  },
   suite('copies', [2.5, 2.5]),
   suite('rpc', [18, 2.5]),
   suite('lone', [0.6, 0.6]),
@@ -76,6 +82,7 @@ export const suites: readonly Suite[] = [
   {
     name: 'soak',
     summary: 'three nodes of the plant for a long time, with reconnects and one restart',
+    note: `${flatnessText} [The soak](../docs/internals/plant.md#the-soak) has the details.`,
     minutes: soakMinutes + 1,
     shortMinutes: 0,
     measure: runSoak,

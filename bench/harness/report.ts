@@ -17,7 +17,7 @@ type Versions = Readonly<Record<string, string>>;
 export interface ReportInput {
   /** One run of each bench and case. */
   readonly lines: readonly Line[];
-  readonly benches: readonly { readonly name: string; readonly summary: string }[];
+  readonly benches: readonly { readonly name: string; readonly summary: string; readonly note?: string }[];
   readonly entries: readonly Entry[];
   /** Versions of the peers' packages by name. */
   readonly versions: Versions;
@@ -33,11 +33,12 @@ export interface ReportFile {
 export function makeReport({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
   const files: ReportFile[] = [];
   const parts = [head(), commitText(lines, benches), `## At a glance\n\n${digestText(lines)}`, goalsText(lines)];
-  for (const { name, summary } of benches) {
+  for (const { name, summary, note } of benches) {
     const mine = lines.filter((line) => line.bench === name);
     parts.push(
       `## ${name}\n\n${summary[0]?.toUpperCase() ?? ''}${summary.slice(1)}. \`npm run bench -- all --suites ${name}\`.`,
     );
+    if (note !== undefined) parts.push(note);
     parts.push(mine.length === 0 ? 'It was not measured yet.' : runsText(mine));
     const figures = mine.filter((line) => line.kind === 'figure');
     for (const plot of plotsOf(name, figures, [...machineTexts(mine), versionsText(figures, entries, versions)])) {

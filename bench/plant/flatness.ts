@@ -1,4 +1,5 @@
 /** Decides whether the figures of a soak are flat. */
+import type { Sheet } from '../harness/sheet.js';
 import { median } from '../harness/stats.js';
 
 /** The figures of all nodes together. Live memory is what a full garbage collection leaves, and CPU time is for one report. */
@@ -18,18 +19,45 @@ export interface Trend {
   readonly before: number;
   readonly after: number;
   readonly afterMax: number;
+  readonly growthPercent: number;
+  readonly growthPercentMax: number;
   readonly isFlat: boolean;
 }
 
 /** Resident memory follows the heap in steps, and CPU time follows the other work of the machine. */
-const growthMax: Sample = { 'live MiB': 0.05, 'resident MiB': 0.15, 'open files': 0.01, 'CPU us': 0.2 };
+const percentsMax: Sample = { 'live MiB': 5, 'resident MiB': 15, 'open files': 1, 'CPU us': 20 };
+
+/** For the page. */
+export const flatnessText = `A figure is flat if it grows from the middle to the end by at most ${percentsMax['live MiB']} % (live memory), ${percentsMax['resident MiB']} % (resident memory), ${percentsMax['open files']} % (open files) or ${percentsMax['CPU us']} % (CPU time).`;
 
 /** Takes `sampleCount` samples. */
 export function judgeTrends(samples: readonly Sample[]): Trend[] {
   return sampleFigures.map((figure) => {
     const values = samples.map((sample) => sample[figure]);
     const [before, after] = [median(values.slice(10, 16)), median(values.slice(-6))];
-    const afterMax = before * (1 + growthMax[figure]);
-    return { figure, before, after, afterMax, isFlat: after <= afterMax };
+    const [growthPercent, growthPercentMax] = [(100 * (after - before)) / before, percentsMax[figure]];
+    const afterMax = before * (1 + growthPercentMax / 100);
+    return {
+      figure,
+      before,
+      after,
+      afterMax,
+      growthPercent,
+      growthPercentMax,
+      isFlat: growthPercent <= growthPercentMax,
+    };
   });
+}
+
+/** Adds the figures of a soak, and a goal for the growth of each. */
+export function addTrends(sheet: Sheet, name: string, peer: string, trends: readonly Trend[]): void {
+  const figures = trends.flatMap(({ figure, before, after }) => [
+    [`${figure}, middle`, before] as const,
+    [`${figure}, end`, after] as const,
+  ]);
+  const notFlat = trends.filter(({ isFlat }) => !isFlat).length;
+  sheet.addFigures(name, peer, { ...Object.fromEntries(figures), 'not flat': notFlat }, sampleCount);
+  for (const { figure, growthPercent, growthPercentMax } of trends) {
+    sheet.addGoal(name, `growth of ${figure}, %`, growthPercent, { atMost: growthPercentMax });
+  }
 }

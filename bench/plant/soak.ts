@@ -7,7 +7,15 @@ import { Sheet } from '../harness/sheet.js';
 import { alignRows, amount } from '../harness/table.js';
 import { type BenchOptions, isKept, soakMinutes } from '../options.js';
 import { checkWithNewAlarms, readCpuUs, readMemoryMiB, readOpenFiles, untilStored } from './costs.js';
-import { judgeTrends, restartSample, type Sample, sampleCount, sampleFigures, type Trend } from './flatness.js';
+import {
+  addTrends,
+  judgeTrends,
+  restartSample,
+  type Sample,
+  sampleCount,
+  sampleFigures,
+  type Trend,
+} from './flatness.js';
 import type { Progress } from './roaming-fleet.js';
 import { type System, withSystem } from './systems.js';
 
@@ -39,13 +47,7 @@ export async function runSoak(options: BenchOptions): Promise<Outcome> {
   const notFlat = trends.filter(({ isFlat }) => !isFlat).length;
   if (json) console.log(JSON.stringify({ bench: 'soak', minutes, ...progress, samples, trends }));
   else show(progress, trends);
-  const figures = trends.flatMap(({ figure, before, after }) => [
-    [`${figure}, middle`, before] as const,
-    [`${figure}, end`, after] as const,
-  ]);
-  if (minutes === soakMinutes) {
-    sheet.addFigures(soakCase, peer, { ...Object.fromEntries(figures), 'not flat': notFlat }, sampleCount);
-  }
+  if (minutes === soakMinutes) addTrends(sheet, soakCase, peer, trends);
   if (isKept(options)) keepLines('soak', sheet.lines);
   return { lines: sheet.lines, isBroken: false, isFailed: notFlat > 0 && !smoke };
 }
@@ -84,10 +86,10 @@ function show({ sent, resent, reconnects, broken }: Progress, trends: readonly T
   console.log(
     `${reconnects} planned reconnects, ${broken} connections ended or refused by a node, ${resent} reports sent again.\n`,
   );
-  const rows = trends.map(({ figure, before, after, afterMax, isFlat }) => [
+  const rows = trends.map(({ figure, before, after, growthPercent, growthPercentMax, isFlat }) => [
     figure,
-    ...[before, after, afterMax].map(amount),
+    ...[before, after, growthPercent, growthPercentMax].map(amount),
     isFlat ? 'flat' : 'NOT FLAT',
   ]);
-  console.log(alignRows([['of three nodes', 'middle', 'end', 'at most', ''], ...rows], 1));
+  console.log(alignRows([['of three nodes', 'middle', 'end', 'growth %', 'at most', ''], ...rows], 1));
 }

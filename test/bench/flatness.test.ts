@@ -1,5 +1,13 @@
 import assert from 'node:assert/strict';
-import { judgeTrends, restartSample, type Sample, sampleCount, sampleFigures } from '../../bench/plant/flatness.js';
+import { Sheet } from '../../bench/harness/sheet.js';
+import {
+  addTrends,
+  judgeTrends,
+  restartSample,
+  type Sample,
+  sampleCount,
+  sampleFigures,
+} from '../../bench/plant/flatness.js';
 
 const level: Sample = { 'live MiB': 150, 'resident MiB': 500, 'open files': 3100, 'CPU us': 400 };
 
@@ -29,6 +37,26 @@ describe('the verdict of a soak', () => {
     assert.deepEqual(
       growing((at) => ({ 'live MiB': 150 + (at < restartSample ? at * 50 : at) })),
       ['live MiB'],
+    );
+  });
+
+  it('has a goal with growth and limit for each figure', () => {
+    const end: Sample = { 'live MiB': 159, 'resident MiB': 450, 'open files': 3131, 'CPU us': 440 };
+    const sheet = new Sheet('soak');
+    addTrends(
+      sheet,
+      'soak',
+      'scalebus',
+      judgeTrends(Array.from({ length: sampleCount }, (_, at) => (at < 20 ? level : end))),
+    );
+    assert.deepEqual(
+      sheet.lines.flatMap((line) => (line.kind === 'goal' ? [[line.metric, line.value, line.target, line.met]] : [])),
+      [
+        ['growth of live MiB, %', 6, 5, false],
+        ['growth of resident MiB, %', -10, 15, true],
+        ['growth of open files, %', 1, 1, true],
+        ['growth of CPU us, %', 10, 20, true],
+      ],
     );
   });
 
