@@ -112,22 +112,26 @@ function closeAll(): void {
 export const roles: Roles = {
   clients: async (ports: readonly number[]): Promise<Actor> => {
     const portAt = (index: number): number => ports[index % ports.length] ?? 0;
-    let topics: ((end: number) => Promise<number>)[] = [];
+    /** The topics of each traffic. */
+    let groups: ((end: number) => Promise<number>)[][] = [];
     const connectAll = async (count: number): Promise<number> => {
       const start = performance.now();
       await Promise.all(Array.from({ length: count }, () => open(portAt(0))));
       return performance.now() - start;
     };
     const verbs = {
-      prepare: async (traffic: Traffic) => {
+      prepare: async (traffics: readonly Traffic[]) => {
         closeAll();
-        topics = await Promise.all(
-          Array.from({ length: traffic.topics }, (_, at) =>
+        groups = [];
+        for (const traffic of traffics) {
+          const topics = Array.from({ length: traffic.topics }, (_, at) =>
             openTopic(portAt(at), portAt(traffic.isLocal === true ? at : at + 1), traffic),
-          ),
-        );
+          );
+          groups.push(await Promise.all(topics));
+        }
       },
-      send: async (durationMs: number) => {
+      send: async ({ at, durationMs }: { at: number; durationMs: number }) => {
+        const topics = groups[at] ?? [];
         const end = performance.now() + durationMs;
         return (await Promise.all(topics.map((send) => send(end)))).reduce((sum, count) => sum + count);
       },

@@ -1,33 +1,28 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
 import { errorText, readField } from '../../src/core/errors.js';
-import { join } from 'node:path';
 import { findObstacle, recordedRelease } from '../../test/compatibility/history.js';
-import { buildRelease } from '../../test/compatibility/old-release.js';
 import { entries } from '../contenders.js';
 import { listNeeded } from '../goals.js';
-import { type Agent, Crew } from '../harness/agents.js';
 import type { Outcome } from '../harness/lines.js';
 import { missing } from '../harness/needs.js';
-import { rootDir } from '../harness/paths.js';
-import { freePort } from '../harness/ports.js';
 import { Sheet } from '../harness/sheet.js';
 import { median, tidyNumber } from '../harness/stats.js';
+import { isOther } from '../harness/table.js';
 import { type BenchOptions, describeMethod } from '../options.js';
 import { released } from '../suite/released.js';
 import type { Traffic } from './clients.js';
-
-/** The processes of one contender. */
-interface Side {
-  readonly name: string;
-  readonly brokers: readonly Agent[];
-  readonly clients: Agent;
-}
+import { clusters, type Side, Sides, startSide, type Turns } from './sides.js';
 
 /** The most that the first contender may cost, as a share of what the second one costs. */
 type Goal = readonly [string, string, number];
 
-/** The options of a run, and where its figures go. */
-type MqttRun = BenchOptions & { readonly sheet: Sheet };
+type Case = readonly [name: string, traffic: Traffic, goals: readonly Goal[]];
+
+/** By contender: one value, or the value in each round. */
+type Figures = Readonly<Record<string, number | readonly number[]>>;
+
+/** The options of a run, where its figures go, and why some of its contenders cannot run here. */
+type MqttRun = BenchOptions & { readonly sheet: Sheet; readonly obstacles: ReadonlyMap<string, string> };
 
 /** Cases that share their brokers. */
 type Part = readonly [name: string, measure: () => Promise<void>];
@@ -42,7 +37,6 @@ const pageNames: Readonly<Record<string, string>> = {
   aedes: 'aedes',
   [released]: released,
 };
-const clusters: Readonly<Record<string, number>> = { '2 nodes': 2, '3 nodes': 3 };
 const pairGoals: readonly Goal[] = [
   ['scalebus', 'aedes', 0.5],
   ['scalebus', 'mosquitto', 1.2],
@@ -52,36 +46,36 @@ const pairGoals: readonly Goal[] = [
 const singleGoals = pairGoals.map(([one, other, most]): Goal => [one, other, other === 'mosquitto' ? 1.1 : most]);
 const cleanCase = 'pairs, QoS 1, singly';
 const storedCase = `${cleanCase}, persistent`;
-const cases: readonly (readonly [string, Traffic, readonly Goal[]])[] = [
+const storedGoals = ['scalebus', ...Object.keys(clusters)].map((name): Goal => [name, `${name} clean`, 2.5]);
+const cases: readonly Case[] = [
   ['pairs, QoS 0, in bursts', { topics: 50, subscribers: 1, qos: 0, burst: 16 }, pairGoals],
   ['pairs, QoS 0, singly', { topics: 50, subscribers: 1, qos: 0, burst: 1 }, singleGoals],
   ['pairs, QoS 1, in bursts', { topics: 50, subscribers: 1, qos: 1, burst: 16 }, pairGoals],
   [cleanCase, { topics: 50, subscribers: 1, qos: 1, burst: 1 }, singleGoals],
-  [storedCase, { topics: 50, subscribers: 1, qos: 1, burst: 1, isStored: true }, []],
+  [storedCase, { topics: 50, subscribers: 1, qos: 1, burst: 1, isStored: true }, storedGoals],
   ['fan-out, singly', { topics: 1, subscribers: 1000, qos: 0, burst: 1 }, [['scalebus', 'mosquitto', 1 / 1.5]]],
   ['fan-out, in bursts', { topics: 1, subscribers: 1000, qos: 0, burst: 16 }, [['scalebus', 'mosquitto', 1 / 4]]],
 ];
 
-/** Runs the cases and prints their figures. It fails if a broker loses a message or changes the order. */
+/** Runs the cases and prints their figures. A broker that loses a message or changes the order is shown as failed. Other systems do not fail the bench. */
 export async function runMqttBench(options: BenchOptions): Promise<Outcome> {
   const sheet = new Sheet('mqtt', describeMethod(options));
-  let isFailed = false;
   // A part that breaks must not take the figures of the others with it.
-  for (const [name, measurePart] of listParts({ ...options, sheet })) {
+  for (const [name, measurePart] of listParts({ ...options, sheet, obstacles: findObstacles(options) })) {
     try {
       await measurePart();
     } catch (cause) {
       console.error(`mqtt, ${name}`, cause);
       sheet.addAbsent('failed', name, 'scalebus', errorText(cause));
-      isFailed = true;
     }
   }
+  const isFailed = sheet.lines.some((line) => line.kind === 'failed' && !isOther(line.peer));
   return { lines: sheet.lines, isBroken: false, isFailed };
 }
 
 function listParts(options: MqttRun): readonly Part[] {
   const { only = '', smoke, short } = options;
-  const names = ['scalebus', 'bare', ...findPeers(options)];
+  const names = ['scalebus', 'bare', ...listPeers(options)];
   const inNode = names.filter((name) => name !== 'mosquitto');
   const others: readonly Part[] = [
     ['secrets', () => measureLogins(smoke ? 200 : 15_000, options)],
@@ -100,146 +94,129 @@ async function measureCases(names: readonly string[], options: MqttRun): Promise
     .slice(0, smoke ? 3 : undefined);
   const withClusters =
     options.peers.includes('all') && !smoke ? [...names, ...Object.keys(clusters).slice(short ? 1 : 0)] : names;
-  await withSides(chosen.length === 0 ? [] : withClusters, async (sides) => {
-    let clean: Readonly<Record<string, number>> = {};
-    for (const [name, traffic, goals] of chosen) {
-      const able = sides.filter((side) =>
-        side.name === 'bare' ? traffic.qos === 0 : side.brokers.length === 1 || traffic.topics > 1,
-      );
-      const figures = await measure(able, traffic, options);
-      if (name === cleanCase) clean = figures;
-      const all = name === storedCase ? compareWithClean(figures, clean) : { figures, goals };
-      show(options, `${name} (µs of broker CPU for each delivery)`, all.figures, all.goals);
-    }
+  // The speed of the machine changes between cases, so persistent sessions take turns with the clean ones that they are divided by.
+  const hasStored = chosen.some(([name]) => name === storedCase);
+  const groups = chosen.flatMap((one) => {
+    if (one[0] === storedCase) return [cases.filter(([name]) => name === cleanCase || name === storedCase)];
+    return one[0] === cleanCase && hasStored ? [] : [[one]];
   });
+  await measureGroups(withClusters, groups, options);
 }
 
 /** The release knows neither tenants nor quotas, and those who use none must not pay for them. */
 async function compareWithRelease(options: MqttRun): Promise<void> {
-  const obstacle = findObstacle(recordedRelease);
-  if (obstacle !== undefined) return console.error(`${released} is left out: ${obstacle}`);
-  await withSides(['scalebus', released], async (sides) => {
-    for (const [name, traffic] of cases.filter(([one]) => one.endsWith('in bursts') || one === cleanCase)) {
-      const title = `without tenants: ${name} (µs of broker CPU for each delivery)`;
-      show(options, title, await measure(sides, traffic, options), [['scalebus', released, 1]]);
-    }
-  });
+  const groups = cases
+    .filter(([name]) => name.endsWith('in bursts') || name === cleanCase)
+    .map(([name, traffic]): Case[] => [[`without tenants: ${name}`, traffic, [['scalebus', released, 1]]]]);
+  const why = findObstacle(recordedRelease);
+  if (why === undefined) return measureGroups(['scalebus', released], groups, options);
+  for (const [name] of groups.flat()) addAbsent(options, 'skipped', name, [released, why]);
 }
 
-function compareWithClean(
-  stored: Readonly<Record<string, number>>,
-  clean: Readonly<Record<string, number>>,
-): { figures: Record<string, number>; goals: readonly Goal[] } {
-  const ours = Object.entries(clean).filter(([name]) => name === 'scalebus' || name in clusters);
-  return {
-    figures: { ...stored, ...Object.fromEntries(ours.map(([name, cpuUs]) => [`${name} clean`, cpuUs])) },
-    goals: ours.map(([name]) => [name, `${name} clean`, 2.5]),
-  };
-}
-
-function findPeers({ peers }: BenchOptions): readonly string[] {
-  return ['mosquitto', 'aedes'].filter((name) => {
-    const entry = entries.find((one) => one.name === name);
-    if (entry === undefined || !peers.some((peer) => peer === 'all' || peer === name)) return false;
-    const why = missing(entry);
-    if (why !== '') console.error(`${name} is left out: ${why}`);
-    return why === '';
-  });
-}
-
-async function withSides(names: readonly string[], work: (sides: readonly Side[]) => Promise<void>): Promise<void> {
-  const crew = new Crew();
+/** The cases of a group take turns in each round. */
+async function measureGroups(
+  names: readonly string[],
+  groups: readonly (readonly Case[])[],
+  options: MqttRun,
+): Promise<void> {
+  const absent = [...options.obstacles].filter(([name]) => names.includes(name));
+  const present = names.filter((name) => !options.obstacles.has(name));
+  const sides = new Sides();
   try {
-    await work(await Promise.all(names.map((name) => startSide(crew, name))));
-  } finally {
-    await crew.stop();
-  }
-}
-
-async function startSide(crew: Crew, name: string): Promise<Side> {
-  const [brokers, ports, seeds]: [Agent[], number[], string[]] = [[], [], []];
-  for (let count = 0; count < (clusters[name] ?? 1); count += 1) {
-    const port = await freePort();
-    const args = ['-c', join(rootDir, 'bench/peers/mosquitto.conf'), '-p', String(port)];
-    const entry = name === released ? join(buildRelease(recordedRelease), 'dist/index.js') : undefined;
-    const role = name in clusters || name === released ? 'scalebus' : name;
-    const spec =
-      name === 'mosquitto'
-        ? { module: 'bench/harness/broker.ts', role: 'program', options: { program: name, args, port } }
-        : { module: 'bench/mqtt/brokers.ts', role, options: { port, seeds, entry } };
-    const { agent, info } = await crew.add<string>({ name, nodeFlags: ['--expose-gc'], ...spec });
-    brokers.push(agent);
-    ports.push(port);
-    seeds.push(info);
-  }
-  const { agent } = await crew.add({
-    name: `clients of ${name}`,
-    module: 'bench/mqtt/clients.ts',
-    role: 'clients',
-    options: ports,
-  });
-  return { name, brokers, clients: agent };
-}
-
-/** The contenders take turns in each round, so a slow moment of the machine meets all of them. */
-async function measure(
-  sides: readonly Side[],
-  traffic: Traffic,
-  options: BenchOptions,
-): Promise<Record<string, number>> {
-  const samples = new Map(sides.map((side): [Side, number[]] => [side, []]));
-  for (const { clients, brokers } of sides) {
-    await clients.ask('prepare', traffic);
-    await clients.ask('send', options.warmSeconds * 1000 * brokers.length);
-  }
-  for (let round = 0; round < options.rounds; round += 1) {
-    for (const [side, values] of samples) {
-      await askBrokers(side, 'begin');
-      const before = await readCpuUs(side);
-      const deliveries = await side.clients.ask<number>('send', options.seconds * 1000);
-      values.push(((await readCpuUs(side)) - before) / deliveries);
-      await askBrokers(side, 'end');
+    for (const group of groups) {
+      const traffics = group.map(([, traffic]) => traffic);
+      const able = present.filter((name) => traffics.every((traffic) => isAble(name, traffic)));
+      const { costs, failures } = await sides.measure(able, traffics, options);
+      for (const [at, [name, , goals]] of group.entries()) {
+        const figures = { ...pickCosts(costs, at), ...(name === storedCase && pickCleanCosts(costs)) };
+        show(options, `${name} (µs of broker CPU for each delivery)`, figures, goals);
+        for (const failure of failures) addAbsent(options, 'failed', name, failure);
+        for (const obstacle of absent) addAbsent(options, 'skipped', name, obstacle);
+      }
     }
+  } finally {
+    await sides.stop();
   }
-  return Object.fromEntries([...samples].map(([{ name }, values]) => [name, median(values)]));
 }
 
-function askBrokers<T>({ brokers }: Side, verb: string): Promise<T[]> {
-  return Promise.all(brokers.map((broker) => broker.ask<T>(verb)));
+function pickCosts(costs: Turns['costs'], at: number): Figures {
+  return Object.fromEntries([...costs].map(([side, lists]) => [side, lists[at] ?? []]));
 }
 
-async function readCpuUs(side: Side): Promise<number> {
-  const costs = await askBrokers<{ cpuUs: number }>(side, 'cost');
-  return costs.reduce((sum, { cpuUs }) => sum + cpuUs, 0);
+/** The divisors of the persistent case. Clean sessions are the first traffic of its group. */
+function pickCleanCosts(costs: Turns['costs']): Figures {
+  const ours = Object.entries(pickCosts(costs, 0)).filter(([side]) => side === 'scalebus' || side in clusters);
+  return Object.fromEntries(ours.map(([side, values]) => [`${side} clean`, values]));
+}
+
+function isAble(name: string, { qos, topics }: Traffic): boolean {
+  return name === 'bare' ? qos === 0 : !(name in clusters) || topics > 1;
+}
+
+function listPeers({ peers }: BenchOptions): readonly string[] {
+  return ['mosquitto', 'aedes'].filter((name) => peers.includes('all') || peers.includes(name));
+}
+
+function findObstacles(options: BenchOptions): ReadonlyMap<string, string> {
+  const wanted = entries.filter(({ name }) => listPeers(options).includes(name));
+  return new Map(wanted.map((entry) => [entry.name, missing(entry)] as const).filter(([, why]) => why !== ''));
+}
+
+function addAbsent(
+  { sheet }: MqttRun,
+  kind: 'skipped' | 'failed',
+  name: string,
+  [side, why]: readonly [string, string],
+): void {
+  console.error(`mqtt, ${name}, ${side}: ${kind}: ${why}`);
+  sheet.addAbsent(kind, name, pageNames[side] ?? side, why);
+}
+
+async function withSide(name: string, work: (side: Side) => Promise<void>): Promise<void> {
+  const side = await startSide(name);
+  try {
+    await work(side);
+  } finally {
+    await side.stop();
+  }
 }
 
 async function measureConnections(names: readonly string[], options: MqttRun): Promise<void> {
+  const [idle, reconnect] = ['idle connection', '15,000 clients reconnect at once'];
   const [kilobytes, seconds]: [Record<string, number>, Record<string, number>] = [{}, {}];
   for (const name of names) {
-    await withSides([name], async ([side]) => {
+    const why = options.obstacles.get(name);
+    if (why !== undefined) {
+      addAbsent(options, 'skipped', idle, [name, why]);
+      continue;
+    }
+    await withSide(name, async (side) => {
       const memoryAfter = async (count: number): Promise<number> => {
-        for (let done = 0; done < count; done += 1000) await side?.clients.ask('connect', 1000);
-        return Number(await side?.brokers[0]?.ask('memory'));
+        for (let done = 0; done < count; done += 1000) await side.clients.ask('connect', 1000);
+        return Number(await side.brokers[0]?.ask('memory'));
       };
       const before = await memoryAfter(3000);
       kilobytes[name] = ((await memoryAfter(12_000)) - before) / 12_000 / 1024;
-      if (name === 'scalebus') seconds[name] = Number(await side?.clients.ask('reconnect')) / 1000;
+      if (name === 'scalebus') seconds[name] = Number(await side.clients.ask('reconnect')) / 1000;
+    }).catch((cause: unknown) => {
+      if (!(name in kilobytes)) addAbsent(options, 'failed', idle, [name, errorText(cause)]);
+      if (name === 'scalebus') addAbsent(options, 'failed', reconnect, [name, errorText(cause)]);
     });
   }
-  show(options, 'idle connection (KB)', { ...kilobytes, goal: 8 }, [['scalebus', 'goal', 1]]);
-  show(options, '15,000 clients reconnect at once (s)', { ...seconds, goal: 10 }, [['scalebus', 'goal', 1]]);
+  show(options, `${idle} (KB)`, { ...kilobytes, goal: 8 }, [['scalebus', 'goal', 1]]);
+  show(options, `${reconnect} (s)`, { ...seconds, goal: 10 }, [['scalebus', 'goal', 1]]);
 }
 
 function measureLogins(count: number, options: MqttRun): Promise<void> {
-  return withSides(['secrets'], async ([side]) => {
-    await side?.clients.ask('logIn');
+  return withSide('secrets', async (side) => {
+    await side.clients.ask('logIn');
     for (let done = 0; done < count; done += 200) {
-      await side?.brokers[0]?.ask('register', 200);
-      await side?.clients.ask('connect', 200);
+      await side.brokers[0]?.ask('register', 200);
+      await side.clients.ask('connect', 200);
     }
-    await side?.brokers[0]?.ask('begin');
-    const scalebus = Number(await side?.clients.ask('reconnect')) / 1000;
-    const cpuUs = Number(readField(await side?.brokers[0]?.ask('end'), 'cpuUs'));
+    await side.brokers[0]?.ask('begin');
+    const scalebus = Number(await side.clients.ask('reconnect')) / 1000;
+    const cpuUs = Number(readField(await side.brokers[0]?.ask('end'), 'cpuUs'));
     const title = `${count.toLocaleString('en')} devices with encrypted secrets reconnect at once (s)`;
     show(
       options,
@@ -251,20 +228,16 @@ function measureLogins(count: number, options: MqttRun): Promise<void> {
 }
 
 function measureFlood(options: MqttRun): Promise<void> {
-  return withSides(['2 nodes'], async ([side]) => {
-    await side?.clients.ask('connect', 1000);
-    await side?.clients.ask('flood');
-    const scalebus = Number(await side?.brokers[1]?.ask('probe', 3000));
+  return withSide('2 nodes', async (side) => {
+    await side.clients.ask('connect', 1000);
+    await side.clients.ask('flood');
+    const scalebus = Number(await side.brokers[1]?.ask('probe', 3000));
     show(options, '1,000 flooding clients (longest answer to another node, ms)', { scalebus }, []);
   });
 }
 
-function show(
-  { json, rounds, sheet }: MqttRun,
-  title: string,
-  figures: Readonly<Record<string, number>>,
-  goals: readonly Goal[],
-): void {
+function show({ json, rounds, sheet }: MqttRun, title: string, samples: Figures, goals: readonly Goal[]): void {
+  const figures = Object.fromEntries(Object.entries(samples).map(([side, values]) => [side, median([values].flat())]));
   const ratios = goals
     .map(([one, other, most]) => ({
       of: `${one} / ${other}`,
@@ -274,7 +247,7 @@ function show(
     .filter(({ ratio }) => !Number.isNaN(ratio));
   const [, name = title, unit = ''] = /^(.+) \((.+)\)$/.exec(title) ?? [];
   const isCpu = unit.startsWith('µs');
-  for (const [side, value] of Object.entries(figures)) {
+  for (const [side, value] of Object.entries(samples)) {
     const peer = pageNames[side];
     if (peer !== undefined) sheet.addFigures(name, peer, { [isCpu ? 'CPU us' : unit]: value }, isCpu ? rounds : 1);
   }

@@ -56,14 +56,16 @@ export async function runProcessesBench(options: BenchOptions): Promise<Outcome>
       const title = `QoS ${qos}, ${burst === 1 ? 'singly' : 'in bursts'}`;
       if (!title.includes(options.only ?? '')) continue;
       for (const { agent, guests, isLocal } of sides) {
-        await agent.ask('prepare', {
-          topics: pairs * guests.length,
-          subscribers: 1,
-          qos,
-          burst,
-          isLocal,
-        } satisfies Traffic);
-        await agent.ask('send', options.warmSeconds * 1000 * guests.length);
+        await agent.ask('prepare', [
+          {
+            topics: pairs * guests.length,
+            subscribers: 1,
+            qos,
+            burst,
+            isLocal,
+          } satisfies Traffic,
+        ]);
+        await agent.ask('send', { at: 0, durationMs: options.warmSeconds * 1000 * guests.length });
       }
       for (let round = 0; round < options.rounds; round += 1) {
         const rates = await runRound(sides, options);
@@ -87,7 +89,7 @@ async function runRound(
   for (let sentMs = 0; sentMs < seconds * 1000; sentMs += sliceMs) {
     for (const sum of sums) {
       await measure(sum.guests, 'begin');
-      sum.deliveries += await sum.agent.ask<number>('send', sliceMs * sum.guests.length);
+      sum.deliveries += await sum.agent.ask<number>('send', { at: 0, durationMs: sliceMs * sum.guests.length });
       sum.cpuUs = (await measure(sum.guests, 'end')).map((us, at) => us + (sum.cpuUs[at] ?? 0));
     }
   }
