@@ -37,7 +37,7 @@ function suite(name: string, [minutes, shortMinutes = 0]: readonly [number, numb
 
 function program(name: string, minutes: readonly [number, number?], main = `bench/${name}/main.ts`): Suite {
   return suite(name, minutes, ({ short, smoke }) =>
-    measureProgram(name, main, [...(short ? ['across'] : []), ...(smoke ? ['--smoke'] : [])]),
+    measureProgram(name, main, [...(short ? ['across', '--short'] : []), ...(smoke ? ['--smoke'] : [])]),
   );
 }
 
@@ -53,7 +53,7 @@ export const suites: readonly Suite[] = [
   suite('lone', [0.6, 0.6]),
   suite('release', [3]),
   suite('mqtt', [5, 1], runMqttBench),
-  program('mqtt-sessions', [4, 0.7]),
+  program('mqtt-sessions', [5, 0.7]),
   suite('rules', [2, 0.5]),
   suite('bus', [12]),
   suite('log', [4]),

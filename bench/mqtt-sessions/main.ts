@@ -1,4 +1,4 @@
-/** `npm run bench -- mqtt-sessions [move] [across] [retained] [--data] [--smoke] [--json]`: three brokers, each in its own process. */
+/** `npm run bench -- mqtt-sessions [move] [across] [retained] [--data] [--short] [--smoke] [--json]`: three brokers, each in its own process. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,6 +12,8 @@ import { SmallClient } from './small-client.js';
 const args = new Set(process.argv.slice(2));
 const scale = args.has('--smoke') ? 0.05 : 1;
 const folder = args.has('--data') ? mkdtempSync(join(tmpdir(), 'scalebus-bench-')) : undefined;
+/** The first rounds of pairs are the warm-up. */
+const [warmRounds, rounds] = [3, 3];
 const children: ChildProcess[] = [];
 const cases = Object.entries({ across: measureAcross, move: measureMoves, retained: measureRetained });
 const chosen = cases.filter(([name]) => args.has(name));
@@ -60,30 +62,29 @@ async function measureMoves(): Promise<void> {
 
 /** Processor time of all brokers together for each message, with the subscribers on the node of their publishers and on another one. */
 async function measureAcross(): Promise<void> {
-  for (const [qos, clean] of [
-    [0, true],
-    [1, true],
-    [1, false],
-  ] as const) {
-    for (const burst of [1, 50]) {
-      const same: number[] = [];
-      const other: number[] = [];
-      for (let round = 0; round < 4; round += 1) {
-        same.push(await measurePairs(0, qos, clean, burst));
-        other.push(await measurePairs(1, qos, clean, burst));
-      }
-      const [sameNodeUs, otherNodeUs] = [quantile(same.slice(1), 0.5), quantile(other.slice(1), 0.5)];
-      print(`50 pairs, QoS ${qos}, ${clean ? 'clean' : 'persistent'}, ${burst} at a time`, {
-        sameNodeUs,
-        otherNodeUs,
-        ratio: otherNodeUs / sameNodeUs,
-      });
-    }
+  const isShort = args.has('--short');
+  for (const burst of isShort ? [1] : [1, 50]) await measureInTurns(1, [true, false], burst);
+  // Last, because QoS 0 would warm up only the code of clean sessions.
+  for (const burst of isShort ? [] : [1, 50]) await measureInTurns(0, [true], burst);
+}
+
+/** Clean and persistent sessions get the same messages, and take turns in each round. */
+async function measureInTurns(qos: 0 | 1, cleans: readonly boolean[], burst: number): Promise<void> {
+  const sides = cleans.map((clean) => ({ clean, same: [] as number[], other: [] as number[] }));
+  for (let round = 0; round < warmRounds + rounds; round += 1) {
+    for (const { clean, same } of sides) same.push(await measurePairs(0, qos, clean, burst));
+    for (const { clean, other } of sides) other.push(await measurePairs(1, qos, clean, burst));
+  }
+  for (const { clean, same, other } of sides) {
+    const samples = { sameNodeUs: same.slice(warmRounds), otherNodeUs: other.slice(warmRounds) };
+    const [sameNodeUs, otherNodeUs] = [quantile(samples.sameNodeUs, 0.5), quantile(samples.otherNodeUs, 0.5)];
+    const name = `50 pairs, QoS ${qos}, ${clean ? 'clean' : 'persistent'}, ${burst} at a time`;
+    print(name, { sameNodeUs, otherNodeUs, ratio: otherNodeUs / sameNodeUs }, samples);
   }
 }
 
 async function measurePairs(readerNode: number, qos: 0 | 1, clean: boolean, burst: number): Promise<number> {
-  const count = Math.ceil((burst === 1 ? 120 : 20) * scale * (clean ? 1 : 0.25)) * burst;
+  const count = Math.ceil((burst === 1 ? 120 : 20) * scale) * burst;
   const run = Math.round(performance.now());
   const pairs = Array.from({ length: 50 }, (_, pair) => ({
     topic: `pair/${run}/${pair}`,
@@ -172,7 +173,7 @@ function quantile(values: readonly number[], share: number): number {
   return values.toSorted((left, right) => left - right)[Math.ceil(values.length * share) - 1] ?? Number.NaN;
 }
 
-function print(name: string, figures: Readonly<Record<string, number>>): void {
+function print(name: string, figures: Readonly<Record<string, number>>, samples?: object): void {
   const words = Object.entries(figures).map(([figure, value]) => `${figure} ${Number(value.toPrecision(3))}`);
-  console.log(args.has('--json') ? JSON.stringify({ name, ...figures }) : `${name}: ${words.join(', ')}`);
+  console.log(args.has('--json') ? JSON.stringify({ name, ...figures, samples }) : `${name}: ${words.join(', ')}`);
 }
