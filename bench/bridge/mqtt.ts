@@ -3,6 +3,7 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { errorText } from '../../src/core/errors.js';
 import { Crew } from '../harness/agents.js';
 import { until } from '../harness/clock.js';
 import type { Round } from '../harness/lines.js';
@@ -14,7 +15,8 @@ import { LoadClient } from './load-client.js';
 /** `alone`: the client publishes to the target itself. */
 type Source = 'scalebus' | 'scalebus 5' | 'mosquitto' | 'alone';
 
-interface Passage {
+/** One round of a source whose messages have arrived. */
+export interface Passage {
   readonly rate: number;
   /** Each message came once, and in its order. */
   readonly isInOrder: boolean;
@@ -37,16 +39,23 @@ export async function measureRates({ smoke, peers }: BenchOptions, isBacklog: bo
   const figures = { 'target alone /s': alone, 'of the target': opsPerSec / alone };
   if (smoke || !peers.some((peer) => peer === 'all' || peer === 'mosquitto')) return { opsPerSec, figures };
   // A fault of the peer is shown as its own, and does not fail scalebus.
-  const mosquitto = await measure('mosquitto');
-  return {
-    opsPerSec,
-    figures: {
-      ...figures,
-      ...(mosquitto.isInOrder && { 'mosquitto /s': mosquitto.rate, 'of mosquitto': opsPerSec / mosquitto.rate }),
-      'mosquitto kept the order': Number(mosquitto.isInOrder),
-      'MQTT 5 with ids /s': await rateOf('scalebus 5'),
-    },
+  const mosquitto = await measure('mosquitto').catch((cause: unknown) => {
+    console.error(`the bridge of mosquitto has failed: ${errorText(cause)}`);
+    return undefined;
+  });
+  const withIds = { ...figures, 'MQTT 5 with ids /s': await rateOf('scalebus 5') };
+  return besideMosquitto({ opsPerSec, figures: withIds }, mosquitto);
+}
+
+/** Adds the round of mosquitto, which is `undefined` if it has lost messages or failed in another way. Its rate is from all rounds or from none. */
+export function besideMosquitto(ours: Round & { readonly opsPerSec: number }, mosquitto: Passage | undefined): Round {
+  const counts = {
+    'mosquitto: rounds out of order': Number(mosquitto?.isInOrder === false),
+    'mosquitto: failed rounds': Number(mosquitto === undefined),
   };
+  if (mosquitto === undefined) return { ...ours, counts, lacks: ['mosquitto /s', 'of mosquitto'] };
+  const rates = { 'mosquitto /s': mosquitto.rate, 'of mosquitto': ours.opsPerSec / mosquitto.rate };
+  return { ...ours, counts, figures: { ...ours.figures, ...rates } };
 }
 
 async function measureRate(lab: Lab, source: Source, count: number, isBacklog: boolean): Promise<Passage> {

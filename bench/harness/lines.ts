@@ -97,6 +97,10 @@ export interface Round {
   readonly rssPeakMiB?: number;
   readonly wireBytesPerOp?: number;
   readonly figures?: Readonly<Record<string, number>>;
+  /** Figures whose rounds are added up, because a median would hide a single fault. */
+  readonly counts?: Readonly<Record<string, number>>;
+  /** Figures that this round could not measure. The line leaves them out, so that all its figures are from the same rounds. */
+  readonly lacks?: readonly string[];
 }
 
 /** Who and what a line is about. */
@@ -118,8 +122,9 @@ export function figureLine(
 ): FigureLine {
   const rates = present(rounds.map((round) => round.opsPerSec));
   const bySide = merge(rounds.map((round) => round.cpuUsPerOpBySide));
-  const figures = merge(rounds.map((round) => round.figures));
-  const spreads = spreadsOf(rounds);
+  const own = listFigures(rounds);
+  const figures = { ...merge(own), ...addCounts(rounds) };
+  const spreads = spreadsOf(rounds.map(({ p50us }, at) => ({ 'p50 us': p50us, ...own[at] })));
   const opsPerSec = middle(rates);
   const sum = Object.values(bySide).reduce((total, value) => total + value, 0);
   return {
@@ -233,11 +238,22 @@ function given<Key extends string>(key: Key, value: number | undefined): { [K in
   return (value === undefined ? {} : { [key]: value }) as { [K in Key]?: number };
 }
 
-function spreadsOf(rounds: readonly Round[]): Record<string, number> {
-  const records = rounds.map(({ p50us, figures }): Record<string, number | undefined> => ({
-    'p50 us': p50us,
-    ...figures,
-  }));
+function listFigures(rounds: readonly Round[]): Record<string, number>[] {
+  const lacking = new Set(rounds.flatMap(({ lacks = [] }) => lacks));
+  return rounds.map(({ figures = {} }) =>
+    Object.fromEntries(Object.entries(figures).filter(([name]) => !lacking.has(name))),
+  );
+}
+
+function addCounts(rounds: readonly Round[]): Record<string, number> {
+  const sums: Record<string, number> = {};
+  for (const [name, count] of rounds.flatMap(({ counts = {} }) => Object.entries(counts))) {
+    sums[name] = (sums[name] ?? 0) + count;
+  }
+  return sums;
+}
+
+function spreadsOf(records: readonly Readonly<Record<string, number | undefined>>[]): Record<string, number> {
   const keys = new Set(records.flatMap((record) => Object.keys(record)));
   return Object.fromEntries(
     [...keys].flatMap((key) => {
