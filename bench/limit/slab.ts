@@ -5,11 +5,14 @@
  */
 import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import type { Server } from 'node:net';
+import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
 import type { Awake } from './awake.js';
 
 const slabBytes = 64 * 1024;
 const receiveBytes = 256 * 1024;
 const headerBytes = 8;
+/** Writes up to this length go directly to the descriptor, as between two nodes of scalebus. */
+const atOnceBytesMax = 16 * 1024;
 /** Payloads above this are written beside the slab, without a copy. */
 export const besideBytes: number = 16 * 1024;
 
@@ -60,7 +63,12 @@ export class SlabWriter {
       slab.readers -= 1;
       if (slab.readers === 0) this.#free.push(slab);
     };
-    for (const socket of this.#sockets) socket.write(bytes, written);
+    for (const socket of this.#sockets) {
+      // A corked socket writes the slab and the payload beside it in one call.
+      const taken = bytes.length <= atOnceBytesMax && socket.writableCorked === 0 ? writeAtOnce(socket, bytes) : 0;
+      if (taken === bytes.length) written();
+      else socket.write(taken === 0 ? bytes : bytes.subarray(taken), written);
+    }
     this.#awake?.onSent();
   }
 

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
+import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause, until } from '../harness/clock.js';
 import { importPeer } from '../harness/load.js';
@@ -36,6 +37,12 @@ async function serve(port: number, accept: (socket: Socket) => void): Promise<Ac
   const server = createServer({ noDelay: true }, accept).listen({ port, host: '127.0.0.1', backlog: 4096 });
   await once(server, 'listening');
   return { verbs: { cost, memory }, stop: () => void server.close() };
+}
+
+/** Writes directly to the descriptor, as the broker of scalebus does. */
+function pass(target: Socket, bytes: Buffer): void {
+  const taken = writeAtOnce(target, bytes);
+  if (taken < bytes.length) target.write(bytes.subarray(taken));
 }
 
 /** `scalebus` runs as `scalebus node --mqtt` does. `bare` is the limit: it passes bytes on and reads no message. */
@@ -90,7 +97,7 @@ export const roles: Roles = {
       socket.on('error', () => socket.destroy());
       socket.on('data', (bytes: Buffer) => {
         if (bytes[0] === 0x30) targets ??= readers.get(bytes.toString('latin1', 4, 4 + bytes.readUInt16BE(2)));
-        if (targets !== undefined) for (const target of targets) target.write(bytes);
+        if (targets !== undefined) for (const target of targets) pass(target, bytes);
         else if (bytes[0] === 0x10) socket.write(Uint8Array.of(0x20, 2, 0, 0));
         else {
           const topic = bytes.toString('latin1', 6, bytes.length - 1);

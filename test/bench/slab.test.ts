@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { FrameReader } from '../../bench/limit/slab.js';
+import { until } from '../../bench/harness/clock.js';
+import { dial, FrameReader, listen, SlabWriter } from '../../bench/limit/slab.js';
 
 describe('the frame reader of the limit', () => {
   it('leaves frames as they are until the promises that they settle have run', () => {
@@ -21,6 +22,36 @@ describe('the frame reader of the limit', () => {
       at += count;
     }
     assert.equal(seen.length, sent.length);
+  });
+});
+
+describe('the writer of the limit', () => {
+  it('gives short writes directly to the descriptor, and keeps the order when the system is full', async function () {
+    if (process.platform === 'win32') this.skip();
+    const got: string[] = [];
+    const server = await listen(0, (read) => {
+      read((id, bytes, start, end) => void got.push(`${id} ${bytes[start]} ${bytes[end - 1]} ${end - start}`));
+    });
+    const socket = await dial(server.address, () => undefined);
+    try {
+      const writer = new SlabWriter([socket]);
+      const sent: string[] = [];
+      const send = (length: number): void => {
+        const id = sent.length;
+        sent.push(`${id} ${id % 256} ${id % 256} ${length}`);
+        writer.frame(id, Buffer.alloc(length, id), 0, length);
+        writer.flush();
+      };
+      send(100);
+      assert.equal(socket.bytesWritten, 0);
+      while (socket.writableLength === 0) send(15_001);
+      for (const length of [100, 20_000, 100]) send(length);
+      await until('all frames', () => got.length === sent.length);
+      assert.deepEqual(got, sent);
+    } finally {
+      socket.destroy();
+      server.stop();
+    }
   });
 });
 
