@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Roles } from '../harness/agent.js';
 import { requirePeer } from '../harness/load.js';
-import { type Engine, type EngineOptions, type Sink, toActor } from '../rules/work.js';
+import { type Engine, type EngineOptions, type Sink, sumSamples, toActor, type Windows } from '../rules/work.js';
 
 interface Message {
   readonly topic: string;
@@ -16,7 +16,9 @@ interface NodeRed {
   init(server: Server, settings: object): void;
   start(): Promise<void>;
   readonly events: { once(name: string, run: () => void): void };
-  readonly nodes: { getNode(id: string): { receive: (message: Message) => void } };
+  readonly nodes: {
+    getNode(id: string): { receive: (message: Message) => void; context(): { get(name: 'windows'): Windows } };
+  };
   readonly runtime: { readonly flows: { setFlows(options: object): Promise<unknown> } };
 }
 
@@ -58,7 +60,11 @@ async function deploy({ work, windowMs }: EngineOptions, sink: Sink): Promise<En
   await Promise.all([whenStarted(), red.runtime.flows.setFlows({ flows: { flows }, deploymentType: 'full' })]);
   const first = red.nodes.getNode('first');
   red.nodes.getNode('last').receive = ({ topic, payload }) => sink(topic, payload as Parameters<Sink>[1]);
-  return { send: (topic, payload) => first.receive({ topic, payload }), stop: () => Promise.resolve() };
+  return {
+    send: (topic, payload) => first.receive({ topic, payload }),
+    countSamples: () => sumSamples(first.context().get('windows')),
+    stop: () => Promise.resolve(),
+  };
 }
 
 /** A switch node in front would be slower: it takes one message in each turn of the event loop. */

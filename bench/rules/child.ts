@@ -8,7 +8,16 @@ import type * as Package from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
-import { type Engine, type EngineOptions, type Report, reportTopic, type Sink, toActor } from './work.js';
+import {
+  type Engine,
+  type EngineOptions,
+  type Report,
+  reportTopic,
+  type Sink,
+  sumSamples,
+  toActor,
+  type Windows,
+} from './work.js';
 
 const { createNode, startRules } = (await import(pathToFileURL(packageEntry).href)) as typeof Package;
 const from = reportTopic('{device}');
@@ -40,21 +49,32 @@ async function startEngine({ variant, work, windowMs }: EngineOptions, sink: Sin
   await node.start();
   const { bus } = node;
   bus.subscribe('/out/*', ({ topic, value }) => sink(topic, value as Parameters<Sink>[1]));
+  const windows: Windows = new Map();
   let timer: NodeJS.Timeout | undefined;
-  if (variant === 'handler' && work === 'average') timer = averageByHand(node, windowMs);
+  let rules: Package.NodeRules | undefined;
+  if (variant === 'handler' && work === 'average') timer = averageByHand(node, windows, windowMs);
   else if (variant === 'handler') filterByHand(node);
   else if (work === 'filter') {
     await runRule(node, { where: `${temperature} > 80`, select: { device: 'device', temperature } });
   } else {
     const aggregate = { temperature: { avg: temperature }, samples: 'count' };
-    await runRule(node, { each: 'device', window: `${windowMs.toString()}ms`, aggregate });
+    rules = await runRule(node, { each: 'device', window: `${windowMs.toString()}ms`, aggregate });
     const placement = await node.parts.placement();
     while (placement.info().some(({ owned, slots }) => owned < slots)) await pause(20);
   }
   return {
     send: (topic, report) => void bus.publish(topic, report),
+    countSamples: () => (rules === undefined ? sumSamples(windows) : countMatched(rules)),
     stop: () => node.stop().finally(() => clearInterval(timer)),
   };
+}
+
+function countMatched(rules: Package.NodeRules): number {
+  const [stats] = rules.stats();
+  assert.ok(stats !== undefined);
+  const { matched, failed, lost, late } = stats.counters;
+  assert.deepEqual({ failed, lost, late }, { failed: 0, lost: 0, late: 0 });
+  return matched;
 }
 
 /** Like a rule it is in a group, so that only one node handles each event. */
@@ -73,8 +93,7 @@ function filterByHand({ bus }: Package.ClusterNode): void {
   );
 }
 
-function averageByHand({ bus }: Package.ClusterNode, windowMs: number): NodeJS.Timeout {
-  const windows = new Map<string, { sum: number; samples: number }>();
+function averageByHand({ bus }: Package.ClusterNode, windows: Windows, windowMs: number): NodeJS.Timeout {
   bus.subscribe(
     from,
     ({ value, captures: { device = '' } }) => {
@@ -93,11 +112,12 @@ function averageByHand({ bus }: Package.ClusterNode, windowMs: number): NodeJS.T
   }, windowMs);
 }
 
-async function runRule(node: Package.ClusterNode, fields: object): Promise<void> {
+async function runRule(node: Package.ClusterNode, fields: object): Promise<Package.NodeRules> {
   const folder = await mkdtemp(join(tmpdir(), 'bench-rules-'));
   await writeFile(join(folder, 'rule.yaml'), JSON.stringify({ name: 'bench', from, to: '/out/{device}', ...fields }));
-  await startRules(node, [join(folder, 'rule.yaml')]);
+  const rules = await startRules(node, [join(folder, 'rule.yaml')]);
   await rm(folder, { recursive: true });
+  return rules;
 }
 
 /** Sends reports of a device until another node answers. The rule counts them, so a lost or doubled one shows. */

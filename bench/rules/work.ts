@@ -23,11 +23,21 @@ export interface Report {
 /** A running contender. */
 export interface Engine {
   send(topic: string, report: Report): void;
+  /** For `average`: the reports that its first windows have taken. Throws if it knows of a report that failed or was lost. */
+  countSamples(): number;
   stop(): Promise<void>;
 }
 
 /** Gets the results of a contender. */
 export type Sink = (topic: string, value: { readonly temperature: number; readonly samples?: number }) => void;
+
+/** The windows of a hand-written average, by device. */
+export type Windows = Map<string, { sum: number; samples: number }>;
+
+/** The number of reports in all windows. */
+export function sumSamples(windows: Windows): number {
+  return [...windows.values()].reduce((sum, { samples }) => sum + samples, 0);
+}
 
 /** The topic of a device's reports. */
 export function reportTopic(device: string): string {
@@ -42,7 +52,7 @@ export function toActor(options: EngineOptions, start: (options: EngineOptions, 
     let outputs = 0;
     const engine = await start(options, () => (outputs += 1));
     const before = usedBytes();
-    await load(engine, topics, warmSeconds);
+    const warmSent = await load(engine, topics, warmSeconds);
     outputs = 0;
     const [startedAt, cpu] = [performance.now(), process.cpuUsage()];
     const sent = await load(engine, topics, seconds);
@@ -50,6 +60,7 @@ export function toActor(options: EngineOptions, start: (options: EngineOptions, 
     const { user, system } = process.cpuUsage(cpu);
     const round = { opsPerSec, cpuUsPerOpBySide: { engine: (user + system) / sent } };
     if (options.work === 'average') {
+      assert.equal(engine.countSamples(), warmSent + sent, 'each report is in a window');
       return { ...round, figures: { 'B a device': (usedBytes() - before) / topics.length } };
     }
     assert.equal(outputs, sent / 10);
