@@ -5,6 +5,7 @@ import { createServer } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { readField } from '../../src/core/errors.js';
 import type { ClusterNode } from '../../src/index.js';
+import { until } from '../harness/clock.js';
 import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
 
 const copy = `'value.map(r, {"t": r.at, "v": r.value})'`;
@@ -25,7 +26,7 @@ export async function configured(rig: Rig, hub: MeasuredNode): Promise<void> {
 
 export async function applyRule(hub: MeasuredNode, name: string, fields: string): Promise<void> {
   await askApi(hub, 'resources/apply?timeoutMs=60000', { text: `{ kind: rule, name: ${name}, ${fields} }` });
-  while (!(await askApi(hub, 'rules')).includes(`"${name}"`)) await pause(30);
+  await until(`rule ${name}`, async () => (await askApi(hub, 'rules')).includes(`"${name}"`), 60_000, 30);
 }
 
 export async function readCounter(hub: MeasuredNode, rule: string, name: string): Promise<number> {
@@ -34,7 +35,7 @@ export async function readCounter(hub: MeasuredNode, rule: string, name: string)
 
 export async function applyBridge(rig: Rig, hub: MeasuredNode, name: string, fields: string): Promise<void> {
   await askApi(hub, 'resources/apply?timeoutMs=60000', { text: `{ kind: bridge, name: ${name}, ${fields} }` });
-  while (!(await askApi(hub, 'bridges')).includes(`"${name}"`)) await pause(30);
+  await until(`bridge ${name}`, async () => (await askApi(hub, 'bridges')).includes(`"${name}"`), 60_000, 30);
   await rig.awaitQuiet();
 }
 

@@ -3,8 +3,12 @@ import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { readField } from '../../src/core/errors.js';
 import type { ClusterNode } from '../../src/index.js';
+import { until } from '../harness/clock.js';
 import { applyRule, largeParts, readCounter } from './configured.js';
 import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.js';
+
+/** For the steps between cases. A case has its own deadline. */
+const waitMsMax = 60_000;
 
 interface Plant {
   readonly rig: Rig;
@@ -80,10 +84,11 @@ async function moveLatest(plant: Plant): Promise<void> {
 async function fill({ rig, hub, hall }: Plant, rule: string, keys: number): Promise<void> {
   const values = rig.list(keys, (at) => ({ key: `k${at}`, parts: largeParts }));
   for (const value of values) hall.bus.publish(`/hall/${rule}`, value);
-  while ((await readCounter(hub, rule, 'in')) < values.length) {
+  const hasAll = async (): Promise<boolean> => {
     assert.equal(await readCounter(hub, rule, 'lost'), 0);
-    await pause(50);
-  }
+    return (await readCounter(hub, rule, 'in')) >= values.length;
+  };
+  await until(`the events of rule ${rule}`, hasAll, waitMsMax, 50);
   assert.equal(await readCounter(hub, rule, 'failed'), 0);
 }
 
@@ -104,6 +109,7 @@ async function readSlots(node: MeasuredNode, rule: string, kind: 'owned' | 'movi
 
 async function deleteRule({ rig, hub }: Plant, rule: string): Promise<void> {
   await askApi(hub, 'resources/delete?timeoutMs=60000', { ids: [`rule/${rule}`] });
-  while ((await askApi(hub, 'rules')).includes(`"${rule}"`)) await pause(30);
+  const isGone = async (): Promise<boolean> => !(await askApi(hub, 'rules')).includes(`"${rule}"`);
+  await until(`the end of rule ${rule}`, isGone, waitMsMax, 30);
   await rig.awaitQuiet();
 }
