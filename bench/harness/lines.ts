@@ -34,6 +34,8 @@ export interface FigureLine extends Machine {
   readonly opsPerSec?: number;
   /** (largest - smallest) / median over the rounds. */
   readonly spread?: number;
+  /** The same for `p50 us` and for each of `figures` that has several rounds. Older lines have none. */
+  readonly spreads?: Readonly<Record<string, number>>;
   readonly p50us?: number;
   readonly p99us?: number;
   readonly p999us?: number;
@@ -95,6 +97,10 @@ export interface Round {
   readonly rssPeakMiB?: number;
   readonly wireBytesPerOp?: number;
   readonly figures?: Readonly<Record<string, number>>;
+  /** Figures whose rounds are added up, because a median would hide a single fault. */
+  readonly counts?: Readonly<Record<string, number>>;
+  /** Figures that this round could not measure. The line leaves them out, so that all its figures are from the same rounds. */
+  readonly lacks?: readonly string[];
 }
 
 /** Who and what a line is about. */
@@ -116,7 +122,9 @@ export function figureLine(
 ): FigureLine {
   const rates = present(rounds.map((round) => round.opsPerSec));
   const bySide = merge(rounds.map((round) => round.cpuUsPerOpBySide));
-  const figures = merge(rounds.map((round) => round.figures));
+  const own = listFigures(rounds);
+  const figures = { ...merge(own), ...addCounts(rounds) };
+  const spreads = spreadsOf(rounds.map(({ p50us }, at) => ({ 'p50 us': p50us, ...own[at] })));
   const opsPerSec = middle(rates);
   const sum = Object.values(bySide).reduce((total, value) => total + value, 0);
   return {
@@ -125,6 +133,7 @@ export function figureLine(
     rounds: rounds.length,
     ...given('opsPerSec', opsPerSec),
     ...given('spread', rates.length === 0 ? undefined : tidyNumber(spread(rates))),
+    ...(Object.keys(spreads).length === 0 ? {} : { spreads }),
     ...given('p50us', middle(present(rounds.map((round) => round.p50us)))),
     ...given('p99us', middle(present(rounds.map((round) => round.p99us)))),
     ...given('p999us', middle(present(rounds.map((round) => round.p999us)))),
@@ -227,6 +236,31 @@ function middle(values: readonly number[]): number | undefined {
 
 function given<Key extends string>(key: Key, value: number | undefined): { [K in Key]?: number } {
   return (value === undefined ? {} : { [key]: value }) as { [K in Key]?: number };
+}
+
+function listFigures(rounds: readonly Round[]): Record<string, number>[] {
+  const lacking = new Set(rounds.flatMap(({ lacks = [] }) => lacks));
+  return rounds.map(({ figures = {} }) =>
+    Object.fromEntries(Object.entries(figures).filter(([name]) => !lacking.has(name))),
+  );
+}
+
+function addCounts(rounds: readonly Round[]): Record<string, number> {
+  const sums: Record<string, number> = {};
+  for (const [name, count] of rounds.flatMap(({ counts = {} }) => Object.entries(counts))) {
+    sums[name] = (sums[name] ?? 0) + count;
+  }
+  return sums;
+}
+
+function spreadsOf(records: readonly Readonly<Record<string, number | undefined>>[]): Record<string, number> {
+  const keys = new Set(records.flatMap((record) => Object.keys(record)));
+  return Object.fromEntries(
+    [...keys].flatMap((key) => {
+      const values = present(records.map((record) => record[key]));
+      return values.length > 1 && Number.isFinite(spread(values)) ? [[key, tidyNumber(spread(values))]] : [];
+    }),
+  );
 }
 
 function merge(records: readonly (Readonly<Record<string, number>> | undefined)[]): Record<string, number> {

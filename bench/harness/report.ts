@@ -17,7 +17,7 @@ type Versions = Readonly<Record<string, string>>;
 export interface ReportInput {
   /** One run of each bench and case. */
   readonly lines: readonly Line[];
-  readonly benches: readonly { readonly name: string; readonly summary: string }[];
+  readonly benches: readonly { readonly name: string; readonly summary: string; readonly note?: string }[];
   readonly entries: readonly Entry[];
   /** Versions of the peers' packages by name. */
   readonly versions: Versions;
@@ -33,11 +33,12 @@ export interface ReportFile {
 export function makeReport({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
   const files: ReportFile[] = [];
   const parts = [head(), commitText(lines, benches), `## At a glance\n\n${digestText(lines)}`, goalsText(lines)];
-  for (const { name, summary } of benches) {
+  for (const { name, summary, note } of benches) {
     const mine = lines.filter((line) => line.bench === name);
     parts.push(
       `## ${name}\n\n${summary[0]?.toUpperCase() ?? ''}${summary.slice(1)}. \`npm run bench -- all --suites ${name}\`.`,
     );
+    if (note !== undefined) parts.push(note);
     parts.push(mine.length === 0 ? 'It was not measured yet.' : runsText(mine));
     const figures = mine.filter((line) => line.kind === 'figure');
     for (const plot of plotsOf(name, figures, [...machineTexts(mine), versionsText(figures, entries, versions)])) {
@@ -89,7 +90,7 @@ function head(): string {
     'inside a table, never across machines. How it is measured: [METHOD.md](METHOD.md).',
     '`npm run bench -- all` measures and writes this page, and `npm run bench -- all --short` only its goals. A commit with `+` had changes.',
     'The column `±%` is the spread of the rounds. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
-    'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured.',
+    'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
     'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
   return intro.join('\n');
@@ -114,7 +115,7 @@ function goalsText(lines: readonly Line[]): string {
   const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
   const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
   const intro =
-    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table can say so only for benches that measure a rate. The sections below have further goals.';
+    'A value is a figure or a ratio within one run. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. The sections below have further goals.';
   return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
 }
 
@@ -164,7 +165,7 @@ function plotsOf(bench: string, figures: readonly FigureLine[], caption: readonl
       : [
           {
             path: `plots/${bench}.svg`,
-            text: plotSvg({ title: `${bench}: operations a second`, groups, scale: 'log', caption }),
+            text: plotSvg({ title: `${bench}: operations a second; each case has its own scale`, groups, caption }),
           },
         ]),
     ...(delays.length === 0
@@ -172,7 +173,7 @@ function plotsOf(bench: string, figures: readonly FigureLine[], caption: readonl
       : [
           {
             path: `plots/${bench}-p99.svg`,
-            text: plotSvg({ title: `${bench}: p99, us`, groups: delays, scale: 'log', caption }),
+            text: plotSvg({ title: `${bench}: p99, us; each case has its own scale`, groups: delays, caption }),
           },
         ]),
   ];
