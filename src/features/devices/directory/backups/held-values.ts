@@ -1,3 +1,4 @@
+import { ClusterError } from '../../../../core/errors.js';
 import { endsInTime, sleep } from '../../../../core/time/waiting.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DeviceNews, Owners } from '../directory-calls.js';
@@ -58,6 +59,8 @@ export class HeldValues {
   }
 
   hold({ node, epoch, news, stored, round, endsEarlier }: BackupNews): void {
+    // The stop has saved what it had. After this refusal the node chooses another backup.
+    if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
     const earlier = this.#held.get(node);
     if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
     const held: Held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map(), rounds: new Map() };
