@@ -115,12 +115,16 @@ export class LinkCodec implements Codec, StreamSink {
   }
 
   decode(bytes: Uint8Array): unknown {
-    return this.#decoder.decode(bytes, 0, bytes.length);
+    return this.decodeRange(bytes, 0, bytes.length);
   }
 
   /** Decodes the value from `start` to `end`. */
   decodeRange(bytes: Uint8Array, start: number, end: number): unknown {
-    return this.#decoder.decode(bytes, start, end);
+    const value = this.#decoder.decode(bytes, start, end);
+    // The decoder lets short byte arrays share a block, which only events may do.
+    const isView =
+      value instanceof Uint8Array && value.constructor === Uint8Array && value.length < value.buffer.byteLength;
+    return isView ? value.slice() : value;
   }
 
   /** See `LaneDecoder.decodeInSlices`. */

@@ -7,7 +7,10 @@ const service = defineService('echo', {
   version: '1.0.0',
   methods: { echo: call<unknown, unknown>(), items: stream<string>() },
 });
-const checked = defineService('checked', { version: '1.0.0', methods: { echo: call<unknown, unknown>() } });
+const checked = defineService('checked', {
+  version: '1.0.0',
+  methods: { echo: call<unknown, unknown>(), pass: call<unknown, unknown>() },
+});
 
 describe('calls with values of some KiB', () => {
   let cluster: SimCluster;
@@ -53,10 +56,14 @@ describe('calls with values of some KiB', () => {
       spares.push(value.buffer.byteLength - value.length);
       return value;
     };
-    cluster.node('a').rpc.register(checked, { echo: check });
+    cluster.node('a').rpc.register(checked, { echo: check, pass: (input) => input });
     await cluster.pass(2000);
     const client = cluster.node('b').rpc.client(checked);
     for (const length of [8, 2048, 2048, 8, 2048]) check(await cluster.settle(client.echo(new Uint8Array(length))));
+    // While the peer has not confirmed a new record, values take another form.
+    const unconfirmed = Array.from({ length: 20 }, (_, index) => client.pass([{ index }]));
+    const short = [8, 8].map(async (length) => check(await client.echo(Buffer.alloc(length))));
+    await cluster.settle(Promise.all([...unconfirmed, ...short]));
     assert.deepEqual(new Set(spares), new Set([0]));
   });
 
