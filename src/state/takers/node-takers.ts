@@ -333,10 +333,10 @@ export class NodeTakers implements Takers, TakerDirectory {
     return explainSilence(taker, nodes.toSorted(), isMember);
   }
 
-  #send(id: string, { event, key }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
+  #send(id: string, { event, key, hasWaited }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
     const taker = this.#list.newest.get(id);
     if (taker === undefined) return Promise.resolve();
-    const isOnBeat = this.#beat.isOn || this.#outputBeat.isOn;
+    const isOnBeat = hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
     if (taker.group === undefined) return this.#streams?.append(taker.name, event, isOnBeat);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);

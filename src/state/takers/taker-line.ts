@@ -18,6 +18,8 @@ export class Delivery implements Live<Delivery> {
   liveNext: Delivery | undefined = undefined;
   livePrevious: Delivery | undefined = undefined;
   isLive = false;
+  /** It has waited for a beat. */
+  hasWaited = false;
 
   constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
     this.event = event;
@@ -94,6 +96,7 @@ export class TakerLine {
     this.#open.add(delivery);
     this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
     this.#held.push(delivery);
+    delivery.hasWaited = later !== undefined;
     if (later === undefined) this.#sendHeld();
     else later(this.#sendHeld);
   }

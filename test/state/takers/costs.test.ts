@@ -108,6 +108,22 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
   });
 
+  it('do not wait at the home of their stream for the outputs of another node @slow', async () => {
+    const cluster = await startPlant();
+    const keepOutput = (node: string, topic: string, at: number): unknown =>
+      must(keeperOf(cluster.node(node)), 'the keeper').keepOutput(topic, 20, { id: `${node} ${at}` });
+    const times: number[] = [];
+    for (let at = 0; at < 1000; at += 1) {
+      keepOutput('b', '/output/one', at);
+      keepOutput('c', '/report/output', at);
+      const startMs = cluster.simulator.now();
+      if (at % 47 === 46) void report(cluster, 1, 'b').then(() => times.push(cluster.simulator.now() - startMs));
+      await cluster.pass(1);
+    }
+    const meanMs = times.reduce((sum, one) => sum + one, 0) / times.length;
+    assert.ok(meanMs < beatMs / 2, `${meanMs} simulated ms for a lone report`);
+  });
+
   it('let a storm of outputs share writes and syncs, also without reports @slow', async () => {
     const cluster = await startPlant();
     const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
