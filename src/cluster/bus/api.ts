@@ -77,7 +77,7 @@ export interface PublishOptions {
    * bytes.
    */
   readonly key?: string;
-  /** Texts that travel with the event. At most 64, and 8192 bytes of names and texts together. */
+  /** Texts that travel with the event. At most 64, and 8192 bytes of names and texts together. Local subscriptions get this object, so do not change it. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
    * Time to live: the event is dropped if it waits longer than this in the queue of a subscription. The way to another node does not count.

@@ -82,7 +82,7 @@ export type CustomSelect = (candidates: readonly SelectCandidate[]) => SelectCan
 /** How the instance for a call is chosen: by a built-in strategy or by a function. */
 export type Select = Strategy | CustomSelect;
 
-/** Options of one call. */
+/** Options of one call. A retry reads them again, so do not change them until the call has ended. */
 export interface CallOptions {
   /**
    * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. A call inside a handler never gets more time

@@ -9,7 +9,7 @@ export interface Bridges {
   start(name: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
   /** Stops a bridge on this node. Its queue stays. */
   stop(name: string): Promise<void>;
-  /** Gives a message to a bridge without publishing it. Resolves as the field `ack` says. */
+  /** Gives a message to a bridge without publishing it. Resolves as the field `ack` says. Do not change the value or the options until then. */
   send(name: string, topic: string, value: unknown, options?: BridgeSendOptions): Promise<void>;
   /** The bridges of the cluster, sorted by name. */
   list(page?: BridgePage): Promise<readonly BridgeInfo[]>;

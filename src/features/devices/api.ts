@@ -26,7 +26,7 @@ export interface Devices extends SecretRotations {
   remove(device: DeviceName, options?: { readonly history?: boolean }): Promise<boolean>;
   /** Disconnects a device. Returns false if it was not online. */
   kick(device: DeviceName): Promise<boolean>;
-  /** Sends a command. If it fails, `details.reason` of the error is a `DeviceCommandFailure`. */
+  /** Sends a command; do not change its input until it has ended. If it fails, `details.reason` of the error is a `DeviceCommandFailure`. */
   command(
     device: DeviceName,
     name: string,
@@ -50,7 +50,7 @@ export interface Devices extends SecretRotations {
   log(device: DeviceName): Promise<readonly DeviceLogEntry[]>;
   /**
    * Sets the values that devices should have. `target` is `product/id`, `product/*` or `label=value`. Only the given properties change, and `null`
-   * removes one. Rejects with `invalid-value` if the model refuses a value, and with `not-found` for a device that nobody has seen or added.
+   * removes one. Do not change `values` until the promise settles. Rejects with `invalid-value` if the model refuses a value, and with `not-found` for a device that nobody has seen or added.
    */
   want(target: string, values: Readonly<Record<string, unknown>>, options?: WantOptions): Promise<WantedValues>;
   /** Removes all wanted values of a target. The devices keep what they have. Returns false if there were none. */
