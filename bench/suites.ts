@@ -60,7 +60,10 @@ export const suites: readonly Suite[] = [
   suite('objects', [4]),
   suite('registry', [7]),
   suite('gateway', [3]),
-  suite('bridge', [3]),
+  {
+    ...suite('bridge', [3]),
+    note: 'In a row that says that mosquitto did not keep the order, its rate is only from the rounds in which it did.',
+  },
   suite('history', [26], runHistoryBench),
   suite('failure', [3]),
   suite('startup', [1]),

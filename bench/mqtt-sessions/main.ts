@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { until } from '../harness/clock.js';
 import type { BrokerState } from './broker-process.js';
 import { SmallClient } from './small-client.js';
 
@@ -14,6 +15,8 @@ const scale = args.has('--smoke') ? 0.05 : 1;
 const folder = args.has('--data') ? mkdtempSync(join(tmpdir(), 'scalebus-bench-')) : undefined;
 /** The first rounds of pairs are the warm-up. */
 const [warmRounds, rounds] = [3, 3];
+/** Of three brokers in 100 ms. */
+const restingUsMax = 15_000;
 const children: ChildProcess[] = [];
 const cases = Object.entries({ across: measureAcross, move: measureMoves, retained: measureRetained });
 const chosen = cases.filter(([name]) => args.has(name));
@@ -92,6 +95,7 @@ async function measurePairs(readerNode: number, qos: 0 | 1, clean: boolean, burs
     reader: connectTo(readerNode, `reader-${run}-${pair}`, clean),
   }));
   await Promise.all(pairs.map(({ reader, topic }) => reader.subscribe(topic, qos)));
+  await until('the brokers to rest', areResting);
   const before = await sumOf('cpuUs');
   await Promise.all(
     pairs.map(async ({ topic, publisher, reader }) => {
@@ -105,6 +109,13 @@ async function measurePairs(readerNode: number, qos: 0 | 1, clean: boolean, burs
   const usedUs = (await sumOf('cpuUs')) - before;
   await Promise.all(pairs.flatMap(({ publisher, reader }) => [publisher.end(), reader.end()]));
   return usedUs / (count * pairs.length);
+}
+
+/** Late work of a persistent turn would count for the next clean one. */
+async function areResting(): Promise<boolean> {
+  const before = await sumOf('cpuUs');
+  await pause(100);
+  return (await sumOf('cpuUs')) - before < restingUsMax;
 }
 
 /** Stores one million retained messages, and reads each of them once with `#`. */

@@ -28,7 +28,7 @@ export interface Trend {
 const percentsMax: Sample = { 'live MiB': 5, 'resident MiB': 15, 'open files': 1, 'CPU us': 20 };
 
 /** For the page. */
-export const flatnessText = `A figure is flat if it grows from the middle to the end by at most ${percentsMax['live MiB']} % (live memory), ${percentsMax['resident MiB']} % (resident memory), ${percentsMax['open files']} % (open files) or ${percentsMax['CPU us']} % (CPU time).`;
+export const flatnessText = `A figure is flat if it grows from the middle to the end by at most ${percentsMax['live MiB']} % (live memory), ${percentsMax['resident MiB']} % (resident memory), ${percentsMax['open files']} % (open files) or ${percentsMax['CPU us']} % (CPU time), judged before rounding.`;
 
 /** Takes `sampleCount` samples. */
 export function judgeTrends(samples: readonly Sample[]): Trend[] {

@@ -23,7 +23,7 @@ export interface Report {
 /** A running contender. */
 export interface Engine {
   send(topic: string, report: Report): void;
-  /** For `average`: the reports that its first windows have taken. Throws if it knows of a report that failed or was lost. */
+  /** For `average`: the reports that it has taken: a rule gives its counter, the others add up their windows. Throws if it knows of a report that failed or was lost. */
   countSamples(): number;
   stop(): Promise<void>;
 }
@@ -60,7 +60,7 @@ export function toActor(options: EngineOptions, start: (options: EngineOptions, 
     const { user, system } = process.cpuUsage(cpu);
     const round = { opsPerSec, cpuUsPerOpBySide: { engine: (user + system) / sent } };
     if (options.work === 'average') {
-      assert.equal(engine.countSamples(), warmSent + sent, 'each report is in a window');
+      assert.equal(engine.countSamples(), warmSent + sent, 'each report was taken');
       return { ...round, figures: { 'B a device': (usedBytes() - before) / topics.length } };
     }
     assert.equal(outputs, sent / 10);

@@ -16,12 +16,12 @@ describe('the contenders of the MQTT bench', () => {
   });
 
   it('fail alone, and take part in the next case with new processes', async () => {
-    const started: string[] = [];
+    const [started, stopped]: [string[], string[]] = [[], []];
     const sides = new Sides(async (name) => {
       if (name === 'aedes') throw new Error('no start');
       const isFaulty = name === 'mosquitto' && !started.includes(name);
       started.push(name);
-      return createSide(() => assert.ok(!isFaulty, 'a loss'));
+      return { ...createSide(() => assert.ok(!isFaulty, 'a loss')), stop: async () => void stopped.push(name) };
     });
     const names = ['mosquitto', 'aedes', 'scalebus'];
     const first = await sides.measure(names, [clean], lengths);
@@ -30,6 +30,8 @@ describe('the contenders of the MQTT bench', () => {
     const second = await sides.measure(names, [clean], lengths);
     assert.deepEqual([...second.costs.keys()], ['mosquitto', 'scalebus']);
     assert.deepEqual(started, ['mosquitto', 'scalebus', 'mosquitto']);
+    await sides.stop();
+    assert.deepEqual(stopped, started);
   });
 });
 

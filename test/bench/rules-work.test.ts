@@ -7,7 +7,7 @@ describe('the averages of the rules bench', () => {
   });
 
   it('fail if a measured report is in no window', async () => {
-    await assert.rejects(run(1), /each report is in a window/);
+    await assert.rejects(run(1), /each report was taken/);
   });
 });
 

@@ -59,7 +59,7 @@ describe('bench/harness/run', () => {
     const run = new Run('rpc', { ...smoke(), short: true, peers: ['events'] });
     // This system is a part of Node.js, so nothing is installed.
     await run.measure('local', [{ ...one, name: '100 B x1024', hasCheapRounds: true }], () => Promise.resolve({}));
-    assert.ok(run.lines.some((line) => line.kind !== 'goal' && line.peer === 'events'));
+    assert.ok(run.lines.some((line) => line.kind === 'figure' && line.peer === 'events'));
   });
 
   it('leaves other systems out of a marked case on the page, but not in the bench itself', async () => {
