@@ -21,6 +21,10 @@ describe('the plan of the fault tests', () => {
     }
   });
 
+  it('runs trials side by side only if each has two cores, or if a variable says so', () => {
+    assert.deepEqual([readPlan({}, 2).jobs, readPlan({}, 4).jobs, readPlan({ FAULT_JOBS: '3' }, 2).jobs], [1, 2, 3]);
+  });
+
   it('refuses variables that choose nothing', () => {
     assert.throws(() => readPlan({ FAULT_NAMES: 'kill,flood' }), /"flood": give some of stop,kill/);
     assert.throws(() => readPlan({ FAULT_SEEDS: '0' }), /whole number/);

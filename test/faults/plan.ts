@@ -1,4 +1,5 @@
 /** Which trials a run of the fault tests has. Variables choose them, so that a failure can be repeated alone. */
+import { availableParallelism } from 'node:os';
 import { type Fault, faults } from './faults.js';
 import { workloads } from './workloads.js';
 
@@ -27,7 +28,7 @@ type Variables = Readonly<Record<string, string | undefined>>;
 const plainEvery = 4;
 
 /** Reads the variables `FAULT_…`, which docs/internals/fault-tests.md lists. Throws for a value that means nothing. */
-export function readPlan(variables: Variables): Plan {
+export function readPlan(variables: Variables, cores = availableParallelism()): Plan {
   const firstSeed = findCount(variables, 'FAULT_FROM') ?? 1;
   const seeds = Array.from({ length: findCount(variables, 'FAULT_SEEDS') ?? 1 }, (_, index) => firstSeed + index);
   const clusters = readNames(variables, 'FAULT_CLUSTERS', ['copies', 'plain'] as const);
@@ -50,7 +51,8 @@ export function readPlan(variables: Variables): Plan {
   if (trials.length === 0) {
     throw new Error('the variables choose no trial: reports, the history and five nodes need the cluster copies');
   }
-  return { trials, jobs: findCount(variables, 'FAULT_JOBS') ?? 2 };
+  // A trial needs two cores. With less, an erasure of the history can outlast its patience.
+  return { trials, jobs: findCount(variables, 'FAULT_JOBS') ?? (cores < 4 ? 1 : 2) };
 }
 
 /** The command that runs this trial alone. */
