@@ -28,7 +28,7 @@ type Variables = Readonly<Record<string, string | undefined>>;
 const plainEvery = 4;
 
 /** Reads the variables `FAULT_…`, which docs/internals/fault-tests.md lists. Throws for a value that means nothing. */
-export function readPlan(variables: Variables, cores = availableParallelism()): Plan {
+export function readPlan(variables: Variables, cores?: number): Plan {
   const firstSeed = findCount(variables, 'FAULT_FROM') ?? 1;
   const seeds = Array.from({ length: findCount(variables, 'FAULT_SEEDS') ?? 1 }, (_, index) => firstSeed + index);
   const clusters = readNames(variables, 'FAULT_CLUSTERS', ['copies', 'plain'] as const);
@@ -51,8 +51,12 @@ export function readPlan(variables: Variables, cores = availableParallelism()): 
   if (trials.length === 0) {
     throw new Error('the variables choose no trial: reports, the history and five nodes need the cluster copies');
   }
-  // A trial needs two cores. With less, an erasure of the history can outlast its patience.
-  return { trials, jobs: findCount(variables, 'FAULT_JOBS') ?? (cores < 4 ? 1 : 2) };
+  return { trials, jobs: readJobs(variables, cores) };
+}
+
+/** A trial needs two cores. With fewer, an erasure of the history can take longer than a trial waits. */
+function readJobs(variables: Variables, cores = availableParallelism()): number {
+  return findCount(variables, 'FAULT_JOBS') ?? (cores < 4 ? 1 : 2);
 }
 
 /** The command that runs this trial alone. */
