@@ -62,7 +62,7 @@ export const suites: readonly Suite[] = [
   suite('gateway', [3]),
   {
     ...suite('bridge', [3]),
-    note: 'In a row that says that mosquitto did not keep the order, its rate is only from the rounds in which it did.',
+    note: 'Where a column `mosquitto kept the order` shows 0, its rate is only from the rounds in which it did.',
   },
   suite('history', [26], runHistoryBench),
   suite('failure', [3]),
