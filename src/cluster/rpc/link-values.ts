@@ -121,7 +121,7 @@ export class LinkCodec implements Codec, StreamSink {
   /** Decodes the value from `start` to `end`. */
   decodeRange(bytes: Uint8Array, start: number, end: number): unknown {
     const value = this.#decoder.decode(bytes, start, end);
-    // The decoder lets short byte arrays share a block, which only events may do.
+    // The decoder lets short byte arrays share a block. The values of calls must have their own memory.
     const isView =
       value instanceof Uint8Array && value.constructor === Uint8Array && value.length < value.buffer.byteLength;
     return isView ? value.slice() : value;

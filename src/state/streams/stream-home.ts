@@ -306,7 +306,7 @@ export function isAtLimit(error: unknown): boolean {
 /** The result is valid until the next call. A head MUST NOT change once it was written. */
 function headToBytes(head: RecordHead): Uint8Array {
   if (head === lastHead.head) return lastHead.bytes;
-  // If the next lines throw, the bytes are those of no head.
+  // If writing throws, the remembered bytes are spoiled and must not be used again.
   lastHead.head = undefined;
   headWriter.reset();
   writeRecordHead(headWriter, head);

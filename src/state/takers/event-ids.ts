@@ -20,7 +20,7 @@ export class EventIds {
     return bytesToHex(this.#secrets.hmac(textToBytes(salt), textToBytes(`${topic}\n${given}`)), 0, 12);
   }
 
-  /** True if this node has counted the id, so that no other node can send the event. */
+  /** True if the id is from the counter of this node. Then no other node can send the event. */
   isOwn(id: string): boolean {
     return id.startsWith(this.#prefix);
   }

@@ -58,7 +58,7 @@ interface Kept {
   readonly options: ConfirmOptions;
   readonly id: string | undefined;
   readonly untilMs: number;
-  /** It counts the event. Each event waits for the beat of reports while that is on. */
+  /** The beat that counts the event. While the beat of reports is on, the event waits for that one. */
   readonly beat: Beat;
 }
 
