@@ -1,2 +1,2 @@
 /** The release of this package; the build checks it against package.json. */
-export const packageVersion = '0.1.0';
+export const packageVersion = '0.2.0';
