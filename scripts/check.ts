@@ -1,18 +1,21 @@
 /**
  * Checks a change: types, format, lint, the structure of the source, and the fast tests of each folder that changed.
- * A file is changed if it differs from the main branch, or is not committed. The complete checks are `npm run all`.
+ * A file is changed if it differs from the main branch, or is not committed. `npm run all` runs the checks of CI.
  */
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { findAffected } from './tests/affected.js';
+import { findBranchPoint, listChangedFiles } from './tests/changed-files.js';
+import { moveToMainNode } from './tests/main-node.js';
 import { mochaCommand } from './tests/mocha-command.js';
 import { listTestFiles, setOfFile } from './tests/sets.js';
 
-const changed = findChangedFiles();
+moveToMainNode();
+const changed = listChangedFiles(findBranchPoint() ?? 'HEAD') ?? [];
 const code = changed.filter((path) => /\.tsx?$/.test(path) && existsSync(path));
 const tests = new Map(listTestFiles().map((path) => [path, readFileSync(path, 'utf8')]));
 const affected = findAffected([...changed, 'test/tidy.test.ts', 'test/surface.test.ts'], tests);
-const fast = affected.filter((path) => setOfFile(path, tests.get(path) ?? '') === 'fast');
+const fast = affected.filter((path) => ['fast', 'docs'].includes(setOfFile(path, tests.get(path) ?? '')));
 const slow = affected.filter((path) => !fast.includes(path));
 
 const steps: (readonly [name: string, command: readonly string[]])[] = [
@@ -28,17 +31,6 @@ if (code.length > 0) {
 const results = await Promise.all(steps.map((step) => run(...step)));
 if (slow.length > 0) console.log(`not run, because they are slow: npx mocha ${slow.join(' ')}`);
 process.exitCode = results.every(Boolean) ? 0 : 1;
-
-function findChangedFiles(): string[] {
-  const main = ['origin/main', 'main'].find((name) => git('branch', '--all', '--list', name).length > 0);
-  const [base = 'HEAD'] = main === undefined ? [] : git('merge-base', 'HEAD', main);
-  return [...git('diff', '--name-only', base), ...git('ls-files', '--others', '--exclude-standard')];
-}
-
-function git(...args: string[]): string[] {
-  const text = execFileSync('git', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-  return text.split('\n').filter(Boolean);
-}
 
 /** Prints one line, and what the command wrote if it failed. Resolves with its success. */
 function run(name: string, [command = '', ...args]: readonly string[]): Promise<boolean> {

@@ -1,86 +1,82 @@
 /**
- * `npm run all -- [GATE...]` runs every gate that a change must pass, or the named ones: side by side, and within one budget.
- * Tests count themselves, and any other gate counts as one.
+ * `npm run all` runs the gates that each change must pass, and `npm run test:long` runs every test.
  * The last line is `N passed, N failed`, with `, N skipped` when something was skipped.
  */
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
-import { type Gate, gates } from './gates/list.js';
-import { hasNamespaces, inNamespace, runCommand, sumTimes, withNiceness, withTimes } from './gates/run-command.js';
-import { runSideBySide } from './gates/schedule.js';
+import { Command } from 'commander';
+import { chooseGates, type Counts, type Stage } from './gates/gate.js';
+import { listCiStages, listLongStages } from './gates/list.js';
+import { Progress } from './gates/progress.js';
+import { hasNamespaces } from './gates/run-command.js';
+import { runGate } from './gates/run-gate.js';
+import { runStages } from './gates/schedule.js';
+import { describeCheckout, findBaseOfChange, listChangedFiles } from './tests/changed-files.js';
+import { moveToMainNode } from './tests/main-node.js';
 
-interface Counts {
-  readonly passed: number;
-  readonly failed: number;
-  readonly skipped: number;
-}
+moveToMainNode();
+const command = new Command('npm run all --')
+  .argument('[gates...]', 'only these gates, such as lint, servers or servers/java')
+  .option('--long', 'every test, as npm run test:long')
+  .option('--since <commit>', 'the tests with servers are those of what changed since this commit')
+  .option('--part <K/N>', 'only the Kth of N parts, so that N machines can share the run', '1/1')
+  .option('--resume', 'leave out the gates that have passed since the last run without this flag')
+  .option('--list', 'print the gates, and run nothing')
+  .parse();
+const flags = command.opts<{ long?: true; since?: string; part: string; resume?: true; list?: true }>();
+const stages = chooseStages();
+if (flags.list) for (const { name } of stages.flatMap(({ gates }) => gates)) console.log(name);
+else await run();
 
-/** All gates together, the install before them included. */
-const budgetSeconds = 50 * 60;
-const tailLines = 120;
-
-const { values, positionals: names } = parseArgs({
-  allowPositionals: true,
-  options: { counted: { type: 'string', default: '0' }, spent: { type: 'string', default: '0' } },
-});
-const known = new Set(gates.map(({ name }) => name));
-if (!names.every((name) => known.has(name))) {
-  console.error(`give the names of gates: ${[...known].join(' ')}`);
-  process.exit(2);
-}
-for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
-
-const machine = { cores: availableParallelism(), hasNamespaces: hasNamespaces() };
-const folder = mkdtempSync(join(tmpdir(), 'scalebus-gates-'));
-const started = performance.now() - Number(values.spent) * 1000;
-const total = { passed: Number(values.counted), failed: 0, skipped: 0 };
-const chosen = gates.filter(({ name }) => names.length === 0 || names.includes(name));
-await runSideBySide(chosen, machine, async (gate) => {
-  const counts = await runGate(gate);
-  total.passed += counts.passed;
-  total.failed += counts.failed;
-  total.skipped += counts.skipped;
-});
-if (total.failed === 0) rmSync(folder, { recursive: true });
-console.log(`== all gates took ${secondsSince(started).toFixed(0)} s`);
-console.log(`${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ''}`);
-process.exitCode = total.failed > 0 ? 1 : 0;
-
-async function runGate(gate: Gate): Promise<Counts> {
-  const limitSeconds = Math.max(1, Math.min(gate.limitSeconds ?? budgetSeconds, budgetSeconds - secondsSince(started)));
-  console.log(`== ${gate.name}: ${gate.command}`);
-  const before = performance.now();
-  const path = join(folder, `${gates.indexOf(gate)}-${gate.name}`);
-  const [logPath, countsPath, timesPath] = [`${path}.log`, `${path}.json`, `${path}.times`];
-  const code = await runCommand(withTimes(timesPath, lineOf(gate)), { limitSeconds, logPath, countsPath });
-  // The sum of processor time decides whether all gates fit into their budget. A command that was ended has written none.
-  const used = existsSync(timesPath) ? `, ${sumTimes(readFileSync(timesPath, 'utf8')).toFixed(0)} s of processor` : '';
-  const took = `${secondsSince(before).toFixed(1)} s${used}`;
-  // A run of tests that did not finish has written no counts.
-  const counts = existsSync(countsPath) ? (JSON.parse(readFileSync(countsPath, 'utf8')) as Counts) : undefined;
-  if (code === 0 && (gate.counts !== true || (counts !== undefined && counts.passed + counts.skipped > 0))) {
-    const detail = counts === undefined ? '' : `, ${counts.passed} tests`;
-    console.log(`== ${gate.name} ok${detail}, ${took}`);
-    return counts ?? { passed: 1, failed: 0, skipped: 0 };
+function chooseStages(): Stage[] {
+  const all = flags.long ? listLongStages() : listCiStages(findChanged());
+  try {
+    return chooseGates(all, { names: command.args, part: flags.part });
+  } catch (error) {
+    return command.error((error as Error).message, { exitCode: 2 });
   }
-  console.log(readFileSync(logPath, 'utf8').split('\n').slice(-tailLines).join('\n'));
-  const why = code === 'limit' ? `its limit of ${limitSeconds.toFixed(0)} s` : `exit ${code}`;
-  console.log(`== ${gate.name} FAILED: ${why}, ${took}; all its output is in ${logPath}`);
-  // A run that stopped short, or failed without a failed test, still is one failure.
-  return counts === undefined
-    ? { passed: 0, failed: 1, skipped: 0 }
-    : { ...counts, failed: Math.max(1, counts.failed) };
 }
 
-function lineOf({ command, needs }: Gate): string {
-  if (needs === 'spare time') return withNiceness(19, command);
-  const line = needs !== 'internet' && machine.hasNamespaces ? inNamespace(command) : command;
-  // This leaves it a quarter of a busy core, so that its tests end within their time limits.
-  return needs === 'background' ? withNiceness(5, line) : line;
+function findChanged(): string[] | undefined {
+  const base = flags.since ?? findBaseOfChange();
+  const changed = base === undefined ? undefined : listChangedFiles(base);
+  const known = `${changed?.length} files have changed since ${base}`;
+  console.error(`== ${changed === undefined ? 'the change is not known, so all tests with servers run' : known}`);
+  return changed;
 }
 
-function secondsSince(atMs: number): number {
-  return (performance.now() - atMs) / 1000;
+async function run(): Promise<void> {
+  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
+  const machine = { cores: availableParallelism(), hasNamespaces: hasNamespaces() };
+  const folder = mkdtempSync(join(tmpdir(), 'scalebus-gates-'));
+  const commit = describeCheckout();
+  const progress = new Progress(`.gates/${flags.long ? 'long' : 'ci'}.jsonl`);
+  // A try of single gates must not cost an interrupted run its progress.
+  if (!flags.resume && command.args.length === 0) progress.clear();
+  const earlier = flags.resume ? progress.read() : undefined;
+  console.log(`== ${commit} on Node.js ${process.versions.node}, ${machine.cores} cores`);
+
+  const results: Counts[] = [];
+  const failed: string[] = [];
+  await runStages(stages, machine, async (gate) => {
+    const pass = earlier?.get(gate.name);
+    if (pass !== undefined) console.log(`== ${gate.name} has passed at ${pass.commit}`);
+    const counts = pass?.counts ?? (await runGate(gate, machine, folder));
+    results.push(counts);
+    if (counts.failed > 0) failed.push(gate.name);
+    else if (pass === undefined) progress.add({ gate: gate.name, commit, counts });
+    return counts.failed === 0;
+  });
+
+  const sum = (kind: keyof Counts): number => results.reduce((total, counts) => total + counts[kind], 0);
+  const all = stages.flatMap(({ gates }) => gates).length;
+  console.log(`== ${results.length} of ${all} gates took ${process.uptime().toFixed(0)} s`);
+  if (failed.length === 0) rmSync(folder, { recursive: true });
+  else console.log(`== FAILED: ${failed.join(', ')}. With --resume, only what has not passed runs again`);
+  const skipped = sum('skipped') > 0 ? `, ${sum('skipped')} skipped` : '';
+  // The exit also ends the gates that still run after a failure in the first stage.
+  process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed${skipped}\n`, () =>
+    process.exit(failed.length === 0 ? 0 : 1),
+  );
 }

@@ -1,88 +1,144 @@
-import { availableParallelism } from 'node:os';
-import { flagOfNode20, simulationFlags } from '../tests/engine-flags.js';
-import type { TestSet } from '../tests/sets.js';
+/** The gates of CI, and those of `npm run test:long`. Decision 0093 has the reasons. */
+import { readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { faults } from '../../test/faults/faults.js';
+import { isServerTestAffected } from '../tests/affected.js';
+import { simulationFlags } from '../tests/engine-flags.js';
+import { mochaCommand } from '../tests/mocha-command.js';
+import { filesOfSet, type TestSet } from '../tests/sets.js';
+import type { Gate, Need, Stage } from './gate.js';
+import { quote } from './run-command.js';
+
+/** For a gate that has only what the others leave of the processor. */
+const hourSeconds = 3600;
+const reporter = ['--reporter', './scripts/tests/count-reporter.js'];
+
+/** The faults that also meet a cluster in which each workload asks for its own copies. */
+const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
+
+/** Seeds of each scenario, and how many processes share the scenarios. */
+const search = { seeds: 200, parts: 7 };
+/** Scenarios of the whole product. A seed of theirs is so costly that the search gives them few, so they get more of their own. */
+const costlyScenarios = ['reports', 'alarms', 'history', 'rollouts'];
+const costlySeeds = 40;
 
 /**
- * What a gate needs of the machine, so that other gates do not disturb it.
+ * The stages that each change must pass.
  *
- * - `all cores`: it runs on all of them, so no other test runs beside it.
- * - `internet`: a core, and the network of the machine, where it also listens on loopback.
- * - `loopback`: a core, and a loopback interface where no other node listens.
- * - `core`: only a core.
- * - `background`: it mostly computes, so it runs with a lower priority beside gates that have a core and mostly wait.
- * - `spare time`: nothing in it depends on real time, so it runs with the lowest priority while the others wait.
+ * @param changed - The files of the change. If they are not known, all tests with servers run.
  */
-export type Need = 'all cores' | 'internet' | 'loopback' | 'core' | 'background' | 'spare time';
-
-/** A command that must succeed. */
-export interface Gate {
-  /** Chooses it on the command line. Several gates may have the same name. */
-  readonly name: string;
-  readonly command: string;
-  readonly needs: Need;
-  /** Without it, only the budget of all gates ends the command. */
-  readonly limitSeconds?: number;
-  /** The command writes its own counts to TEST_COUNTS. */
-  readonly counts?: boolean;
+export function listCiStages(changed: readonly string[] | undefined): Stage[] {
+  const isAffected = (path: string): boolean =>
+    changed === undefined || isServerTestAffected(path, readFileSync(path, 'utf8'), changed);
+  const gates = [
+    wholeSet('fast', 'all cores'),
+    faultTrial('copies', 'kill'),
+    wholeSet('package', 'internet'),
+    ...eachFile('downloads', 'internet', isAffected),
+    ...eachFile('compatibility', 'loopback'),
+    ...eachFile('servers', 'loopback', isAffected),
+  ];
+  return [listFirstStage(), { gates }];
 }
 
-/** Every workload runs in each trial. All faults would take half of the time of CI. */
-const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,wipe ';
-const plainFaultsInCi =
-  'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
-const cores = Math.min(availableParallelism(), 8);
-const seeds = 200;
-/** A seed has the same course on Node.js 24, which takes a tenth less processor time for it. */
-const engine = process.env['NODE_24']
-  ? ['"$NODE_24"', ...simulationFlags.filter((flag) => flag !== flagOfNode20)]
-  : ['node', ...simulationFlags];
-/** As one file, the simulator starts at once, and calls between its modules are cheaper. */
-const bundleSim =
-  'npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --target=node20.19 --log-level=error';
-/** Each part has its own scenarios, so that two processes seldom optimize the same code. */
-const seedParts = cores;
+/** Every test of the project. */
+export function listLongStages(): Stage[] {
+  const gates = [
+    withVariables('FUZZ_FRAMES=1000000', wholeSet('fast', 'all cores')),
+    fastOnOldestNode(),
+    ...Object.keys(faults).map((name) => faultTrial('copies', name)),
+    ...plainFaults.map((name) => faultTrial('plain', name)),
+    wholeSet('package', 'internet'),
+    ...eachFile('downloads', 'internet'),
+    ...eachFile('compatibility', 'loopback'),
+    ...eachFile('servers', 'loopback'),
+    ...eachFile('processes', 'loopback').map((gate) => withVariables('SCALEBUS_NAMESPACES=1', gate)),
+    { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 600 } as const,
+    ...listSlowGates(),
+    ...listSeedGates(),
+  ];
+  return [listFirstStage(), { gates }];
+}
 
-/**
- * The gates are divided between the oldest and the newest Node.js, so that both meet real processes, disks and faults.
- * The newest one also takes less processor time, and keeps compiled code for the next process.
- */
-const onNewest = process.env['NODE_24']
-  ? 'PATH="$(dirname "$NODE_24"):$PATH" NODE_COMPILE_CACHE="$PWD/node_modules/.cache/scalebus-compiled" '
-  : '';
-const fast = tests('fast', 'all cores', 600);
-const slow = tests('slow', 'background', undefined, onNewest);
+/** Most failures are found here. The quickest checks come first. */
+function listFirstStage(): Stage {
+  const check = (name: string, command: string): Gate => ({ name, command, needs: 'core', limitSeconds: 600 });
+  const gates = [
+    check('format', 'npm run format:check'),
+    // Each thread of the compiler would infer the same types again.
+    check('types', 'npm run types -- --singleThreaded && npm run types:web && npm run pure'),
+    check('lint', 'GOMAXPROCS=1 npm run lint -- --threads 1'),
+    wholeSet('docs', 'loopback'),
+    check('unused', 'npm run unused'),
+    // The gates of the next stage would each begin a build of their own.
+    check('build', 'npm run build'),
+  ];
+  return { gates, failsFast: true };
+}
 
-/** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
-export const gates: readonly Gate[] = [
-  // Other gates use the time in which a worker waits. So a worker beyond the cores would only load and optimize the source once more.
-  { ...fast, command: `${fast.command} --jobs ${cores}` },
-  // Four nodes under load that get half a core do not recover in time.
-  tests('faults', 'all cores', 900, faultsInCi),
-  tests('servers', 'loopback', 1900, onNewest),
-  tests('package', 'internet', 1200),
-  tests('processes', 'loopback', 1500),
-  tests('downloads', 'internet', 1200, onNewest),
-  { name: 'bench', command: `${onNewest}npm run bench -- --smoke`, needs: 'loopback', limitSeconds: 480 },
-  { ...tests('faults', 'core', 900, onNewest + plainFaultsInCi), name: 'plain-faults' },
-  // It may have only a quarter of a core for a long time. So each test gets four times as long, and only the budget ends the set.
-  { ...slow, command: `${slow.command} --timeout 240000` },
-  { name: 'format', command: 'npm run format:check', needs: 'spare time' },
-  // Each thread of the compiler would infer the same types again.
-  { name: 'types', command: 'npm run types -- --singleThreaded && npm run types:web', needs: 'spare time' },
-  { name: 'pure', command: 'npm run pure', needs: 'spare time' },
-  { name: 'unused', command: `${onNewest}npm run unused`, needs: 'spare time' },
-  // Its script has a time limit of its own. It gets one thread, like the compiler.
-  { name: 'lint', command: 'GOMAXPROCS=1 npm run lint -- --threads 1', needs: 'core', limitSeconds: 310 },
-  ...Array.from({ length: seedParts }, (_, part): Gate => {
-    const file = `node_modules/.cache/scalebus-seeds-${part}.mjs`;
-    const command = `${bundleSim} --outfile=${file} && ${engine.join(' --')} ${file} --seeds ${seeds} --part ${part + 1}/${seedParts}`;
-    return { name: 'seeds', command, needs: 'spare time' };
-  }),
-];
+/** The command of the README, on the oldest Node.js that is supported. */
+function fastOnOldestNode(): Gate {
+  const hint = 'NODE_20 must name the program of Node.js 20';
+  const program = process.version.startsWith('v20.') ? quote(process.execPath) : `"\${NODE_20:?${hint}}"`;
+  const command = `folder="$(dirname ${program})" && NODE_24= PATH="$folder:$PATH" npm test -- ${reporter.join(' ')}`;
+  return { name: 'node-20', command, needs: 'all cores', limitSeconds: 900, counts: true };
+}
 
-function tests(set: TestSet, needs: Need, limitSeconds?: number, variables = ''): Gate {
-  const script = set === 'fast' ? 'npm test --' : `npm run test:set -- ${set}`;
-  // CI asks for what is too slow for every day: a million mutated frames, and an installation from a git URL.
-  const command = `${variables}CI=true ${script} --reporter ./scripts/tests/count-reporter.js`;
-  return { name: set, command, needs, ...(limitSeconds !== undefined && { limitSeconds }), counts: true };
+/** Four nodes with three copies that get half a core do not recover in time. */
+function faultTrial(cluster: string, fault: string): Gate {
+  const gate = wholeSet('faults', cluster === 'copies' ? 'all cores' : 'core');
+  const name = `faults/${cluster}/${fault}`;
+  return withVariables(`FAULT_CLUSTERS=${cluster} FAULT_NAMES=${fault}`, { ...gate, name });
+}
+
+/** One gate for each top folder of the tests, and for each feature. A file takes too little time for a process of its own. */
+function listSlowGates(): Gate[] {
+  const files = filesOfSet('slow');
+  const groupOf = (path: string): string => /^test\/((?:features\/)?[^/]+)\//.exec(path)?.[1] ?? dirname(path);
+  return [...new Set(files.map(groupOf))].map((group) => {
+    const own = files.filter((path) => groupOf(path) === group);
+    // It may have only a quarter of a core, so each test gets four times as long.
+    const command = toCommand('slow', own, ['--timeout', '240000']);
+    return { name: `slow/${group}`, command, needs: 'background', limitSeconds: hourSeconds, counts: true };
+  });
+}
+
+function listSeedGates(): Gate[] {
+  const seeds = (name: string, words: string): Gate => {
+    // As one file, the simulator starts at once, and calls between its modules are cheaper.
+    const file = `node_modules/.cache/scalebus-seeds-${name}.mjs`;
+    const bundle = `npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --log-level=error --outfile=${file}`;
+    const command = `${bundle} && ${['node', ...simulationFlags].join(' --')} ${file} ${words}`;
+    return { name: `seeds/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
+  };
+  return [
+    ...costlyScenarios.map((name) => seeds(name, `${name} --from ${search.seeds + 1} --seeds ${costlySeeds}`)),
+    ...Array.from({ length: search.parts }, (_, at) =>
+      seeds(`all-${at + 1}`, `--seeds ${search.seeds} --part ${at + 1}/${search.parts}`),
+    ),
+  ];
+}
+
+function wholeSet(set: TestSet, needs: Need): Gate {
+  const command = `${set === 'fast' ? 'npm test --' : `npm run test:set -- ${set}`} ${reporter.join(' ')}`;
+  return { name: set, command, needs, limitSeconds: 1200, counts: true };
+}
+
+/** These files mostly wait for processes. Each in a network namespace of its own, they can run side by side. */
+function eachFile(set: TestSet, needs: Need, isWanted: (path: string) => boolean = () => true): Gate[] {
+  return filesOfSet(set)
+    .filter(isWanted)
+    .map((path) => {
+      const name = path.replace(/^test\/(?:(?:servers|integration|compatibility)\/)?|(?:\.slow)?\.test\.ts$/g, '');
+      return { name: `${set}/${name}`, command: toCommand(set, [path]), needs, limitSeconds: 900, counts: true };
+    });
+}
+
+function toCommand(set: TestSet, files: readonly string[], flags: readonly string[] = []): string {
+  const words = mochaCommand(set, files, [...flags, ...reporter]);
+  return words.map((word) => (/^[\w./=@-]+$/.test(word) ? word : quote(word))).join(' ');
+}
+
+function withVariables(variables: string, gate: Gate): Gate {
+  return { ...gate, command: `${variables} ${gate.command}` };
 }

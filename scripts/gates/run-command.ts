@@ -40,7 +40,8 @@ function inShell(command: string): string {
   return `sh -c ${quote(command)}`;
 }
 
-function quote(word: string): string {
+/** The word for the shell that stands for a text. */
+export function quote(word: string): string {
   return `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
@@ -52,11 +53,11 @@ const keptMemory = {
     .join(':'),
 };
 
-/** Limit and files of one command. */
+/** Limit, output and further environment variables of one command. */
 export interface RunOptions {
   readonly limitSeconds: number;
   readonly logPath: string;
-  readonly countsPath: string;
+  readonly variables?: Readonly<Record<string, string>>;
 }
 
 /** Resolves with the exit code, or `limit` when the command and all it started had to be ended. */
@@ -67,7 +68,7 @@ export async function runCommand(command: string, options: RunOptions): Promise<
     // A group of its own, so that the limit ends the children of the command too.
     detached: true,
     stdio: ['ignore', log, log],
-    env: { ...keptMemory, ...process.env, NO_COLOR: '1', TEST_COUNTS: options.countsPath },
+    env: { ...keptMemory, ...process.env, NO_COLOR: '1', ...options.variables },
   });
   closeSync(log);
   const end = (signal: NodeJS.Signals): void => {

@@ -1,4 +1,4 @@
-import type { Gate } from './list.js';
+import type { Gate, Stage } from './gate.js';
 
 /** What the machine offers. */
 export interface Machine {
@@ -20,24 +20,33 @@ export function mayStart(gate: Gate, running: readonly Gate[], { cores, hasNames
   return !listensOnMachine(gate) || !others.some(listensOnMachine);
 }
 
-/** Runs every gate as soon as it may start. */
-export async function runSideBySide(
-  gates: readonly Gate[],
+/**
+ * Runs one stage after the other, and in a stage every gate as soon as it may start.
+ * After a failure in a stage that fails fast, it resolves at once, and the caller must end the gates that still run.
+ *
+ * @param run - Resolves with whether the gate has passed.
+ */
+export async function runStages(
+  stages: readonly Stage[],
   machine: Machine,
-  run: (gate: Gate) => Promise<void>,
+  run: (gate: Gate) => Promise<boolean>,
 ): Promise<void> {
-  const waiting = new Set(gates);
-  const running = new Map<Gate, Promise<unknown>>();
-  while (waiting.size + running.size > 0) {
-    for (const gate of waiting) {
-      if (!mayStart(gate, [...running.keys()], machine)) continue;
-      waiting.delete(gate);
-      running.set(
-        gate,
-        run(gate).then(() => running.delete(gate)),
-      );
+  for (const { gates, failsFast = false } of stages) {
+    const waiting = new Set(gates);
+    const running = new Map<Gate, Promise<readonly [Gate, boolean]>>();
+    while (waiting.size + running.size > 0) {
+      for (const gate of waiting) {
+        if (!mayStart(gate, [...running.keys()], machine)) continue;
+        waiting.delete(gate);
+        running.set(
+          gate,
+          run(gate).then((hasPassed) => [gate, hasPassed]),
+        );
+      }
+      const [ended, hasPassed] = await Promise.race(running.values());
+      if (!hasPassed && failsFast) return;
+      running.delete(ended);
     }
-    await Promise.race(running.values());
   }
 }
 

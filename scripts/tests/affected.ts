@@ -13,14 +13,43 @@ const collections = new Set(['io', 'cluster', 'state', 'features']);
 export function findAffected(changed: readonly string[], tests: ReadonlyMap<string, string>): string[] {
   const paths = [...tests.keys()];
   const folders = changed.flatMap((path) => findTestFolder(path, paths) ?? []);
-  const modules = new Set(changed.map((path) => path.replace(/\.ts$/, '.js')));
-  const importsChanged = (path: string): boolean =>
-    [...(tests.get(path) ?? '').matchAll(/'(\.\.?\/[^']+\.js)'/g)].some(([, target = '']) =>
-      modules.has(posix.join(posix.dirname(path), target)),
-    );
   return paths.filter(
-    (path) => changed.includes(path) || folders.some((folder) => path.startsWith(folder)) || importsChanged(path),
+    (path) => folders.some((folder) => path.startsWith(folder)) || usesChanged(path, tests.get(path) ?? '', changed),
   );
+}
+
+/** What the tests with other servers are about. They run the built package, so their imports do not say it. */
+const subjectsOfServerTests: readonly (readonly [test: RegExp, paths: readonly string[]])[] = [
+  [/bridge-/, ['src/features/bridges/']],
+  [/databases|sql|registry-/, ['src/io/sql/']],
+  [/bridge-http|bridge-databases|history-/, ['src/io/http-client/']],
+  [/browser-client/, ['src/clients/browser/', 'src/console/clients/']],
+  [/console|http-sessions/, ['src/console/', 'web/', 'scripts/forms/']],
+  [/deployment/, ['deploy/', 'src/cli/']],
+  [/device/, ['src/features/devices/']],
+  [/edge-and-hub/, ['src/features/edge/', 'examples/edge']],
+  [/history-/, ['src/features/history/']],
+  [/java/, ['src/cluster/link/', 'src/cluster/rpc/']],
+  [/mosquitto|mqtt/, ['src/features/broker/', 'src/io/mqtt/', 'src/cli/import/']],
+  [/\/databases|registry-/, ['src/state/registry/']],
+  [/workflows/, ['.github/']],
+];
+
+/** Whether a change calls for a test with other servers: it changed its subject, a file that it imports, or a page that it runs. */
+export function isServerTestAffected(path: string, text: string, changed: readonly string[]): boolean {
+  const subjects = subjectsOfServerTests.flatMap(([test, paths]) => (test.test(path) ? paths : []));
+  const isSubject = (one: string): boolean =>
+    subjects.some((subject) => one.startsWith(subject)) || (one.endsWith('.md') && text.includes(`'${one}'`));
+  // Most tests import the list of public names, which says nothing about them.
+  const others = changed.filter((one) => one !== 'src/index.ts');
+  return changed.some(isSubject) || usesChanged(path, text, others);
+}
+
+function usesChanged(path: string, text: string, changed: readonly string[]): boolean {
+  const imported = [...text.matchAll(/'(\.\.?\/[^']+)\.js'/g)].map(([, target]) =>
+    posix.join(posix.dirname(path), `${target}.ts`),
+  );
+  return [path, ...imported].some((one) => changed.includes(one));
 }
 
 /** A part without tests of its own gets those of its collection. */

@@ -19,8 +19,7 @@ export function mochaCommand(set: TestSet, files: readonly string[], flags: read
   if (isMostlySimulated) words.push('--require', './scripts/tests/usual-speed.ts');
   words.push(...(isMostlySimulated ? simulationFlags : thriftyFlags).map((flag) => `--node-option=${flag}`));
   // Fast tests take free ports and look for no seeds, so those of two workers never meet.
-  // The worker beyond the cores runs while another one waits for a socket or a process.
-  const workers = set === 'fast' ? Math.min(availableParallelism() + 1, workersMax, files.length) : 1;
+  const workers = set === 'fast' ? Math.min(availableParallelism(), workersMax, files.length) : 1;
   if (workers > 1) words.push('--parallel', '--jobs', String(workers));
   return [...words, ...files, ...flags];
 }

@@ -2,15 +2,27 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 /**
+ * - `docs`: the documents, the structure of the source and the list of public names.
  * - `fast`: `npm test`.
  * - `slow`: single tests of the same files that have the marker.
  * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
  * - `package`: tests that install the packed package. They need the registry of npm.
+ * - `compatibility`: programs, data and nodes of the earlier releases. They need the history of git.
  * - `servers`: tests with installed servers of other projects.
  * - `downloads`: the same, with servers and images that Maven or npm must fetch first.
  * - `faults`: real nodes are killed, cut off and lose their disks. They need Linux and root.
  */
-export const testSets = ['fast', 'slow', 'processes', 'package', 'servers', 'downloads', 'faults'] as const;
+export const testSets = [
+  'docs',
+  'fast',
+  'slow',
+  'processes',
+  'package',
+  'compatibility',
+  'servers',
+  'downloads',
+  'faults',
+] as const;
 
 /** The name of a set. */
 export type TestSet = (typeof testSets)[number];
@@ -24,10 +36,11 @@ const downloading = /\/(?:java|user-folder|rocketmq\/stand-in)\.js';|SCALEBUS_RO
 /** The set of a file's tests, apart from those with the marker. The path begins with `test/`. */
 export function setOfFile(path: string, text: string): TestSet {
   if (path.startsWith('test/servers/')) return downloading.test(text) ? 'downloads' : 'servers';
-  if (path.startsWith('test/faults/')) return 'faults';
+  if (path === 'test/faults/real-nodes.test.ts') return 'faults';
   if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
-  const isSlow = /^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path);
-  return isSlow ? 'processes' : 'fast';
+  if (path.startsWith('test/compatibility/')) return 'compatibility';
+  if (/^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path)) return 'processes';
+  return /^test\/(?:docs\/|tidy\.|surface\.)/.test(path) ? 'docs' : 'fast';
 }
 
 /** The paths of all test files. */

@@ -12,10 +12,10 @@ describe('the processor time of a gate', () => {
   it('is written also when the command fails, and the exit code stays', async () => {
     const folder = mkdtempSync(join(tmpdir(), "scalebus-gate's-"));
     try {
-      const [logPath, countsPath, timesPath] = [join(folder, 'log'), join(folder, 'counts'), join(folder, 'times')];
+      const [logPath, timesPath] = [join(folder, 'log'), join(folder, 'times')];
       const busy = 'while (process.cpuUsage().user < 200000); process.exit(3)';
       const line = withTimes(timesPath, `node -e '${busy}'`);
-      assert.equal(await runCommand(line, { limitSeconds: 50, logPath, countsPath }), 3);
+      assert.equal(await runCommand(line, { limitSeconds: 50, logPath }), 3);
       assert.ok(sumTimes(readFileSync(timesPath, 'utf8')) >= 0.15);
     } finally {
       rmSync(folder, { recursive: true });

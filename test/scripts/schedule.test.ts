@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import type { Gate, Need } from '../../scripts/gates/list.js';
-import { mayStart, runSideBySide } from '../../scripts/gates/schedule.js';
+import type { Gate, Need } from '../../scripts/gates/gate.js';
+import { mayStart, runStages } from '../../scripts/gates/schedule.js';
 
-const gate = (needs: Need): Gate => ({ name: needs, command: '', needs });
+const gate = (needs: Need): Gate => ({ name: needs, command: '', needs, limitSeconds: 1 });
+const machine = { cores: 2, hasNamespaces: true };
 const may = (needs: Need, running: readonly Need[], hasNamespaces = true): boolean =>
   mayStart(gate(needs), running.map(gate), { cores: 2, hasNamespaces });
 
@@ -32,7 +33,28 @@ describe('gates side by side', () => {
   it('run once each, and a later one passes one that must wait', async () => {
     const started: string[] = [];
     const all = (['internet', 'internet', 'core', 'all cores'] as const).map(gate);
-    await runSideBySide(all, { cores: 2, hasNamespaces: true }, async ({ name }) => void started.push(name));
+    await runStages([{ gates: all }], machine, async ({ name }) => started.push(name) > 0);
     assert.deepEqual(started, ['internet', 'core', 'internet', 'all cores']);
+  });
+});
+
+describe('a gate that fails', () => {
+  const named = (...names: string[]): Gate[] => names.map((name) => ({ ...gate('core'), name }));
+
+  it('ends the run at once in a stage that fails fast, while another gate still runs', async () => {
+    const started: string[] = [];
+    const stages = [{ gates: named('format', 'types', 'lint'), failsFast: true }, { gates: named('fast') }];
+    await runStages(stages, machine, ({ name }) => {
+      started.push(name);
+      return name === 'format' ? Promise.resolve(false) : new Promise(() => undefined);
+    });
+    assert.deepEqual(started, ['format', 'types']);
+  });
+
+  it('lets all others run in any other stage', async () => {
+    const started: string[] = [];
+    const stages = [{ gates: named('a', 'b', 'c') }, { gates: named('d') }];
+    await runStages(stages, machine, async ({ name }) => started.push(name) > 1);
+    assert.deepEqual(started, ['a', 'b', 'c', 'd']);
   });
 });

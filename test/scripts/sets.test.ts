@@ -1,20 +1,23 @@
 import assert from 'node:assert/strict';
-import { findAffected } from '../../scripts/tests/affected.js';
+import { readFileSync } from 'node:fs';
+import { findAffected, isServerTestAffected } from '../../scripts/tests/affected.js';
 import { filesOfSet, listTestFiles, setOfFile, testSets } from '../../scripts/tests/sets.js';
-import { gates } from '../../scripts/gates/list.js';
 
 describe('the sets of tests', () => {
-  it('have every test file, and each has a gate', () => {
+  it('have every test file', () => {
     assert.deepEqual([...new Set(testSets.flatMap(filesOfSet))].toSorted(), listTestFiles());
-    for (const set of testSets) assert.equal(gates.filter(({ name }) => name === set).length, 1, set);
   });
 
   it('follow from the path of a file', () => {
     for (const [path, set] of [
       ['test/features/rules/window.test.ts', 'fast'],
       ['test/features/rules/window.slow.test.ts', 'processes'],
-      ['test/compatibility/names.test.ts', 'fast'],
-      ['test/compatibility/one-cluster.slow.test.ts', 'processes'],
+      ['test/compatibility/names.test.ts', 'compatibility'],
+      ['test/compatibility/one-cluster.slow.test.ts', 'compatibility'],
+      ['test/docs/links.test.ts', 'docs'],
+      ['test/tidy.test.ts', 'docs'],
+      ['test/faults/plan.test.ts', 'fast'],
+      ['test/faults/real-nodes.test.ts', 'faults'],
       ['test/integration/link/dial.test.ts', 'processes'],
       ['test/bench/run.test.ts', 'processes'],
       ['test/package/projects.test.ts', 'package'],
@@ -63,5 +66,27 @@ describe('the tests of a change', () => {
   it('are only the changed test, or those of the documents', () => {
     assert.deepEqual(findAffected(['test/features/rules/window.test.ts'], tests), [window]);
     assert.deepEqual(findAffected(['docs/guide/rules.md'], tests), [links]);
+  });
+});
+
+describe('the tests with servers of a change', () => {
+  const files = [...filesOfSet('servers'), ...filesOfSet('downloads')];
+  const chosenBy = (...changed: string[]): string[] =>
+    files.filter((path) => isServerTestAffected(path, readFileSync(path, 'utf8'), changed));
+
+  it('are those of the changed feature, and none for a change that no server sees', () => {
+    assert.deepEqual(chosenBy('src/features/history/start.ts'), ['test/servers/history-databases.test.ts']);
+    assert.deepEqual(chosenBy('src/features/jobs/start.ts', 'src/index.ts', 'CHANGELOG.md'), []);
+  });
+
+  it('include those that import a changed fixture, or run a changed page', () => {
+    assert.ok(chosenBy('test/servers/needs.ts').includes('test/servers/java.test.ts'));
+    assert.ok(chosenBy('docs/guide/write-a-device.md').includes('test/servers/write-a-device-guide.test.ts'));
+  });
+
+  it('can be each of them, so that none lacks a subject', () => {
+    const folders = ['bridges', 'broker', 'devices', 'edge', 'history'].map((name) => `src/features/${name}`);
+    folders.push('src/state/registry', 'src/cluster/rpc', 'src/console/clients', 'deploy', '.github');
+    assert.deepEqual(chosenBy(...folders.map((folder) => `${folder}/new.ts`)), files);
   });
 });

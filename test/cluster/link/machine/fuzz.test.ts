@@ -11,7 +11,7 @@ import * as frame from '../../../../src/cluster/link/machine/frame.js';
 import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
 import { concat, now, setup, Side } from './engine-pair.js';
 
-const frames = Number(process.env['FUZZ_FRAMES'] ?? (process.env['CI'] === undefined ? 200_000 : 1_000_000));
+const frames = Number(process.env['FUZZ_FRAMES'] ?? 200_000);
 const seed = Number(process.env['FUZZ_SEED'] ?? 1);
 const corpus = 'test/corpus/rsocket/';
 const bounds = {

@@ -1,0 +1,35 @@
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { Counts } from './gate.js';
+
+/** A gate that has passed. */
+export interface Pass {
+  readonly gate: string;
+  /** The state of the checkout when its run began. */
+  readonly commit: string;
+  readonly counts: Counts;
+}
+
+/** The gates that have passed, in a file with one line for each. So a run that was ended can go on where it was. */
+export class Progress {
+  readonly #path: string;
+
+  constructor(path: string) {
+    this.#path = path;
+    mkdirSync(dirname(path), { recursive: true });
+  }
+
+  /** The passes since the last `clear`, by the name of their gate. */
+  read(): ReadonlyMap<string, Pass> {
+    const lines = existsSync(this.#path) ? readFileSync(this.#path, 'utf8').split('\n').filter(Boolean) : [];
+    return new Map(lines.map((line) => JSON.parse(line) as Pass).map((pass) => [pass.gate, pass]));
+  }
+
+  add(pass: Pass): void {
+    appendFileSync(this.#path, `${JSON.stringify(pass)}\n`);
+  }
+
+  clear(): void {
+    rmSync(this.#path, { force: true });
+  }
+}

@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { chooseGates, type Stage } from '../../scripts/gates/gate.js';
+import { listCiStages, listLongStages } from '../../scripts/gates/list.js';
+import { Progress } from '../../scripts/gates/progress.js';
+import { findBaseOfChange, listChangedFiles } from '../../scripts/tests/changed-files.js';
+import { filesOfSet, testSets } from '../../scripts/tests/sets.js';
+
+const namesOf = (stages: readonly Stage[]): string[] => stages.flatMap(({ gates }) => gates.map(({ name }) => name));
+
+describe('the gates', () => {
+  let long: Stage[];
+  let folder: string;
+
+  before(() => {
+    long = listLongStages();
+  });
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'scalebus-gates-'));
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+
+  it('of the long run have every test file, and names of their own', () => {
+    const commands = long.flatMap(({ gates }) => gates);
+    for (const set of testSets) {
+      const own = commands.filter(({ name }) => name.split('/')[0] === set).map(({ command }) => command);
+      const isWhole = own.some((command) => command.includes(set === 'fast' ? 'npm test' : `test:set -- ${set}`));
+      const missing = isWhole ? [] : filesOfSet(set).filter((path) => !own.some((command) => command.includes(path)));
+      assert.deepEqual(missing, [], set);
+    }
+    assert.equal(new Set(namesOf(long)).size, commands.length);
+  });
+
+  it('of CI begin with the checks that run no node, and have the servers of the change', () => {
+    const stages = listCiStages(['src/features/history/start.ts']);
+    assert.equal(stages[0]?.failsFast, true);
+    assert.deepEqual(namesOf(stages.slice(0, 1)), ['format', 'types', 'lint', 'docs', 'unused', 'build']);
+    const later = namesOf(stages.slice(1));
+    assert.ok(later.includes('compatibility/mixed-cluster'));
+    assert.deepEqual(
+      later.filter((name) => !name.startsWith('compatibility/')),
+      ['fast', 'faults/copies/kill', 'package', 'servers/history-databases'],
+    );
+  });
+
+  it('are each in exactly one part', () => {
+    const parts = ['1/3', '2/3', '3/3'].map((part) => namesOf(chooseGates(long, { names: [], part })));
+    assert.deepEqual(parts.flat().toSorted(), namesOf(long).toSorted());
+    assert.ok(parts.every(({ length }) => Math.abs(length - namesOf(long).length / 3) < 1));
+  });
+
+  it('are chosen by their name or its first words, and a wrong choice is refused', () => {
+    const choose = (names: string[], part = '1/1'): string[] => namesOf(chooseGates(long, { names, part }));
+    assert.deepEqual(choose(['lint', 'servers/databases']), ['lint', 'servers/databases']);
+    assert.ok(choose(['seeds']).includes('seeds/alarms'));
+    assert.throws(() => choose(['serv']), /no gate serv/);
+    assert.throws(() => choose([], '4/3'), /--part takes/);
+  });
+
+  it('that have passed are known to the next process, until a new run begins', () => {
+    const path = join(folder, 'new/long.jsonl');
+    const pass = { gate: 'lint', commit: '98126cf8', counts: { passed: 1, failed: 0, skipped: 0 } };
+    new Progress(path).add(pass);
+    assert.deepEqual(new Progress(path).read(), new Map([['lint', pass]]));
+    new Progress(path).clear();
+    assert.equal(new Progress(path).read().size, 0);
+  });
+
+  it('see the change of a branch, and on the main branch that of the last hours', () => {
+    const git = (words: string, env = process.env): Buffer =>
+      execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...words.split(' ')], {
+        cwd: folder,
+        env,
+      });
+    const commit = (name: string, hour: string): void => {
+      writeFileSync(join(folder, name), name);
+      git(`add ${name}`);
+      git(`commit --no-gpg-sign -m ${name}`, { ...process.env, GIT_COMMITTER_DATE: `2026-01-01T${hour}:00:00Z` });
+    };
+    const changed = (): string[] | undefined => listChangedFiles(findBaseOfChange(folder) ?? 'none', folder);
+    git('init --quiet --initial-branch main');
+    commit('a', '01');
+    assert.equal(changed(), undefined);
+    commit('b', '10');
+    commit('c', '11');
+    assert.deepEqual(changed(), ['b', 'c']);
+    git('switch --quiet --create work');
+    commit('d', '12');
+    writeFileSync(join(folder, 'e'), '');
+    assert.deepEqual(changed(), ['d', 'e']);
+  });
+});
