@@ -1,5 +1,5 @@
 import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
-import { countSteps, type Sliced } from '../core/time/slices.js';
+import { countSteps } from '../core/time/slices.js';
 import { FlowLists } from './yaml-flow-lists.js';
 
 /** What one document from outside may cost. A token takes up to 500 bytes while its document is read. */
@@ -17,7 +17,7 @@ export type RefuseExcess = (offset: number, excess: string) => never;
 
 /** The parser and most readers of a tree are recursive. */
 const depthMax = 100;
-/** Tokens or nodes that take some milliseconds. */
+/** Tokens that take some milliseconds. */
 const stepsPerSlice = 2000;
 
 /** The limits for an operator: one document fills at most a quarter of the heap. A heap limit of 0 is unknown, and counts as a small one. */
@@ -84,22 +84,20 @@ interface Size {
 }
 
 /** Measures a document with its aliases written out. The parser's own limit overlooks long texts and empty lists. */
-export function* checkAliases(
+export function checkAliases(
   { contents }: Document.Parsed,
   { tokensMax, lengthMax }: YamlLimits,
   refuse: RefuseExcess,
-): Sliced<void> {
-  const isFull = countSteps(stepsPerSlice);
+): void {
   const anchors = new Map<string, Size>();
-  function* measure(node: unknown): Sliced<Size> {
-    if (isFull()) yield;
+  function measure(node: unknown): Size {
     if (isAlias(node)) return anchors.get(node.source) ?? { nodes: 1, length: 0, depth: 0 };
     const size = { nodes: 1, length: lengthOf(node), depth: 0 };
     if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, size);
     if (!isCollection(node)) return size;
     const offset = node.range?.[0] ?? 0;
     for (const part of partsOf(node.items)) {
-      const { nodes, length, depth } = yield* measure(part);
+      const { nodes, length, depth } = measure(part);
       size.nodes += nodes;
       size.length += length;
       size.depth = Math.max(size.depth, depth + 1);
@@ -109,7 +107,7 @@ export function* checkAliases(
     }
     return size;
   }
-  yield* measure(contents);
+  measure(contents);
 }
 
 function lengthOf(node: unknown): number {

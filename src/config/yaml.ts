@@ -145,7 +145,7 @@ function* parse(
   function* finish(trees: Iterable<Document.Parsed>): Generator<YamlDocument | undefined> {
     for (const tree of trees) {
       open.shift()?.graft(tree);
-      if (limits !== undefined) yield* checkAliases(tree, limits, refuse);
+      if (limits !== undefined) checkAliases(tree, limits, refuse);
       yield new YamlDocument(text, tree, lines, yield* surveyYaml(tree));
     }
   }
