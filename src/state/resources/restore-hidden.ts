@@ -2,7 +2,6 @@ import { isAlias, isCollection, isPair, isScalar, isSeq, type Scalar } from 'yam
 import type { FieldPath } from '../../config/field.js';
 import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
 import { readField } from '../../core/errors.js';
-import { countSteps, finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { documentsOf, type Reading } from './source-documents.js';
@@ -24,7 +23,7 @@ export async function restoreHidden(
   let parsed = '';
   for await (const document of documentsOf(source, reading)) {
     parsed = document.text;
-    const hidden = document.tree.errors.length > 0 ? [] : await finishWithPauses(findHidden(document), reading.pause);
+    const hidden = document.tree.errors.length > 0 ? [] : findHidden(document);
     const known = hidden.length === 0 ? undefined : await find(idOf(document, source.tenant));
     if (known === undefined) continue;
     await reading.pause?.();
@@ -63,23 +62,21 @@ export function idOf({ tree }: YamlDocument, tenant: string | undefined): string
 }
 
 /** It follows no alias, because nothing has limited their number yet. */
-function* findHidden({ tree }: YamlDocument): Sliced<readonly (readonly [FieldPath, Scalar])[]> {
+function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scalar])[] {
   const found: (readonly [FieldPath, Scalar])[] = [];
   const path: (string | number)[] = [];
-  const isFull = countSteps(5000);
-  function* search(node: unknown): Sliced<void> {
-    if (isFull()) yield;
+  function search(node: unknown): void {
     if (isScalar(node) && node.tag === '!hidden') found.push([[...path], node]);
     if (!isCollection(node)) return;
     for (const [at, item] of node.items.entries()) {
       const { length } = path;
       if (isSeq(node)) path.push(at);
       if (isPair(item)) path.push(String(item.key));
-      yield* search(isPair(item) ? item.value : item);
+      search(isPair(item) ? item.value : item);
       path.length = length;
     }
   }
-  yield* search(tree.contents);
+  search(tree.contents);
   return found;
 }
 
