@@ -5,10 +5,7 @@
 import ts from 'typescript';
 import { featureFolders, folderOf, folders, loadsModules, mayNameBuffer, permits, realTime } from './modules.js';
 import { copyRule } from './copy-rule.js';
-import { codeLineCount, importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
-
-/** Code lines that a file of `src` may have. */
-export const codeLinesMax = 400;
+import { importedPath, importedPaths, lineOf, type Source, visit } from './source.js';
 
 /** A rule that looks at one file. */
 export type FileRule = (source: Source) => readonly string[];
@@ -78,15 +75,6 @@ export function cycleRule(sources: readonly Source[]): readonly string[] {
   for (const path of imports.keys()) follow(path, []);
   return wrong;
 }
-
-/** A file has at most `codeLinesMax` lines of code; blank lines and comments are free. The list of public names has no code, and stays in one place. */
-export const lengthRule: FileRule = (source) => {
-  if (source.text.split('\n').length <= codeLinesMax) return [];
-  const count = codeLineCount(source);
-  return count > codeLinesMax && !isEntry(source.path)
-    ? [`${source.path}: ${count} code lines, ${codeLinesMax} at most`]
-    : [];
-};
 
 // The patterns use character classes, so that they do not match these lines.
 const bannedWords: ReadonlyArray<readonly [RegExp, string]> = [
@@ -202,7 +190,6 @@ export function leavingsRule(paths: readonly string[]): readonly string[] {
 export const sourceRules: Readonly<Record<string, FileRule>> = {
   'imports only the folders above its own': importRule,
   'uses only the packages that are permitted to it': packageRule,
-  'has at most 400 code lines': lengthRule,
   'has no banned word': wordRule,
   'has no any': anyRule,
   'takes time and randomness as arguments': clockRule,

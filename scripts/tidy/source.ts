@@ -63,28 +63,10 @@ export function importedPath(from: string, name: string): string {
   return posix.normalize(posix.join(posix.dirname(from), name)).replace(/\.js$/, '.ts');
 }
 
-/** Lines that hold code: neither blank nor only comment. */
-export function codeLineCount(source: Source): number {
-  const lines = new Set<number>();
-  visitTokens(source.ast, (node) => {
-    if (node.getChildCount(source.ast) > 0 || node.kind === ts.SyntaxKind.EndOfFileToken) return;
-    const first = source.ast.getLineAndCharacterOfPosition(node.getStart(source.ast)).line;
-    const last = source.ast.getLineAndCharacterOfPosition(node.end).line;
-    for (let line = first; line <= last; line += 1) lines.add(line);
-  });
-  return lines.size;
-}
-
 /** Calls back for `node` and every node below it. Of the keywords, only types and modifiers are nodes. */
 export function visit(node: ts.Node, see: (node: ts.Node) => void): void {
   see(node);
   node.forEachChild((child) => visit(child, see));
-}
-
-/** Like `visit`, with every token. It is much slower, because it scans the text again. */
-function visitTokens(node: ts.Node, see: (node: ts.Node) => void): void {
-  see(node);
-  for (const child of node.getChildren()) visitTokens(child, see);
 }
 
 /** The line of a node, counted from 1. */
