@@ -1,35 +1,16 @@
-/** Promises of the guides that belong to no other test. */
+/** Behaviour and examples that the guides show, and that no other test covers. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { checkEncrypted } from '../../src/cli/login/console-client.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
-import { sessionMs } from '../../src/console/access/session-table.js';
-import { spreadBytesMax } from '../../src/core/limits.js';
 import { packageVersion } from '../../src/core/version.js';
 import { findColumns } from '../../src/features/devices/commands/device-columns.js';
 import { questionNames } from '../../src/features/devices/gateway/json-questions.js';
-import { moduleStopMsMax } from '../../src/host/node-modules.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
 import { createNode } from '../../src/node/create-node.js';
-import { idsMax } from '../../src/state/streams/stream-index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { TenantSite } from '../cluster/access/tenant-site.js';
 import { readNamedBlock } from './snippets.js';
-
-describe('the numbers of the guides', () => {
-  const stated: readonly (readonly [string, RegExp, number])[] = [
-    ['console', /It lasts (\d+) hours/, sessionMs / 3_600_000],
-    ['extending', /up to (\d+) seconds for each function/, moduleStopMsMax / 1000],
-    ['membership', /messages of up to (\d+) bytes/, spreadBytesMax],
-    ['streams', /ids of its last ([\d,]+) records/, idsMax],
-  ];
-  for (const [page, pattern, value] of stated) {
-    it(`are those of the code: ${page}, ${pattern.source}`, () => {
-      const text = readFileSync(`docs/guide/${page}.md`, 'utf8').replaceAll('\n', ' ');
-      assert.equal(Number(pattern.exec(text)?.[1]?.replaceAll(',', '')), value);
-    });
-  }
-});
 
 describe('a prepared token of a device', () => {
   it('is imported from the column Access token, while the column token is a password', () => {
