@@ -37,16 +37,6 @@ export function fillLimitNumbers(page: string): string {
   });
 }
 
-/** The constants that a page names. */
-export function listMarkedConstants(page: string): readonly Constant[] {
-  return Array.from(page.matchAll(marked), ([, , file, name = '']) => findMarked(file, name));
-}
-
-/** The constants whose names say that they are limits: with `Max`, with `Limit` or `Most` at the end, or in an object of `…Limits`. */
-export function listLimitConstants(): readonly Constant[] {
-  return readAllConstants().filter(({ name }) => /^[^.]*Max|^max[A-Z]|^\w*(?:Limit|Most)$|^\w*[lL]imits\./.test(name));
-}
-
 let allConstants: readonly Constant[] | undefined;
 
 /** Parsing takes seconds, so it is done once. The simulator is no part of a node. */

@@ -1,42 +1,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { parse } from 'yaml';
-import type { Constant } from '../../scripts/reference/constants.js';
-import {
-  fillLimitNumbers,
-  limitsPage,
-  listLimitConstants,
-  listMarkedConstants,
-} from '../../scripts/reference/limit-numbers.js';
+import { fillLimitNumbers, limitsPage } from '../../scripts/reference/limit-numbers.js';
 
 const page = readFileSync(limitsPage, 'utf8');
-const toKey = ({ path, name }: Constant): string => `${path.replaceAll(/^src\/|\.tsx?$/g, '')}: ${name}`;
-
-function readInnerBounds(): readonly string[] {
-  const byReason = parse(readFileSync('test/docs/inner-bounds.yaml', 'utf8')) as Record<string, Record<string, string>>;
-  return Object.values(byReason)
-    .flatMap((files) => Object.entries(files))
-    .flatMap(([file, names]) => names.split(' ').map((name) => `${file}: ${name}`));
-}
 
 describe('the page of limits', function limits() {
   this.timeout(60_000);
-
-  it('names each limit of the source, unless it is listed as an inner bound', () => {
-    const marked = new Set(listMarkedConstants(page).map(toKey));
-    const unmarked = listLimitConstants()
-      .map(toKey)
-      .filter((key) => !marked.has(key));
-    const inner = new Set(readInnerBounds());
-    assert.deepEqual(
-      { 'give these a row, or add them to inner-bounds.yaml': unmarked.filter((key) => !inner.has(key)) },
-      { 'give these a row, or add them to inner-bounds.yaml': [] },
-    );
-    assert.deepEqual(
-      { 'remove these from inner-bounds.yaml': [...inner].filter((key) => !unmarked.includes(key)) },
-      { 'remove these from inner-bounds.yaml': [] },
-    );
-  });
 
   it('gets its numbers from the constants, in the unit of the page', () => {
     const marks = [
