@@ -13,6 +13,9 @@ const declarations = [
   ['`startRules`', 'src/features/rules/runner-options.ts', 'runnerFields'],
 ] as const;
 
+/** Most options of these kinds are limits, so the page links to their own tables. */
+const linkedKinds = new Set(['mqtt-broker', 'mqtt-gateway']);
+
 /** The options whose names say that they are limits. */
 export async function createLimitOptionTable(): Promise<string> {
   const [schemas, ...modules] = await loadDescribed([
@@ -22,7 +25,9 @@ export async function createLimitOptionTable(): Promise<string> {
   const kinds = await (schemas as { readonly loadDocumentKinds: typeof loadDocumentKinds }).loadDocumentKinds();
   const owners = [
     ...declarations.map(([owner, , name], index) => [owner, modules[index]?.[name] as Field] as const),
-    ...Array.from(kinds, ([kind, { fields }]) => [toCode(kind), fields] as const),
+    ...[...kinds]
+      .filter(([kind]) => !linkedKinds.has(kind))
+      .map(([kind, { fields }]) => [toCode(kind), fields] as const),
   ];
   const rows = owners.flatMap(([owner, group]) =>
     listRows(group, '')
