@@ -1,13 +1,15 @@
 # Build it in the root of the repository: docker build -f deploy/Dockerfile -t scalebus .
-FROM node:22-bookworm-slim AS build
+FROM node:24-bookworm-slim AS build
 WORKDIR /source
 COPY . .
+# The copy has no .git. So that nodes show their commit, add --build-arg SCALEBUS_BUILD_COMMIT=$(git rev-parse HEAD)
+ARG SCALEBUS_BUILD_COMMIT=""
 RUN npm ci && npm pack --pack-destination /source
 # Clients for bridges and registries, such as "pg mysql2".
 ARG PACKAGES=""
 RUN npm install --prefix /app /source/scalebus-*.tgz $PACKAGES
 
-FROM node:22-bookworm-slim
+FROM node:24-bookworm-slim
 COPY --from=build /app /app
 RUN install -d -o node -g node /data
 ENV PATH=/app/node_modules/.bin:$PATH SCALEBUS_DATA=/data SCALEBUS_LISTEN=0.0.0.0:7700

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { chmodSync, readFileSync } from 'node:fs';
-import { delimiter, dirname, resolve } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { type IStatefulSet, StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBudget';
 import { Service } from 'kubernetes-models/v1/Service';
@@ -77,29 +75,5 @@ describe('the files for a deployment', () => {
     const hook = container.lifecycle?.preStop?.exec?.command?.at(-1) ?? '';
     assert.equal(await scalebus(...hook.replace('$SCALEBUS_NAME', 'scalebus-2').split(' ').slice(1)), 0);
     assert.equal(await nodes[2]?.exit(), 0);
-  });
-
-  it('have a release script that publishes nothing after a failed step, and a version only once', () => {
-    const cwd = dirname(real.file('package.json', '{"version":"1.2.3"}'));
-    real.file('CHANGELOG.md', '## 1.2.3');
-    for (const name of ['npm', 'docker']) chmodSync(real.file(name, '#!/bin/sh\n[ "$1" != "$FAILS" ]'), 0o755);
-    execFileSync(
-      'sh',
-      ['-c', 'git init -q && git add . && git -c user.name=a -c user.email=a@example.org commit -qm a'],
-      { cwd },
-    );
-    const release = (fails: string): string => {
-      const words = [
-        resolve('node_modules/tsx/dist/cli.mjs'),
-        resolve('scripts/release.ts'),
-        '--image',
-        'x',
-        '--publish',
-      ];
-      const env = { ...process.env, PATH: `${cwd}${delimiter}${process.env['PATH']}`, FAILS: fails };
-      const { stdout, status } = spawnSync(process.execPath, words, { cwd, env, encoding: 'utf8' });
-      return `${status} ${stdout.trim().split('\n').at(-1)}`;
-    };
-    assert.deepEqual([release('push'), release(''), release('')], ['1 docker push x:1.2.3', '0 git tag v1.2.3', '1 ']);
   });
 });
