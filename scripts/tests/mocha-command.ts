@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { basename, dirname } from 'node:path/posix';
 import { simulationFlags, thriftyFlags } from './engine-flags.js';
 import { slowMarker, type TestSet } from './sets.js';
 
@@ -22,5 +23,12 @@ export function mochaCommand(set: TestSet, files: readonly string[], flags: read
   // The worker beyond the cores runs while another one waits for a socket or a process.
   const workers = set === 'fast' ? Math.min(availableParallelism() + 1, workersMax, files.length) : 1;
   if (workers > 1) words.push('--parallel', '--jobs', String(workers));
-  return [...words, ...files, ...flags];
+  return [...words, ...filesToPatterns(files), ...flags];
+}
+
+/** One pattern for each folder. The plain paths are longer than the 32,767 characters of a command line on Windows. */
+function filesToPatterns(files: readonly string[]): string[] {
+  const folders = new Map<string, string[]>();
+  for (const file of files) folders.set(dirname(file), [...(folders.get(dirname(file)) ?? []), basename(file)]);
+  return Array.from(folders, ([folder, names]) => `${folder}/@(${names.join('|')})`);
 }

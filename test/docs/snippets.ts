@@ -18,7 +18,7 @@ export interface Snippet {
 export function findDocuments(): string[] {
   const guides = readdirSync(join(rootFolder, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
-    .map((name) => join('docs', name));
+    .map((name) => `docs/${name.replaceAll('\\', '/')}`);
   return ['README.md', 'CONTRIBUTING.md', 'bench/README.md', 'bench/METHOD.md', ...guides.toSorted()];
 }
 

@@ -19,6 +19,8 @@ describe('the example for Fastify @slow', function fastify() {
     await app.until(/^ordered: tea$/m);
     assert.match(await (await fetch(`${url}/metrics`)).text(), /^scalebus_rpc_calls_total [1-9]/m);
 
+    // Windows has no signals: it would kill the process at once.
+    if (process.platform === 'win32') return;
     app.kill('SIGTERM');
     assert.equal(await app.exit(), 0);
     assert.equal(app.errors, '');

@@ -26,6 +26,7 @@ describe('the step before npm start and npm test', () => {
   beforeEach(() => {
     folder = new UserFolder();
     folder.write('npm', '#!/bin/sh\necho "called with $1"\nexit 7\n');
+    folder.write('npm.cmd', '@echo called with %1\r\n@exit /b 7\r\n');
     chmodSync(join(folder.path, 'npm'), 0o755);
     const other = { version: '1.0.0', optional: true };
     writeLock('package-lock.json', { '': {}, 'node_modules/a': { version: '2.0.0' }, 'node_modules/other': other });

@@ -20,7 +20,8 @@ describe('scalebus init', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it('writes new secrets into files that only their owner can read, and into no other file', () => {
+  it('writes new secrets into files that only their owner can read, and into no other file', function modes() {
+    if (process.platform === 'win32') this.skip();
     initProject(folder, 3);
     const files = readFiles(folder);
     const secrets = Object.entries(files).filter(([path]) => /^secrets\/\w/.test(path));
@@ -142,6 +143,7 @@ describe('scalebus init', () => {
 /** The text of each file by its path. */
 function readFiles(folder: string, without?: RegExp): Record<string, string> {
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .map((path) => path.replaceAll('\\', '/'))
     .filter((path) => statSync(join(folder, path)).isFile() && without?.test(path) !== true)
     .toSorted();
   return Object.fromEntries(paths.map((path) => [path, readFileSync(join(folder, path), 'utf8')]));

@@ -20,6 +20,9 @@ describe('the rights of a data folder', () => {
     return [modeOf('data'), modeOf('data/logs')];
   };
 
+  before(function needModes() {
+    if (process.platform === 'win32') this.skip();
+  });
   beforeEach(async () => {
     root = mkdtempSync(join(tmpdir(), 'scalebus-'));
     await openAndClose();
