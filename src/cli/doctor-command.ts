@@ -8,6 +8,7 @@ import { createNodeEnvironment, createOptionSources } from '../node/node-environ
 import { failure, type Finding } from '../features/operations/finding.js';
 import { checkDataFolder, judgeMachine, readMachineFacts } from '../features/operations/machine-checks.js';
 import { checkPort, checkSeeds, type NetworkDeps } from '../features/operations/network-checks.js';
+import { describeVersion } from '../features/operations/version-checks.js';
 import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
 import { type Flags, readVariable } from '../config/settings.js';
@@ -44,6 +45,7 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
     clock: holdProcess(new NodeClock()),
     connect: (address) => connectGuest({ addresses: [address], ...security, timeoutMs: 5000 }),
   };
+  yield describeVersion();
   yield* judgeMachine(await readMachineFacts());
   if (data !== undefined) yield* await checkDataFolder(data);
   const length = listen?.port === 0 ? 1 : countProcesses(processes);

@@ -2,12 +2,14 @@ import type { Clock, MonotonicMs } from '../core/clock.js';
 import { errorText, withoutCode } from '../core/errors.js';
 import { endsInTime } from '../core/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
+import { type NodeVersion, readVersion } from '../host/node-version.js';
+import { servedContract } from '../node/guests/guest-contract.js';
 import { ask } from '../host/operations/ask-nodes.js';
 import { nodeWires, type SummaryStats } from '../node/operations.js';
 import type { ConsoleNode } from './console-node.js';
 
 /** One node in a sample. It has neither `stats` nor `error` until its first answer. */
-export interface SampledNode {
+export interface SampledNode extends Partial<NodeVersion> {
   readonly name: string;
   readonly address: string;
   /** How the node of this console sees it. */
@@ -89,12 +91,13 @@ export class ClusterSample {
     const questions = new Map(members.map(({ name }) => [name, this.#askIfDue(name, seen)]));
     this.#questions = questions;
     await endsInTime(this.#clock, waitMs, Promise.all([...questions.values()].flatMap(({ running }) => running ?? [])));
+    const versions = new Map(this.#node.rpc.instances(servedContract.name).map((one) => [one.node, readVersion(one)]));
     const atMs = this.#clock.wallMs();
     return {
       by: this.#node.name,
       atMs,
       nodes: members.map(({ name, address, status }) =>
-        Object.assign({ name, address, status }, questions.get(name)?.result),
+        Object.assign({ name, address, status }, versions.get(name), questions.get(name)?.result),
       ),
       gone: this.#gone.filter((one) => !seen.has(one.name) && atMs - one.atMs < goneMs),
     };

@@ -17,6 +17,7 @@ import { NodeResolver } from '../io/nodejs/node-resolver.js';
 import { createNodeRandom } from '../io/nodejs/node-random.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
 import type { NodeOptions, OptionSources, ResolvedNodeOptions } from './options/node-options.js';
+import { ownVersion, versionTag, versionToText } from '../host/node-version.js';
 import { hostTagPrefix } from './options/node-tags.js';
 import { protectMetrics } from '../io/metrics/safe-metrics.js';
 import { NodeLogger } from './telemetry/node-logger.js';
@@ -120,7 +121,8 @@ function createConnections(
 function readHostTags(): Readonly<Record<string, string>> {
   const memoryGiB = (totalmem() / 2 ** 30).toFixed(1);
   const facts = { name: hostname(), os: platform(), arch: arch(), cpus: String(availableParallelism()), memoryGiB };
-  return Object.fromEntries(Object.entries(facts).map(([name, value]) => [`${hostTagPrefix}${name}`, value]));
+  const tags = Object.entries(facts).map(([name, value]) => [`${hostTagPrefix}${name}`, value] as const);
+  return { ...Object.fromEntries(tags), [versionTag]: versionToText(ownVersion) };
 }
 
 function chooseMetrics(given: Metrics | undefined, logger: Logger): Metrics {

@@ -9,6 +9,7 @@ import { normalizeTopic, parsePattern } from '../core/topic.js';
 import { defineCommand, type Work } from '../host/commands/command.js';
 import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
+import { withVersions } from '../host/node-version.js';
 import { askEach, follow } from '../host/operations/ask-nodes.js';
 import { aboveZero, flag, names, optional, pairs, required, toggle, unchecked } from '../host/operations/inputs.js';
 import { itemEvents, liveItems } from '../host/operations/live.js';
@@ -206,15 +207,18 @@ export const operations = [
     input: atNode,
     wire: nodeWires.members,
     http: 'GET /api/members',
-    answer: (input, { node, ask }) => ask(nodeWires.members, undefined, { node: input.node ?? node.name }),
+    answer: async (input, { node, ask }) => {
+      const members = await ask(nodeWires.members, undefined, { node: input.node ?? node.name });
+      return withVersions(members, node.rpc.instances(servedContract.name));
+    },
     commands: ['members'],
   }),
   defineCommand({
     usage: 'members',
-    summary: 'list the members of the cluster and their tags',
+    summary: 'list the members of the cluster with their versions and tags',
     flags: fields({ all: flag('--all', 'include facts about the hosts', toggle) }),
     run: async ({ guest, terminal, json }, { all }) => {
-      const members = await guest.members();
+      const members = withVersions(await guest.members(), await guest.instances(servedContract.name));
       for (const line of json ? members.map((one) => toJson(one)) : membersToLines(members, all)) terminal.line(line);
     },
   }),

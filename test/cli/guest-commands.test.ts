@@ -8,13 +8,13 @@ describe('guest commands', () => {
     const { run, terminal } = makeCommandLine();
     assert.equal(await run('members'), 0);
     assert.deepEqual(terminal.lines.splice(0), [
-      'name  address         status',
-      'n1    127.0.0.1:7700  alive (this node)',
-      'n2    127.0.0.1:7701  suspect',
+      'name  address         status   version',
+      'n1    127.0.0.1:7700  alive    unknown (this node)',
+      'n2    127.0.0.1:7701  suspect  0.1.0',
     ]);
     assert.equal(await run('members', '--json'), 0);
     assert.deepEqual(terminal.json, [
-      { name: 'n2', epoch: 2, address: '127.0.0.1:7701', status: 'suspect', self: false },
+      { name: 'n2', epoch: 2, address: '127.0.0.1:7701', status: 'suspect', self: false, version: '0.1.0' },
       { name: 'n1', epoch: 1, address: '127.0.0.1:7700', status: 'alive', self: true },
     ]);
   });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { arch, hostname, platform } from 'node:os';
-import { call, createNode, defineService } from 'scalebus';
+import { call, createNode, defineService, packageVersion } from 'scalebus';
 
 const camera = defineService('camera', { version: '1.0.0', methods: { look: call<void, string>() } });
 
@@ -12,6 +12,7 @@ describe('the tags that describe a machine', () => {
       const tags = node.members()[0]?.tags ?? {};
       assert.deepEqual([tags['host.name'], tags['host.os'], tags['host.arch']], [hostname(), platform(), arch()]);
       assert.ok(Number(tags['host.cpus']) > 0 && Number(tags['host.memoryGiB']) > 0);
+      assert.equal(tags['host.scalebus'], packageVersion);
       node.rpc.register(camera, { look: () => 'seen' });
       const client = node.rpc.client(camera);
       assert.equal(await client.look(undefined, { tags: { 'host.os': platform() } }), 'seen');

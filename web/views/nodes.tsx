@@ -46,8 +46,9 @@ function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VN
     const ms = rate(node, ({ totals }) => totals?.process?.cpuMs);
     return ms === undefined ? undefined : <Bar share={ms / 1000} text={`${Math.round(ms / 10)} %`} />;
   };
+  const versions = new Set(nodes.flatMap((node) => versionOf(node) ?? []));
   return (
-    <Card title="Nodes">
+    <Card title="Nodes" note={versions.size > 1 ? `The nodes run ${versions.size} different versions.` : undefined}>
       <Table<SampledNode>
         name="Nodes"
         rows={[...gone, ...nodes]}
@@ -60,7 +61,7 @@ function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VN
           ],
           ['State', ({ status, error }) => <Badge of={error === undefined ? status : 'no answer'} />],
           ['Address', ({ address }) => <Code of={address} />],
-          ['Version', ({ stats }) => stats?.totals?.version],
+          ['Version', versionOf],
           ['Uptime', ({ stats }) => durationToText(stats?.totals?.process?.upMs), 'right'],
           ['CPU', cpuOf, 'right'],
           ['Memory', ({ stats }) => bytesToText(stats?.totals?.process?.memoryBytes), 'right'],
@@ -70,6 +71,10 @@ function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VN
       />
     </Card>
   );
+}
+
+function versionOf({ version, commit }: SampledNode): string | undefined {
+  return commit === undefined ? version : `${version}+${commit}`;
 }
 
 const columnsMax = 10;

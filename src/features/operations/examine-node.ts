@@ -3,6 +3,7 @@ import { failure, type Finding, warnUnless, weakPointToFinding } from './finding
 import { judgeMachine, readMachineFacts } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
+import { compareVersions, describeVersion, everyNodeService } from './version-checks.js';
 import { type Concern, concernsOf } from '../../host/concerns.js';
 
 /** One wrong clock differs from all others, so a few comparisons find it. */
@@ -23,7 +24,9 @@ export async function examineNode(
       ),
     );
   return [
+    describeVersion(),
     ...judgeMachine(await readMachineFacts()),
+    compareVersions(rpc.instances(everyNodeService)),
     ...(await Promise.all(clocks)),
     warnUnless(
       unsettled.length === 0,

@@ -7,13 +7,14 @@ import type { NodeEnvironment } from '../../host/environment.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
 import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
 import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
+import { compareVersions, everyNodeService } from './version-checks.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { mergeWeakPoints } from '../../host/concerns.js';
 
 /** What the checks need of a guest of a node. */
 export interface CheckingGuest extends OperationsCaller {
   readonly host: { readonly name: string };
-  instances(service: string): Promise<readonly Pick<ServiceInstance, 'node' | 'service'>[]>;
+  instances(service: string): Promise<readonly Pick<ServiceInstance, 'node' | 'service' | 'tags'>[]>;
   stop(): Promise<void>;
 }
 
@@ -64,7 +65,7 @@ export async function checkSeeds(
     failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
   });
   if (checks.length + failures.length > 0) {
-    // Each seed tells the weak points of the whole cluster.
+    // Each seed tells the versions and weak points of the whole cluster.
     const found = [...failures, ...(await Promise.all(checks)).flat()];
     return [...new Map(found.map((one) => [JSON.stringify(one), one])).values()];
   }
@@ -86,14 +87,16 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
       `node ${name} accepts this machine`,
       'its release cannot check clock and UDP: upgrade it',
     );
+    const versions = compareVersions(await guest.instances(everyNodeService));
     return isNew
       ? [
           reached,
           await checkClock(deps.clock, guest, { node: guest.host.name, timeoutMs: 10_000 }),
           await checkUdp(deps, guest, address),
+          versions,
           ...(await checkKeeping(guest)),
         ]
-      : [reached];
+      : [reached, versions];
   } catch (error) {
     const isKey = readField(error, 'code') === 'unauthorized';
     return [

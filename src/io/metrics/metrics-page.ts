@@ -1,5 +1,7 @@
+import { buildCommit } from '../../core/build-commit.js';
 import type { Clock } from '../../core/clock.js';
 import { textToBytes, utf8Length } from '../../core/text.js';
+import { packageVersion } from '../../core/version.js';
 import type { Metrics } from './api.js';
 import { type FamilyReader, headToText, seriesToText } from './metrics-text.js';
 import { updatesOf } from './metric-updates.js';
@@ -46,10 +48,11 @@ export async function readMetricLines(
     room -= lines.length;
     written.push({ name: family.name, head: headToText(family), lines });
   }
-  const own = [{ ...usageMetrics.leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
+  const build = { ...usageMetrics.build, labels: { version: packageVersion, commit: buildCommit ?? '' }, value: 1 };
+  const own = [build, { ...usageMetrics.leftOut, value: missing }, ...readProcessUsage()].map((figure) => ({
     name: figure.name,
     head: headToText(figure),
-    lines: textToBytes(seriesToText(figure.name, { labels: {}, value: figure.value }, label)),
+    lines: textToBytes(seriesToText(figure.name, { labels: {}, ...figure }, label)),
   }));
   return [...own, ...written];
 }

@@ -2,6 +2,8 @@ import { declareCounter, declareGauge } from './declared-metric.js';
 
 /** The metrics that only `/metrics` has. */
 export const usageMetrics = {
+  /** `commit` is empty if the build does not know it. */
+  build: declareGauge<'version' | 'commit'>('scalebus_build_info', 'Always 1, with the version of scalebus as labels'),
   cpu: declareCounter('scalebus_process_cpu_ms_total', 'CPU time of all threads'),
   /** At 1,000 ms a second, the node can do no more. */
   busy: declareCounter('scalebus_process_busy_ms_total', 'Time in which the event loop did not wait'),

@@ -1,20 +1,29 @@
 import pc from 'picocolors';
 import type { MemberView } from '../../host/commands/guest-node.js';
+import { type NodeVersion, versionToText } from '../../host/node-version.js';
 import { hostTagPrefix } from '../options/node-tags.js';
 
 /** The members as a table for a person. Facts about their hosts are shown with `all`. */
-export function membersToLines(members: readonly MemberView[], all: boolean): string[] {
+export function membersToLines(members: readonly (MemberView & Partial<NodeVersion>)[], all: boolean): string[] {
   const width = Math.max(4, ...members.map((member) => member.name.length));
   const addressWidth = Math.max(7, ...members.map((member) => member.address.length));
-  const head = pc.dim(`${'name'.padEnd(width)}  ${'address'.padEnd(addressWidth)}  status`);
+  const statusWidth = Math.max(6, ...members.map((member) => member.status.length));
+  // The version comes after the status, because scripts count the columns.
+  const titles = ['name'.padEnd(width), 'address'.padEnd(addressWidth), 'status'.padEnd(statusWidth), 'version'];
   const rows = [...members]
     .toSorted((left, right) => (left.name < right.name ? -1 : 1))
     .map((member) => {
-      const status = member.status === 'alive' ? pc.green(member.status) : pc.yellow(member.status);
+      const status = (member.status === 'alive' ? pc.green : pc.yellow)(member.status.padEnd(statusWidth));
+      const version = member.version === undefined ? 'unknown' : versionToText({ ...member, version: member.version });
       const notes = [...(member.self ? [pc.dim('(this node)')] : []), ...tagTexts(member, all)];
-      return [member.name.padEnd(width), member.address.padEnd(addressWidth), [status, ...notes].join(' ')].join('  ');
+      return [
+        member.name.padEnd(width),
+        member.address.padEnd(addressWidth),
+        status,
+        [version, ...notes].join(' '),
+      ].join('  ');
     });
-  return [head, ...rows];
+  return [pc.dim(titles.join('  ')), ...rows];
 }
 
 /** The tags of a member as `name=value`, with facts about its host only if `all` is true. */

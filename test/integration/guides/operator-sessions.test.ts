@@ -52,7 +52,7 @@ describe('the commands of the guide to the command line', function guide() {
     await reader.node(gateway);
     assert.match((await reader.node(rules)).text(), /^rules cool, alarms$/m);
     await reader.node(onOneMachine(far).replace('...', `'${key}'`));
-    await reader.repeat('scalebus members', /^far .* alive\ngateway .* alive.*\nrules .* alive/m);
+    await reader.repeat('scalebus members', /^far .* alive.*\ngateway .* alive.*\nrules .* alive/m);
   });
 
   it('load a module, and call its service', async () => {

@@ -45,7 +45,7 @@ describe('the doctor', () => {
     await node.stop();
     assert.deepEqual(
       findings.map(({ check, result }) => `${check.split(' ')[0]} ${result}`),
-      ['TCP ok', 'clock warning', 'UDP failed'],
+      ['TCP ok', 'clock warning', 'UDP failed', 'versions ok'],
     );
   });
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type Clock, toMonotonicMs } from '../../../src/core/clock.js';
 import { bytesToText } from '../../../src/core/text.js';
+import { packageVersion } from '../../../src/core/version.js';
 import { mergeMetricLines, readMetricLines } from '../../../src/io/metrics/metrics-page.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
@@ -32,7 +33,11 @@ describe('the answer to /metrics', function page() {
     const text = bytesToText(
       await mergeMetricLines(clock, await readMetricLines({ clock: slow, metrics }, { processes: 1 })),
     );
-    assert.equal(text.replaceAll(/^.*scalebus_(?:metrics_left_out|process_).*\n/gm, ''), metrics.toPrometheusText());
+    assert.equal(
+      text.replaceAll(/^.*scalebus_(?:build_info|metrics_left_out|process_).*\n/gm, ''),
+      metrics.toPrometheusText(),
+    );
+    assert.ok(text.includes(`\nscalebus_build_info{version="${packageVersion}",commit=""} 1\n`));
     assert.match(text, /^scalebus_metrics_left_out 0$/m);
     assert.match(text, /^scalebus_process_memory_bytes \d{8,}$/m);
     assert.match(text, /^# TYPE scalebus_process_busy_ms_total counter$/m);

@@ -1,0 +1,38 @@
+import { ownVersion, readVersion, type VersionSource, versionToText } from '../../host/node-version.js';
+import { type Finding, warnUnless } from './finding.js';
+
+/** The service that the nodes of every release have. */
+export const everyNodeService = 'scalebus.node';
+
+const namesShown = 5;
+
+/** Names the version of this process. */
+export function describeVersion(): Finding {
+  return {
+    check: 'version',
+    result: 'ok',
+    text: `scalebus ${versionToText(ownVersion)} on Node.js ${process.versions.node}`,
+  };
+}
+
+/** Warns if the nodes of a cluster run several versions, or several commits of one. It takes the instances of `everyNodeService`. */
+export function compareVersions(instances: readonly Pick<VersionSource, 'node' | 'tags'>[]): Finding {
+  const groups = new Map<string, string[]>();
+  for (const instance of instances) {
+    const version = versionToText(readVersion(instance));
+    groups.set(version, [...(groups.get(version) ?? []), instance.node]);
+  }
+  // Sorted, so that all seeds give the same text, which is then printed once.
+  const parts = [...groups].map(([version, names]) => `${version} on ${namesToText(names.toSorted())}`).toSorted();
+  return warnUnless(
+    groups.size <= 1,
+    'versions in the cluster',
+    parts.join('; '),
+    'they work together, but finish the upgrade before you use a new feature',
+  );
+}
+
+function namesToText(names: readonly string[]): string {
+  const shown = names.slice(0, namesShown).join(', ');
+  return names.length > namesShown ? `${shown} and ${names.length - namesShown} more` : shown;
+}

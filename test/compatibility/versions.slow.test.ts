@@ -1,0 +1,69 @@
+/** What an operator sees of a cluster with a node of each release that calls itself 0.1.0 and a node of today. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { readField } from '../../src/core/errors.js';
+import { type ClusterNode, packageVersion } from '../../src/index.js';
+import { eventually } from '../integration/process-fixture.js';
+import { type Release, todayFolder } from './history.js';
+import { buildRelease, needRelease } from './old-release.js';
+import { loadPackage, loadSources, type Product, quiet } from './product.js';
+
+for (const release of ['2ec91f2', '23bcc59', '98126cf8'] as readonly Release[]) {
+  describe(`the versions in a cluster of ${release} and today`, function versions() {
+    this.timeout(180_000);
+    const nodes: ClusterNode[] = [];
+    let today: Product;
+
+    before(async function start() {
+      needRelease(this, release);
+      const old = await loadPackage(buildRelease(release));
+      today = await loadSources(todayFolder);
+      for (const [name, { createNode }] of Object.entries({ old, today })) {
+        const node = createNode({ name, port: 0, seeds: nodes.map(({ address }) => address), logger: quiet });
+        nodes.push(node);
+        await node.start();
+      }
+      await eventually('each node knows the services of both', () =>
+        nodes.every((node) => node.rpc.instances('scalebus.node').length === 2),
+      );
+    });
+    after(() => Promise.all(nodes.map((node) => node.stop())));
+
+    it('are in the members, whichever node is asked', async () => {
+      for (const { address } of nodes) {
+        const { out } = await today.run('members', '--json', '--node', address);
+        const members = out
+          .trim()
+          .split('\n')
+          .map((line): unknown => JSON.parse(line));
+        assert.deepEqual(
+          Object.fromEntries(members.map((one) => [readField(one, 'name'), readField(one, 'version')])),
+          { old: '0.1.0', today: packageVersion },
+        );
+      }
+    });
+
+    it('give one warning of doctor', async () => {
+      const { out } = await today.run('doctor', ...nodes.flatMap(({ address }) => ['--seed', address]));
+      assert.deepEqual(
+        out
+          .split('\n')
+          .filter((line) => line.includes('versions in the cluster'))
+          .map((line) => line.split(': ')[1]),
+        [`0.1.0 on old; ${packageVersion} on today`],
+      );
+      assert.match(out, /warning.*versions in the cluster/);
+    });
+
+    it('do not change the table of the old command', async () => {
+      for (const { address } of nodes) {
+        const words = [join(buildRelease(release), 'dist/cli/main.js'), 'members', '--node', address];
+        const { stdout: out } = await promisify(execFile)(process.execPath, words);
+        assert.match(out, /^today .*alive/m);
+        assert.ok(!out.includes(packageVersion), out);
+      }
+    });
+  });
+}

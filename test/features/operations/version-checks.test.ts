@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { compareVersions } from '../../../src/features/operations/version-checks.js';
+import { versionTag } from '../../../src/host/node-version.js';
+
+function compare(...nodes: readonly (readonly [node: string, version: string])[]): string {
+  const { result, text } = compareVersions(nodes.map(([node, version]) => ({ node, tags: { [versionTag]: version } })));
+  return `${result} ${text}`;
+}
+
+describe('the check of versions', () => {
+  it('passes with one version, and names the first nodes', () => {
+    const nodes = ['g', 'f', 'e', 'd', 'c', 'b', 'a'].map((name) => [name, '0.2.0'] as const);
+    assert.equal(compare(...nodes), 'ok 0.2.0 on a, b, c, d, e and 2 more');
+  });
+
+  it('warns of two commits of one version', () => {
+    assert.equal(
+      compare(['a', '0.2.0+bbbbbbbb'], ['b', '0.2.0+aaaaaaaa'], ['c', '0.2.0+bbbbbbbb']),
+      'warning 0.2.0+aaaaaaaa on b; 0.2.0+bbbbbbbb on a, c',
+    );
+  });
+});

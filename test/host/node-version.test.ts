@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { versionTag, versionToText, withVersions } from '../../src/host/node-version.js';
+
+describe('the versions of members', () => {
+  const member = { name: 'a', epoch: 2 };
+
+  it('come back from the tag as they were written', () => {
+    for (const version of [{ version: '0.2.0' }, { version: '0.3.0-rc.1', commit: '87f39656' }]) {
+      const instance = { node: 'a', epoch: 2, tags: { [versionTag]: versionToText(version) } };
+      assert.deepEqual(withVersions([member], [instance]), [{ ...member, ...version }]);
+    }
+  });
+
+  it('are 0.1.0 for a node without the tag', () => {
+    assert.deepEqual(withVersions([member], [{ node: 'a', epoch: 2, tags: {} }]), [{ ...member, version: '0.1.0' }]);
+  });
+
+  it('are left out without a link, and never taken from before a restart', () => {
+    assert.deepEqual(withVersions([member], []), [member]);
+    assert.deepEqual(withVersions([member], [{ node: 'a', epoch: 1, tags: { [versionTag]: '0.2.0' } }]), [member]);
+  });
+});
