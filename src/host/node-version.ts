@@ -1,6 +1,7 @@
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { buildCommit } from '../core/build-commit.js';
 import { packageVersion } from '../core/version.js';
+import type { MemberView } from './commands/guest-node.js';
 
 /** The build of scalebus that a node runs. */
 export interface NodeVersion {
@@ -38,10 +39,10 @@ export function readVersion({ tags }: Pick<VersionSource, 'tags'>): NodeVersion 
  *
  * @param instances - Those of a service that every node has.
  */
-export function withVersions<Member extends { readonly name: string; readonly epoch: number }>(
-  members: readonly Member[],
+export function withVersions(
+  members: readonly MemberView[],
   instances: readonly VersionSource[],
-): readonly (Member & Partial<NodeVersion>)[] {
+): readonly MemberView[] {
   const byNode = new Map(instances.map((one) => [one.node, one]));
   return members.map((member) => {
     const instance = byNode.get(member.name);

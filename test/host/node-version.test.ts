@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { versionTag, versionToText, withVersions } from '../../src/host/node-version.js';
 
 describe('the versions of members', () => {
-  const member = { name: 'a', epoch: 2 };
+  const member = { name: 'a', epoch: 2, address: '10.0.0.1:7700', status: 'alive', self: false };
 
   it('come back from the tag as they were written', () => {
     for (const version of [{ version: '0.2.0' }, { version: '0.3.0-rc.1', commit: '87f39656' }]) {

@@ -14,6 +14,10 @@ export interface MemberView {
   readonly self: boolean;
   /** Tags of the node and facts about its host. Absent when the node has none. */
   readonly tags?: Readonly<Record<string, string>>;
+  /** The version of scalebus. Only `scalebus members` and `GET /api/members` add it, for members with a link. */
+  readonly version?: string;
+  /** The commit of that version, if the member knows it. */
+  readonly commit?: string;
 }
 
 /** Events of one topic that this node has published since counting began. */

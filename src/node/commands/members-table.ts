@@ -1,10 +1,10 @@
 import pc from 'picocolors';
 import type { MemberView } from '../../host/commands/guest-node.js';
-import { type NodeVersion, versionToText } from '../../host/node-version.js';
+import { versionToText } from '../../host/node-version.js';
 import { hostTagPrefix } from '../options/node-tags.js';
 
 /** The members as a table for a person. Facts about their hosts are shown with `all`. */
-export function membersToLines(members: readonly (MemberView & Partial<NodeVersion>)[], all: boolean): string[] {
+export function membersToLines(members: readonly MemberView[], all: boolean): string[] {
   const width = Math.max(4, ...members.map((member) => member.name.length));
   const addressWidth = Math.max(7, ...members.map((member) => member.address.length));
   const statusWidth = Math.max(6, ...members.map((member) => member.status.length));
