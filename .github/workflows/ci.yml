@@ -26,8 +26,6 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # The tests of compatibility read the earlier releases from the history.
-          fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
@@ -46,10 +44,14 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
+          # The tests of compatibility read the earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/debian
-      - run: bash .ci/run
+      # A push says where its change began. For a pull request, the script finds the branch point.
+      - run: bash .ci/run ${BEFORE:+--since "$BEFORE"}
+        env:
+          BEFORE: ${{ github.event_name == 'push' && github.event.before || '' }}
 
   image:
     strategy:

@@ -78,9 +78,12 @@ function listFirstStage(): Stage {
 
 /** The command of the README, on the oldest Node.js that is supported. */
 function fastOnOldestNode(): Gate {
-  const hint = 'NODE_20 must name the program of Node.js 20';
-  const program = process.version.startsWith('v20.') ? quote(process.execPath) : `"\${NODE_20:?${hint}}"`;
-  const command = `folder="$(dirname ${program})" && NODE_24= PATH="$folder:$PATH" npm test -- ${reporter.join(' ')}`;
+  const program = process.version.startsWith('v20.') ? process.execPath : process.env['NODE_20'];
+  const skip = `echo 'skipped: NODE_20 does not name the program of Node.js 20'; echo '{"passed":0,"failed":0,"skipped":1}' >"$TEST_COUNTS"`;
+  const command =
+    program === undefined
+      ? skip
+      : `NODE_24= PATH=${quote(dirname(program))}:"$PATH" ${wholeSet('fast', 'all cores').command}`;
   return { name: 'node-20', command, needs: 'all cores', limitSeconds: 900, counts: true };
 }
 

@@ -28,7 +28,10 @@ describe('the gates', () => {
     for (const set of testSets) {
       const own = commands.filter(({ name }) => name.split('/')[0] === set).map(({ command }) => command);
       const isWhole = own.some((command) => command.includes(set === 'fast' ? 'npm test' : `test:set -- ${set}`));
-      const missing = isWhole ? [] : filesOfSet(set).filter((path) => !own.some((command) => command.includes(path)));
+      const named = [...own.join(' ').matchAll(/'([^' ]+)\/@\((.+?)\)'/g)].flatMap(([, parent, names = '']) =>
+        names.split('|').map((name) => `${parent}/${name}`),
+      );
+      const missing = isWhole ? [] : filesOfSet(set).filter((path) => !named.includes(path));
       assert.deepEqual(missing, [], set);
     }
     assert.equal(new Set(namesOf(long)).size, commands.length);
