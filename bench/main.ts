@@ -1,4 +1,5 @@
 /** `npm run bench`: chooses benches, runs them, and ends with 1 when one of ours or of the limit broke. */
+import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { runAll, runReport } from './all.js';
 import { benches } from './catalogue.js';
@@ -8,7 +9,7 @@ import { compile } from './harness/compile.js';
 import { profileDirVariable } from './harness/profile.js';
 import { runBench } from './harness/run.js';
 import { alignRows } from './harness/table.js';
-import { type BenchOptions, parseOptions } from './options.js';
+import { type BenchOptions, headlineName, parseOptions } from './options.js';
 import { others } from './others.js';
 import { suites } from './suites.js';
 
@@ -19,7 +20,14 @@ const reportName = 'report';
 const names = [allName, reportName, ...[...benches, ...others].map(({ name }) => name)];
 const own = others.find(({ name, ownArguments }) => ownArguments && name === args[0]);
 const parsed = parseOptions(own === undefined ? args : [own.name], names);
-if (own !== undefined && parsed.kind === 'run') {
+const { NODE_24: node24 = '', ...otherVariables } = process.env;
+if (node24 !== '' && !process.version.startsWith('v24.')) {
+  // All processes of a bench are started with the program of this one, and the lines name its version.
+  const words = [...process.execArgv, ...process.argv.slice(1)];
+  const { status, error } = spawnSync(node24, words, { stdio: 'inherit', env: otherVariables });
+  if (error !== undefined) console.error(`NODE_24 must name the program of Node.js 24: ${error.message}`);
+  process.exitCode = status ?? 1;
+} else if (own !== undefined && parsed.kind === 'run') {
   await compile();
   process.exitCode = await own.run(parsed.options, args.slice(1));
 } else if (parsed.kind === 'text') {
@@ -30,7 +38,7 @@ if (own !== undefined && parsed.kind === 'run') {
 }
 
 async function main(options: BenchOptions): Promise<number> {
-  if (options.list || (options.bench === undefined && !options.smoke)) {
+  if (options.list) {
     console.log(listText());
     return 0;
   }
@@ -76,6 +84,9 @@ function refusedChoice(options: BenchOptions): string | undefined {
 
 /** Finds an option that the bench would ignore. */
 function refusedSetting(options: BenchOptions): string | undefined {
+  if (options.bench === headlineName && args.some((word) => /^--(?:peers|no-ours|budget-minutes)/.test(word))) {
+    return 'the headline cases have fixed contenders and take no budget; name another bench, see --list';
+  }
   const takes = benches.find(({ name }) => name === options.bench)?.takes ?? [];
   const refused = (['payload', 'concurrency'] as const).find(
     (one) => options[one] !== undefined && !takes.includes(one),

@@ -24,6 +24,8 @@ export interface BenchOptions {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
+  /** What the command line itself says. The headline cases have defaults of their own. */
+  readonly lengths: { readonly rounds: number | undefined; readonly seconds: number | undefined };
   /** The time budget of the run. Contenders that no goal names then run one round. `undefined` means no limit. */
   readonly budgetSeconds: number | undefined;
   /** Runs only cases whose name contains it. */
@@ -54,6 +56,9 @@ export function describeMethod({ seconds, warmSeconds }: BenchOptions): string {
 export type Parsed =
   | { readonly kind: 'run'; readonly options: BenchOptions }
   | { readonly kind: 'text'; readonly text: string; readonly exitCode: number };
+
+/** The bench that runs if none is named. */
+export const headlineName = 'headline';
 
 /** The length of a soak that goes on the page. */
 export const soakMinutes = 30;
@@ -101,16 +106,17 @@ export function parseOptions(args: readonly string[], names: readonly string[]):
     return { kind: 'text', text, exitCode };
   }
   const raw = command.opts<Raw>();
-  const bench = command.args[0];
+  const [bench] = command.args;
   if (bench !== undefined && !names.includes(bench)) {
     const known = `benches: ${names.join(', ')}`;
     return { kind: 'text', text: `no bench is called ${bench}; ${known}\n`, exitCode: 1 };
   }
-  return { kind: 'run', options: resolve(bench, raw) };
+  const isHeadline = bench === undefined && raw.smoke !== true && raw.list !== true;
+  return { kind: 'run', options: resolve(isHeadline ? headlineName : bench, raw) };
 }
 
 function resolve(bench: string | undefined, raw: Raw): BenchOptions {
-  const usual = bench === 'all' ? ofPage : defaults;
+  const usual = ['all', headlineName, 'noise'].includes(bench ?? '') ? ofPage : defaults;
   const given = raw.smoke === true ? smoke : raw.budgetMinutes === undefined ? usual : budgeted;
   const everybody = raw.budgetMinutes === undefined && bench !== 'all' && bench !== 'history' ? ['limit'] : ['all'];
   return {
@@ -127,6 +133,7 @@ function resolve(bench: string | undefined, raw: Raw): BenchOptions {
     rounds: raw.rounds ?? given.rounds,
     seconds: raw.seconds ?? given.seconds,
     warmSeconds: raw.warm ?? given.warmSeconds,
+    lengths: { rounds: raw.rounds, seconds: raw.seconds },
     budgetSeconds: raw.budgetMinutes === undefined ? undefined : raw.budgetMinutes * 60,
     only: raw.case,
     json: raw.json === true,
@@ -140,7 +147,7 @@ function resolve(bench: string | undefined, raw: Raw): BenchOptions {
 function makeCommand(names: readonly string[]): Command {
   return new Command('bench')
     .description('Measures scalebus, the bare sockets and other systems in one run.')
-    .argument('[bench]', `one of ${names.join(', ')}`)
+    .argument('[bench]', `one of ${names.join(', ')} (${headlineName})`)
     .option('--peers <names>', 'whom to compare with, by name or family, or all (limit)', words)
     .option('--no-ours', 'leave scalebus out')
     .option('--payload <size>', 'iot, or bytes such as 100, 1KiB, 15MiB', payload)

@@ -8,7 +8,8 @@ import { runProcessesBench } from './processes/processes-bench.js';
 import { runMqttBench } from './mqtt/mqtt-bench.js';
 import { runPlantBench } from './plant/plant-bench.js';
 import { runSoak } from './plant/soak.js';
-import type { BenchOptions } from './options.js';
+import { runHeadline, runNoise } from './headline/run.js';
+import { type BenchOptions, headlineName } from './options.js';
 
 /** Something that `npm run bench -- <name>` does besides measuring contenders. */
 export interface Other {
@@ -26,6 +27,20 @@ const membershipMain = 'bench/membership/main.ts';
 
 /** The bench of membership is listed where it is there; it must take `--smoke` and `--json`. */
 export const others: readonly Other[] = [
+  {
+    name: headlineName,
+    summary: 'the default: the figures of the README, and calls and events beside other systems, in about 15 minutes',
+    smoke: false,
+    ownArguments: false,
+    run: runHeadline,
+  },
+  {
+    name: 'noise',
+    summary: 'scalebus beside itself, and beside itself with 10 % more work: whether this machine shows the difference',
+    smoke: true,
+    ownArguments: false,
+    run: runNoise,
+  },
   ...(existsSync(join(rootDir, membershipMain))
     ? [
         {

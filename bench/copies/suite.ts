@@ -25,7 +25,7 @@ const all: readonly CopiesCase[] = [
   { ...base, name: 'write, synced', sync: 'synced', isRead: false },
 ];
 /** Four processes share two cores with their JIT compilers. */
-const warmSeconds: Readonly<Record<string, number>> = { scalebus: 5, kafka: 12 };
+export const warmSeconds: Readonly<Record<string, number>> = { scalebus: 5, kafka: 12 };
 
 /** The bench `copies`. */
 export const copiesBench: Bench = {

@@ -3,8 +3,8 @@
  * results, and a test compares them.
  */
 import { toPlantCase } from '../goals.js';
-import { budgetSpent, type Line } from './lines.js';
-import { isWithinSpread } from './stats.js';
+import { budgetSpent, findRatio, type Line } from './lines.js';
+import { isBeyondNoise, isWithinSpread } from './stats.js';
 import { amount, bold, isOther } from './table.js';
 import { findFigure, findResult, findSpread } from './verdicts.js';
 
@@ -118,9 +118,12 @@ function rowOf(headline: Headline, lines: readonly Line[]): string[] {
     !all.some((line) => line.kind === 'skipped' && line.why === budgetSpent);
   const best = isWhole ? others[0] : undefined;
   const spreads = [findSpread(own, figure), findSpread(best?.line, figure)];
+  const ratio = findRatio(own, best?.line, figure);
+  const isClear = (value: number, than: number): boolean =>
+    ratio === undefined ? !isWithinSpread(value, than, spreads) : isBeyondNoise(ratio);
   // Equal ones both win.
   const wins = (value: number, than: number): boolean =>
-    (isRate ? value >= than : value <= than) && !isWithinSpread(value, than, spreads);
+    (isRate ? value >= than : value <= than) && isClear(value, than);
   const text = (value: number, isBest: boolean): string => bold(`${amount(value)}${isRate ? '/s' : ' µs'}`, isBest);
   const cells = [
     headline.text,

@@ -4,7 +4,7 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { arch, cpus, platform } from 'node:os';
 import { join } from 'node:path';
 import { rootDir } from './paths.js';
-import { median, spread, tidyNumber } from './stats.js';
+import { type Estimate, median, spread, tidyNumber } from './stats.js';
 
 /** Where and with what a run was made. */
 export interface Machine {
@@ -48,6 +48,21 @@ export interface FigureLine extends Machine {
   readonly ratioToLimit?: number;
   /** Figures of this bench alone, by name with unit. */
   readonly figures?: Readonly<Record<string, number>>;
+  /** Only the lines of a headline run have this list. */
+  readonly ratios?: readonly Ratio[];
+}
+
+/** The figure of the contender `of`, divided by that of the line within each round. */
+export interface Ratio extends Estimate {
+  readonly of: string;
+  readonly figure: 'ops/s' | 'CPU us';
+}
+
+/** The ratio of two lines of one case, if they took turns. */
+export function findRatio(ours: Line | undefined, theirs: Line | undefined, figure: string): Ratio | undefined {
+  if (ours?.kind !== 'figure' || theirs?.kind !== 'figure') return undefined;
+  if (ours.case !== theirs.case || ours.at !== theirs.at) return undefined;
+  return theirs.ratios?.find((one) => one.of === ours.peer && one.figure === figure);
 }
 
 /** A contender that was not measured, and why: absent server, or a failure. */

@@ -111,6 +111,8 @@ function isFull(run: readonly Line[], known: readonly Line[]): boolean {
 
 /** Names the contenders of the page that a run skipped. A missing server or a failure does not count as skipped. */
 function absentFrom(run: readonly Line[], known: readonly Line[]): string {
+  // A headline run has a fixed choice of contenders: those that come close, and those that the README names.
+  if (run.some((line) => line.kind === 'figure' && line.ratios !== undefined)) return '';
   const tried = new Set(
     run.flatMap((line) =>
       line.kind === 'goal' || (line.kind === 'skipped' && line.why === budgetSpent) ? [] : [line.peer],

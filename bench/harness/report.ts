@@ -8,7 +8,17 @@ import { digestText, withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
 import { pageFile, pageText } from './page.js';
 import { type BarGroup, plotSvg } from './svg.js';
-import { absentTexts, amount, bestLines, bold, figureCells, goalCells, goalHead } from './table.js';
+import {
+  absentTexts,
+  amount,
+  bestLines,
+  bold,
+  figureCells,
+  goalCells,
+  goalHead,
+  ratioHead,
+  ratioRows,
+} from './table.js';
 import { judge, verdictRows } from './verdicts.js';
 
 type Versions = Readonly<Record<string, string>>;
@@ -46,6 +56,8 @@ export function makeReport({ lines, benches, entries, versions }: ReportInput): 
       parts.push(`![${name}](${plot.path})`);
     }
     if (figures.length > 0) parts.push(figureTable(figures));
+    const ratios = ratioRows(figures);
+    if (ratios.length > 0) parts.push(markdown(ratioHead, ratios, 3));
     const goals = mine.filter((line) => line.kind === 'goal');
     if (goals.length > 0) parts.push(goalTable(goals));
     const absent = absentTexts(mine).map((text) => `- ${text}`);
@@ -88,6 +100,7 @@ function head(): string {
     '',
     'Figures of scalebus, of the bare sockets of Node (`limit`) and of other systems, each from one run on one machine: compare',
     'inside a table, never across machines. How it is measured: [METHOD.md](METHOD.md).',
+    '`npm run bench` measures the headline cases in about 15 minutes. Their systems take short turns, and their ratios have a table with confidence intervals.',
     '`npm run bench -- all` measures and writes this page, and `npm run bench -- all --short` only its goals. A commit with `+` had changes.',
     'The column `±%` is the spread of the rounds. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
     'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',

@@ -12,6 +12,7 @@ import {
   budgetSpent,
   describeMachine,
   figureLine,
+  findRatio,
   keepLines,
   type AbsentLine,
   type FigureLine,
@@ -26,7 +27,7 @@ import type { Usage } from './meter.js';
 import { missing, serverOf } from './needs.js';
 import { freePort } from './ports.js';
 import { nextShare, turnsOf } from './schedule.js';
-import { amount, tableText } from './table.js';
+import { amount, isOther, tableText } from './table.js';
 
 /** One case of a bench. */
 export interface Case {
@@ -78,6 +79,7 @@ export interface Place {
 /** A running broker as measurements see it. */
 export interface RunningBroker {
   readonly address: string | undefined;
+  readonly pids: readonly number[];
   cost(): Promise<BrokerCost>;
 }
 
@@ -93,12 +95,12 @@ export class Run {
   #sharesLeft: number;
   #failedRuns = 0;
 
-  constructor(bench: string, options: BenchOptions, cases = 1) {
+  constructor(bench: string, options: BenchOptions, cases = 1, machine = describeMachine(describeMethod(options))) {
     this.bench = bench;
     this.#headlines = headlinesOf(bench);
     this.#sharesLeft = cases + this.#headlines.length * (headlineShare - 1);
     this.options = options;
-    this.#machine = describeMachine(describeMethod(options));
+    this.#machine = machine;
   }
 
   /** True when ours or the limit failed: peers may fail without failing the bench. */
@@ -144,6 +146,12 @@ export class Run {
     await this.#measureCase(one, [entry], once);
   }
 
+  /** Adds lines that were measured in turns. */
+  add(lines: readonly Line[]): void {
+    this.#lines.push(...lines);
+    this.#failedRuns += lines.filter((line) => line.kind === 'failed' && !isOther(line.peer)).length;
+  }
+
   /** Adds a line with a goal of a case that was measured. */
   goal(
     name: string,
@@ -177,38 +185,39 @@ export class Run {
       .find((line) => line.case === name && line.peer === peer);
   }
 
-  /** The best rate of a family in a case. */
-  best(name: string, family: string, except: readonly string[] = []): number | undefined {
-    const rates = this.#lines
+  /** The line with the best rate of a family in a case. */
+  #findBest(name: string, family: string, except: readonly string[]): FigureLine | undefined {
+    return this.#lines
       .filter((line) => line.kind === 'figure')
       .filter(({ case: one, peer }) => one === name && familyOf(peer) === family && !except.includes(peer))
-      .map((line) => line.opsPerSec ?? 0);
-    return rates.length === 0 ? undefined : Math.max(...rates);
+      .toSorted((left, right) => (right.opsPerSec ?? 0) - (left.opsPerSec ?? 0))[0];
   }
 
   /** Adds the goal `ours / the best of the family >= target`, when both were measured. */
   ratioGoal(name: string, family: string, target: number, more: RatioOptions = {}): void {
     const { mine = 'scalebus', except = [] } = more;
-    const ours = this.line(name, mine)?.opsPerSec;
-    const theirs = this.best(name, family, except);
+    const [own, best] = [this.line(name, mine), this.#findBest(name, family, except)];
+    const [ours, theirs] = [own?.opsPerSec, best?.opsPerSec];
     if (ours === undefined || theirs === undefined || theirs === 0) return;
     const metric = mine === 'scalebus' ? `rate / ${family}` : `rate of ${mine} / ${family}`;
-    this.goal(name, metric, Number((ours / theirs).toPrecision(3)), { atLeast: target });
+    const ratio = findRatio(own, best, 'ops/s')?.median ?? ours / theirs;
+    this.goal(name, metric, Number(ratio.toPrecision(3)), { atLeast: target });
   }
 
   /** Starts the broker that an entry needs. */
   async broker(crew: Crew, { broker, module, name }: Entry): Promise<RunningBroker> {
-    if (broker === undefined) return { address: undefined, cost: () => Promise.resolve({ cpuUs: 0, rssPeakBytes: 0 }) };
+    if (broker === undefined)
+      return { address: undefined, pids: [], cost: () => Promise.resolve({ cpuUs: 0, rssPeakBytes: 0 }) };
     const port = await freePort();
     const own = broker === 'own';
-    const { agent } = await crew.add({
+    const { agent, info } = await crew.add<number>({
       name: `${name} broker`,
       module: 'bench/harness/broker.ts',
       role: own ? 'own' : 'program',
       options: own ? { port, module } : { port, program: broker.program, args: broker.args(port) },
     });
     const cost = async (): Promise<BrokerCost> => agent.ask<BrokerCost>('cost');
-    return { address: port.toString(), cost };
+    return { address: port.toString(), pids: [own ? agent.pid : info], cost };
   }
 
   /** The settings of one process of a measurement. */

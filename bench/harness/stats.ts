@@ -29,19 +29,59 @@ export function tidyNumber(value: number): number {
   return Math.abs(value) >= 1000 ? Math.round(value) : Number(value.toPrecision(3));
 }
 
-/** The median ratio of two figures that are measured one right after the other. Each is the first in half of the pairs. */
-export async function compareInTurns(
-  ours: () => Promise<number>,
-  theirs: () => Promise<number>,
-  pairs: number,
-): Promise<number> {
-  const ratios: number[] = [];
-  while (ratios.length < pairs) {
-    if (ratios.length % 2 === 0) ratios.push((await ours()) / (await theirs()));
-    else {
-      const their = await theirs();
-      ratios.push((await ours()) / their);
-    }
-  }
-  return median(ratios);
+/** A ratio with its 95 % confidence interval, which a single batch does not have. */
+export interface Estimate {
+  readonly median: number;
+  readonly low?: number;
+  readonly high?: number;
+}
+
+/** The values of one system, by batch and round. */
+type Batches = readonly (readonly number[])[];
+
+/** The 97.5 % quantiles of Student's t, from one degree of freedom. The last one is safe for more. */
+const quantiles = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262];
+
+/**
+ * The median of the ratios within a round. The rounds of a batch share their processes and their minute, so they are
+ * not independent. The interval therefore comes from how much the medians of the batches differ.
+ */
+export function compareRounds(ours: Batches, theirs: Batches): Estimate {
+  const logs = toLogRatios(ours, theirs);
+  const middle = median(logs.flat());
+  const toRatio = (log: number): number => tidyNumber(Math.exp(log));
+  const quantile = quantiles[Math.min(logs.length - 2, quantiles.length - 1)];
+  if (quantile === undefined) return { median: toRatio(middle) };
+  const margin = quantile * Math.sqrt(variance(logs.map(median)) / logs.length);
+  return { median: toRatio(middle), low: toRatio(middle - margin), high: toRatio(middle + margin) };
+}
+
+/** Says whether the interval excludes a ratio. */
+export function isBeyondNoise({ low = -Infinity, high = Infinity }: Estimate, ratio = 1): boolean {
+  return low > ratio || high < ratio;
+}
+
+/**
+ * Why the figures of two copies of one system vary, as relative standard deviations. `drift` meets both in a round,
+ * `starts` stays with the processes of a batch, and `turns` is the rest, such as their places on the cores.
+ */
+export function splitNoise(one: Batches, other: Batches): Record<'drift' | 'starts' | 'turns', number> {
+  const logs = toLogRatios(one, other);
+  const turns = mean(logs.map(variance)) / 2;
+  const starts = Math.max(0, variance(logs.map(mean)) / 2 - turns / (logs[0]?.length ?? 1));
+  const all = mean([one, other].map((batches) => variance(batches.flat().map(Math.log))));
+  return { drift: Math.sqrt(Math.max(0, all - starts - turns)), starts: Math.sqrt(starts), turns: Math.sqrt(turns) };
+}
+
+function toLogRatios(ours: Batches, theirs: Batches): number[][] {
+  return ours.map((batch, at) => batch.map((value, round) => Math.log(value / (theirs[at]?.[round] ?? Number.NaN))));
+}
+
+function mean(values: readonly number[]): number {
+  return values.reduce((sum, value) => sum + value, 0) / values.length;
+}
+
+function variance(values: readonly number[]): number {
+  const middle = mean(values);
+  return values.reduce((sum, value) => sum + (value - middle) ** 2, 0) / (values.length - 1);
 }

@@ -1,6 +1,6 @@
 /** Tables for people, from lines. */
-import type { FigureLine, GoalLine, Line } from './lines.js';
-import { isWithinSpread } from './stats.js';
+import { type FigureLine, findRatio, type GoalLine, type Line } from './lines.js';
+import { isBeyondNoise, isWithinSpread } from './stats.js';
 
 /** Aligns columns; the first two to the left, figures to the right. */
 export function alignRows(rows: readonly (readonly string[])[], left = 2): string {
@@ -61,6 +61,8 @@ export function bestLines(figures: readonly FigureLine[]): ReadonlySet<FigureLin
       const [rival] = rivals.toSorted((left, right) => (right.opsPerSec ?? 0) - (left.opsPerSec ?? 0));
       if (rival === undefined) return false;
       const [rate, other] = [line.opsPerSec ?? 0, rival.opsPerSec ?? 0];
+      const ratio = findRatio(line, rival, 'ops/s') ?? findRatio(rival, line, 'ops/s');
+      if (ratio !== undefined) return isBeyondNoise(ratio) && ratio.median > 1 === (ratio.of === line.peer);
       return rate >= other && !isWithinSpread(rate, other, [line.spread, rival.spread]);
     }),
   );
@@ -94,11 +96,30 @@ export function tableText(lines: readonly Line[]): string {
     const { head, rows } = figureCells(figures);
     parts.push(alignRows([head, ...rows]));
   }
+  const ratios = ratioRows(figures);
+  if (ratios.length > 0) parts.push(alignRows([ratioHead, ...ratios], 3));
   const goals = lines.filter((line) => line.kind === 'goal');
   if (goals.length > 0) parts.push(alignRows([goalHead, ...goals.map(goalCells)]));
   const absent = absentTexts(lines);
   if (absent.length > 0) parts.push(absent.join('\n'));
   return parts.join('\n\n');
+}
+
+/** Headings of ratio rows. */
+export const ratioHead: readonly string[] = ['case', 'ratio', 'of', 'median', '95 % interval', 'difference'];
+
+/** The ratios within the rounds, as cells. */
+export function ratioRows(figures: readonly FigureLine[]): string[][] {
+  return figures.flatMap(({ case: name, peer, ratios = [] }) =>
+    ratios.map((ratio) => [
+      name,
+      `${ratio.of} / ${peer}`,
+      ratio.figure,
+      amount(ratio.median),
+      ratio.low === undefined ? '' : `${amount(ratio.low)} to ${amount(ratio.high)}`,
+      isBeyondNoise(ratio) ? 'beyond the noise' : 'within the noise',
+    ]),
+  );
 }
 
 /** Headings of goal rows. */

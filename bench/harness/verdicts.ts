@@ -1,6 +1,6 @@
 /** Judges goals by result lines. */
-import { type FigureLine, type Line, wholeBench } from './lines.js';
-import { isWithinSpread } from './stats.js';
+import { type FigureLine, findRatio, type Line, wholeBench } from './lines.js';
+import { isBeyondNoise, isWithinSpread } from './stats.js';
 import { amount } from './table.js';
 
 /** One figure of a bench. Its name is the heading of its column. */
@@ -52,12 +52,13 @@ export function judge(goal: Goal, lines: readonly Line[]): Verdict {
     const line = find(cell);
     return (line?.kind === 'figure' && line.at === own?.at ? findFigure(line, cell[2]) : undefined) ?? NaN;
   };
-  const value = read(goal.of) / (goal.by === undefined ? 1 : read(goal.by));
+  const ratio = findRatio(own, divisor, goal.of[2]);
+  const value = ratio?.median ?? read(goal.of) / (goal.by === undefined ? 1 : read(goal.by));
   if (own === undefined || !Number.isFinite(value)) return { goal, result: 'not measured' };
-  const isMet = 'atLeast' in goal ? value >= goal.atLeast : value <= goal.atMost;
-  const bound = 'atLeast' in goal ? goal.atLeast : goal.atMost;
+  const [bound, isMet] =
+    'atLeast' in goal ? [goal.atLeast, value >= goal.atLeast] : [goal.atMost, value <= goal.atMost];
   const spreads = [findSpread(own, goal.of[2]), goal.by && findSpread(divisor, goal.by[2])];
-  const isClose = isMet && isWithinSpread(value, bound, spreads);
+  const isClose = isMet && (ratio === undefined ? isWithinSpread(value, bound, spreads) : !isBeyondNoise(ratio, bound));
   return { goal, result: isMet ? 'met' : 'missed', value, isClose, commit: own.commit };
 }
 

@@ -28,7 +28,7 @@ type MqttRun = BenchOptions & { readonly sheet: Sheet; readonly obstacles: Reado
 type Part = readonly [name: string, measure: () => Promise<void>];
 
 /** The names of the contenders on the page. */
-const pageNames: Readonly<Record<string, string>> = {
+export const pageNames: Readonly<Record<string, string>> = {
   scalebus: 'scalebus',
   '2 nodes': 'scalebus-2-nodes',
   '3 nodes': 'scalebus-3-nodes',
@@ -44,10 +44,10 @@ const pairGoals: readonly Goal[] = [
   ['3 nodes', 'scalebus', 1.5],
 ];
 const singleGoals = pairGoals.map(([one, other, most]): Goal => [one, other, other === 'mosquitto' ? 1.1 : most]);
-const cleanCase = 'pairs, QoS 1, singly';
-const storedCase = `${cleanCase}, persistent`;
+export const cleanCase = 'pairs, QoS 1, singly';
+export const storedCase = `${cleanCase}, persistent`;
 const storedGoals = ['scalebus', ...Object.keys(clusters)].map((name): Goal => [name, `${name} clean`, 2.5]);
-const cases: readonly Case[] = [
+export const cases: readonly Case[] = [
   ['pairs, QoS 0, in bursts', { topics: 50, subscribers: 1, qos: 0, burst: 16 }, pairGoals],
   ['pairs, QoS 0, singly', { topics: 50, subscribers: 1, qos: 0, burst: 1 }, singleGoals],
   ['pairs, QoS 1, in bursts', { topics: 50, subscribers: 1, qos: 1, burst: 16 }, pairGoals],

@@ -17,6 +17,9 @@ export interface Side {
   stop(): Promise<void>;
 }
 
+/** With the processes whose time counts. */
+type StartedSide = Side & { readonly pids: readonly number[] };
+
 /** What became of the contenders in one measurement. Each is in one of the maps. */
 export interface Turns {
   /** The microseconds of broker CPU for a delivery: a list for each traffic, with a value for each round. */
@@ -32,7 +35,7 @@ export class Sides {
   readonly #start: (name: string) => Promise<Side>;
   readonly #running = new Map<string, Side>();
 
-  constructor(start = startSide) {
+  constructor(start: (name: string) => Promise<Side> = startSide) {
     this.#start = start;
   }
 
@@ -74,7 +77,7 @@ export class Sides {
 }
 
 /** Starts the brokers of a contender, and its clients. The caller stops them. */
-export async function startSide(name: string): Promise<Side> {
+export async function startSide(name: string): Promise<StartedSide> {
   const crew = new Crew();
   try {
     return await addProcesses(crew, name);
@@ -84,7 +87,8 @@ export async function startSide(name: string): Promise<Side> {
   }
 }
 
-async function addProcesses(crew: Crew, name: string): Promise<Side> {
+async function addProcesses(crew: Crew, name: string): Promise<StartedSide> {
+  const pids: number[] = [];
   const [brokers, ports, seeds]: [Agent[], number[], string[]] = [[], [], []];
   for (let count = 0; count < (clusters[name] ?? 1); count += 1) {
     const port = await freePort();
@@ -97,6 +101,7 @@ async function addProcesses(crew: Crew, name: string): Promise<Side> {
         : { module: 'bench/mqtt/brokers.ts', role, options: { port, seeds, entry } };
     const { agent, info } = await crew.add<string>({ name, nodeFlags: ['--expose-gc'], ...spec });
     brokers.push(agent);
+    pids.push(name === 'mosquitto' ? Number(info) : agent.pid);
     ports.push(port);
     seeds.push(info);
   }
@@ -106,10 +111,11 @@ async function addProcesses(crew: Crew, name: string): Promise<Side> {
     role: 'clients',
     options: ports,
   });
-  return { brokers, clients: agent, stop: () => crew.stop() };
+  return { brokers, pids, clients: agent, stop: () => crew.stop() };
 }
 
-async function warmUp({ clients, brokers }: Side, traffics: readonly Traffic[], seconds: number): Promise<void> {
+/** Connects the clients, and sends each traffic for a while. */
+export async function warmUp({ clients, brokers }: Side, traffics: readonly Traffic[], seconds: number): Promise<void> {
   await clients.ask('prepare', traffics);
   for (const at of traffics.keys()) await clients.ask('send', { at, durationMs: seconds * 1000 * brokers.length });
 }

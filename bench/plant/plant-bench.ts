@@ -46,11 +46,11 @@ const cases: readonly Case[] = [
 ];
 const smokeCase: Case = { devices: 100, rate: 500, hasHistory: true };
 const highestCase = 'highest rate of 3000 devices';
-const lowRate = 500;
+export const lowRate = 500;
 /** Each system and size gets the same warm-up, in which each device of the largest fleet reports once. */
-const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;
+export const warmSeconds = Math.max(...cases.map(({ devices }) => devices)) / lowRate;
 const restSeconds = 20;
-const peers: Readonly<Record<SystemName, string>> = {
+export const peers: Readonly<Record<SystemName, string>> = {
   'three nodes': 'scalebus-three-nodes',
   'one node': 'scalebus-one-node',
   mosquitto: 'mosquitto',
@@ -170,12 +170,12 @@ async function measureCase(
   return Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(list));
 }
 
-function toNotHeld(lag: string): string {
+export function toNotHeld(lag: string): string {
   return `it does not hold this rate (${lag})`;
 }
 
 /** Short loads come first, because a backlog of many seconds would end the connections. */
-async function climb(system: System, rate: number): Promise<string | undefined> {
+export async function climb(system: System, rate: number): Promise<string | undefined> {
   for (const seconds of [1, 3, 6]) {
     const lag = await findLag(system, { rate, seconds });
     if (lag !== undefined) return lag;
@@ -200,7 +200,7 @@ function toMedians(figures: Figures): Record<string, number> {
   return Object.fromEntries(Object.entries(figures).map(([name, values]) => [name, median(values)]));
 }
 
-function withHeadings(figures: Figures): Record<string, readonly number[]> {
+export function withHeadings<Value>(figures: { readonly [Name in keyof Figures]?: Value }): Record<string, Value> {
   return Object.fromEntries(Object.entries(figures).map(([name, value]) => [headings[name as keyof Figures], value]));
 }
 

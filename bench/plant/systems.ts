@@ -66,11 +66,29 @@ export function findMissing(name: SystemName): string | undefined {
 /** Runs the work with a new system, and removes all of it afterwards. */
 export async function withSystem<Result>(
   name: SystemName,
-  { devices, isSoak = false, hasHistory = false }: Setup,
+  setup: Setup,
   work: (system: System) => Promise<Result>,
 ): Promise<Result> {
+  const system = await startSystem(name, setup);
+  try {
+    return await work(system);
+  } finally {
+    await system.stop();
+  }
+}
+
+/** Starts a system and its devices. `stop` removes all of it. */
+export async function startSystem(
+  name: SystemName,
+  { devices, isSoak = false, hasHistory = false }: Setup,
+): Promise<System & { stop(): Promise<void> }> {
   const place: Place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'bench-plant-')), ends: [] };
   const { crew, folder, ends } = place;
+  const stop = async (): Promise<void> => {
+    await crew.stop();
+    for (const end of ends) await end();
+    rmSync(folder, { recursive: true, force: true });
+  };
   try {
     const { ports, ...started } = await (isOurs(name)
       ? startNodes(name === 'one node' ? 1 : 3, hasHistory, place)
@@ -79,11 +97,10 @@ export async function withSystem<Result>(
     const spec = { name: 'devices', module, role: 'fleet', options: { ports, devices } };
     const fleet = crew.prepare(spec.name);
     await crew.create(fleet, spec, 60_000 + devices * connectMsPerDevice);
-    return await work({ name, ...started, crew, fleet });
-  } finally {
-    await crew.stop();
-    for (const end of ends) await end();
-    rmSync(folder, { recursive: true, force: true });
+    return { name, ...started, crew, fleet, stop };
+  } catch (cause) {
+    await stop();
+    throw cause;
   }
 }
 

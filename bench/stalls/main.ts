@@ -1,8 +1,10 @@
 /**
  * The longest turn of the event loop, in CPU time, while one stranger or account sends the largest things that a node with a heap of 256 MB takes.
- * Names of groups choose some of them. A smoke run only checks the answers, for small inputs. It exits with an error if a node ends, a case does not end, or an answer is wrong.
+ * Names of groups choose some of them. A smoke run only checks the answers, for small inputs, and leaves out the groups of edges unless they are named.
+ * It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
 import assert from 'node:assert/strict';
+import { leaseAskMs, leaseMs } from '../../src/state/placement/machine/lease.js';
 import type { ProgramGoal } from '../harness/program-lines.js';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
 import { configured } from './configured.js';
@@ -24,7 +26,10 @@ import { fullSlot, retained, sessions, slots } from './sessions.js';
 import { statements } from './statements.js';
 import { frames, logins, ports } from './strangers.js';
 
+/** For what a stranger or a tenant can cause. */
 const goalMs = 100;
+/** Edges and operators are trusted, but their input must not cost a lease. The shortest one has this time left when it is renewed. */
+const trustedGoalMs = leaseMs - leaseAskMs;
 const withProgram = { readers, passed, returned, converted, expressions, cancels, applies, crowds };
 const groups = {
   ports,
@@ -53,15 +58,27 @@ const groups = {
   statements,
   ...withProgram,
 };
+const trusted: readonly string[] = [
+  'edge',
+  'forwarded',
+  'configured',
+  'states',
+  'statements',
+  'passed',
+  'returned',
+  'converted',
+  'expressions',
+] satisfies (keyof typeof groups)[];
 const words = process.argv.slice(2);
 const names = words.filter((word) => !word.startsWith('-') && Object.hasOwn(groups, word));
 const isSmoke = words.includes('--smoke');
-const judge = ({ turnMs }: Row): string => (turnMs <= goalMs ? 'met' : 'missed');
+const toGoalMs = (group: string): number => (trusted.includes(group) ? trustedGoalMs : goalMs);
+const judge = (group: string, { turnMs }: Row): string => (turnMs <= toGoalMs(group) ? 'met' : 'missed');
 const rows: (Row & { readonly group: string; readonly goal: string })[] = [];
 const goals: ProgramGoal[] = [];
 const failed: string[] = [];
 for (const [group, run] of Object.entries(groups)) {
-  if (names.length > 0 && !names.includes(group)) continue;
+  if (names.length > 0 ? !names.includes(group) : isSmoke && trusted.includes(group)) continue;
   const rig = new Rig(isSmoke, Object.hasOwn(withProgram, group));
   try {
     await run(rig, await rig.startNode());
@@ -72,7 +89,7 @@ for (const [group, run] of Object.entries(groups)) {
   } finally {
     await rig.stop(failed.includes(group));
   }
-  for (const row of rig.rows) rows.push({ group, ...row, goal: isSmoke ? 'not judged' : judge(row) });
+  for (const row of rig.rows) rows.push({ group, ...row, goal: isSmoke ? 'not judged' : judge(group, row) });
   if (!isSmoke) goals.push(...listGoals(group, rig.rows));
 }
 await endIdleProcesses();
@@ -80,7 +97,7 @@ const missed = rows.filter(({ goal }) => goal === 'missed').length;
 if (!words.includes('--json') && !isSmoke) console.table(rows);
 const summary = isSmoke
   ? `${rows.length} cases got the right answers`
-  : `${missed} of ${rows.length} cases missed the goal of ${goalMs} ms`;
+  : `${missed} of ${rows.length} cases missed their goal of ${goalMs} ms, or ${trustedGoalMs} ms for edges`;
 const result = words.includes('--json')
   ? JSON.stringify({ bench: 'stalls', goalMs, rows: rows.map(({ goal: _goal, ...row }) => row), goals, missed, failed })
   : `${summary}. Failed groups: ${failed.join(', ') || 'none'}.`;
@@ -91,6 +108,11 @@ process.stdout.write(`${result}\n`, () => process.exit(failed.length > 0 ? 1 : 0
 function listGoals(group: string, all: readonly Row[]): ProgramGoal[] {
   return all
     .toSorted((left, right) => right.turnMs - left.turnMs)
-    .filter(({ turnMs }, at) => at === 0 || turnMs > goalMs)
-    .map(({ name, turnMs }) => ({ name: `${group}: ${name}`, metric: 'turnMs', value: turnMs, atMost: goalMs }));
+    .filter(({ turnMs }, at) => at === 0 || turnMs > toGoalMs(group))
+    .map(({ name, turnMs }) => ({
+      name: `${group}: ${name}`,
+      metric: 'turnMs',
+      value: turnMs,
+      atMost: toGoalMs(group),
+    }));
 }

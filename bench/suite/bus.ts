@@ -53,6 +53,8 @@ const otherNats = ['nats-batched', 'nats-msgpackr'];
 const otherMoleculer = ['moleculer-notepack', 'moleculer-cbor'];
 /** The case that the goals compare. */
 const compared = '1:1 iot';
+/** That case, for the headline figures. */
+export const comparedCase: BusCase = { ...base, name: compared, payload: 'iot' };
 /** Other systems are as far behind in these cases as in that one. */
 const likeCompared = new Set(['1:1 16 B', 'group iot']);
 const smoke: readonly (readonly [Shape, Payload])[] = [
@@ -76,17 +78,22 @@ export const busBench: Bench = {
         also: run.options.smoke ? [] : variantsOf(one),
       });
     }
-    // Compiled shapes are what a user gets; msgpackr alone is measured beside them.
-    run.ratioGoal(compared, 'limit', 0.7);
-    run.ratioGoal(compared, 'nats', 10, { except: otherNats });
-    run.ratioGoal(compared, 'moleculer', 15, { except: otherMoleculer });
-    run.ratioGoal(compared, 'scalebus-msgpackr', 2);
-    run.ratioGoal(compared, 'limit', 0.7, { mine: 'scalebus-msgpackr' });
-    run.ratioGoal(compared, 'nats', 5, { except: otherNats, mine: 'scalebus-msgpackr' });
-    run.ratioGoal(compared, 'moleculer', 15, { except: otherMoleculer, mine: 'scalebus-msgpackr' });
-    run.ratioGoal('1:10 iot', 'limit', 0.6);
+    addBusGoals(run);
   },
 };
+
+/** Adds the goals whose contenders were measured. */
+export function addBusGoals(run: Run): void {
+  // Compiled shapes are what a user gets; msgpackr alone is measured beside them.
+  run.ratioGoal(compared, 'limit', 0.7);
+  run.ratioGoal(compared, 'nats', 10, { except: otherNats });
+  run.ratioGoal(compared, 'moleculer', 15, { except: otherMoleculer });
+  run.ratioGoal(compared, 'scalebus-msgpackr', 2);
+  run.ratioGoal(compared, 'limit', 0.7, { mine: 'scalebus-msgpackr' });
+  run.ratioGoal(compared, 'nats', 5, { except: otherNats, mine: 'scalebus-msgpackr' });
+  run.ratioGoal(compared, 'moleculer', 15, { except: otherMoleculer, mine: 'scalebus-msgpackr' });
+  run.ratioGoal('1:10 iot', 'limit', 0.6);
+}
 
 /** Forms of ours that say something in a case. */
 function variantsOf({ name, confirm, payload }: BusCase): readonly string[] {
@@ -222,10 +229,16 @@ export async function measureBus(run: Run, entry: Entry, one: BusCase): Promise<
 }
 
 /** Publishes for a moment with processes that stay. The round has no costs. */
-export async function floodOnce(entry: Entry, crew: BusCrew, one: BusCase, seconds: number): Promise<Round> {
+export async function floodOnce(
+  entry: Entry,
+  crew: BusCrew,
+  one: BusCase,
+  seconds: number,
+): Promise<Round & { readonly ops: number }> {
   await resetBus(crew);
   const floods = await ask<FloodResult>(crew.publishers, 'run', { window: one.concurrency, seconds });
-  return floodRound(entry, one, floods, { seen: await ask<Seen>(crew.subscribers, 'seen'), sides: [] });
+  const round = floodRound(entry, one, floods, { seen: await ask<Seen>(crew.subscribers, 'seen'), sides: [] });
+  return { ...round, ops: floods.reduce((sum, { sent }) => sum + sent, 0) };
 }
 
 function watchedOf({ publishers, subscribers }: BusCrew): Watched[] {

@@ -7,7 +7,8 @@ import { Crew } from '../harness/agents.js';
 import type { LoopResult } from '../harness/closed-loop.js';
 import type { Round } from '../harness/lines.js';
 import type { Bench, Case, Place, Run } from '../harness/run.js';
-import { compareInTurns } from '../harness/stats.js';
+import { compareRounds } from '../harness/stats.js';
+import { type Start, type Started, takeTurns } from '../harness/turns.js';
 import { assembleBus, type BusCase, floodOnce, measureBus, warmUpBus } from './bus.js';
 import { chooseReleased, released, withPackage } from './released.js';
 import { assembleRpc, measureCalls, roundOf, warmUp } from './rpc.js';
@@ -27,19 +28,23 @@ const event: BusCase = {
 const turnSeconds = 0.025;
 const ratioName = `p50 / ${released}`;
 
-/** Starts and warms the processes of one release. Returns a function that lets them work for one turn. */
-type Prepare = (run: Run, entry: Entry, place: Place) => Promise<() => Promise<Round>>;
+/** Starts the processes of one release. */
+type Prepare = (run: Run, entry: Entry, place: Place) => Promise<Started<Round>>;
 
 const prepareCalls: Prepare = async (run, entry, place) => {
   const { client } = await assembleRpc(run, entry, 100, place);
-  await warmUp(run, client, { payload: 100, concurrency: 1 });
-  return async () => roundOf(await client.ask<LoopResult>('run', { concurrency: 1, seconds: turnSeconds }), []);
+  return {
+    warmUp: () => warmUp(run, client, { payload: 100, concurrency: 1 }),
+    takeTurn: async () => roundOf(await client.ask<LoopResult>('run', { concurrency: 1, seconds: turnSeconds }), []),
+  };
 };
 
 const prepareEvents: Prepare = async (run, entry, place) => {
   const crew = await assembleBus(run, entry, event, place);
-  await warmUpBus(run, entry, crew, event);
-  return () => floodOnce(entry, crew, event, turnSeconds);
+  return {
+    warmUp: () => warmUpBus(run, entry, crew, event),
+    takeTurn: () => floodOnce(entry, crew, event, turnSeconds),
+  };
 };
 
 /** The bench `lone`. */
@@ -67,22 +72,24 @@ export const loneBench: Bench = {
 async function measureInTurns(run: Run, one: Case, prepare: Prepare, entries: readonly [Entry, Entry]): Promise<void> {
   const name = `${one.name}, in turns`;
   await run.alone({ ...one, name }, async () => {
-    const crew = new Crew();
-    const start = async (entry: Entry): Promise<() => Promise<number>> => {
-      const turn = await prepare(run, entry, { crew, broker: await run.broker(crew, entry) });
-      return async () => {
-        const { p50us } = await turn();
-        assert.ok(p50us !== undefined, `a turn of ${entry.name} has measured no delay`);
-        return p50us;
+    const toStart =
+      (entry: Entry): Start<number> =>
+      async (defer) => {
+        const crew = new Crew();
+        defer(() => crew.stop());
+        const system = await prepare(run, entry, { crew, broker: await run.broker(crew, entry) });
+        const takeTurn = async (): Promise<number> => {
+          const { p50us } = await system.takeTurn();
+          assert.ok(p50us !== undefined, `a turn of ${entry.name} has measured no delay`);
+          return p50us;
+        };
+        return { ...system, takeTurn };
       };
-    };
-    try {
-      const pairs = Math.ceil(run.options.seconds / turnSeconds);
-      const ratio = await compareInTurns(await start(entries[0]), await start(entries[1]), pairs);
-      return { figures: { [ratioName]: ratio } };
-    } finally {
-      await crew.stop();
-    }
+    const plan = { batches: 1, roundsPerBatch: Math.ceil(run.options.seconds / turnSeconds), hasRestarts: false };
+    const { results, failures } = await takeTurns(new Map(entries.map((entry) => [entry.name, toStart(entry)])), plan);
+    if (failures.size > 0) throw new Error([...failures.values()].join('\n'));
+    const [ours = [], theirs = []] = results.values();
+    return { figures: { [ratioName]: compareRounds(ours, theirs).median } };
   });
   const ratio = run.line(name, 'scalebus')?.figures?.[ratioName];
   if (ratio !== undefined) run.goal(name, ratioName, ratio, { atMost: 1 });

@@ -25,32 +25,49 @@ export interface ProgramRound {
 const warmSeconds = { java: 12, go: 1 };
 const javaFlags = ['-Xms512m', '-Xmx512m', '-XX:+UseParallelGC', '-Dio.netty.leakDetection.level=disabled'];
 
-/** Starts both processes, warms them up and measures once. The client compares every answer. */
-export async function measurePrograms(
+/** A server and its client. The client compares every answer. */
+export interface Programs {
+  /** By side. */
+  readonly pids: ReadonlyMap<string, number>;
+  warmUp(): Promise<void>;
+  run(seconds: number): Promise<LoopResult>;
+  stop(): Promise<unknown>;
+}
+
+/** Starts both processes. The caller stops them. */
+export async function startPrograms(
   entry: Entry,
   broker: RunningBroker,
-  { bytes, concurrency, seconds }: ProgramLoad,
-): Promise<ProgramRound> {
-  const started = new Map<string, LineProcess>();
-  const start = (side: string, ...args: string[]): LineProcess => {
-    const program =
-      entry.go === true
-        ? startNatsClient(side === 'server' ? 'echo' : 'calls', [broker.address ?? ''])
-        : startJavaSide(entry, args);
-    started.set(side, program);
-    return program;
+  { bytes, concurrency }: Omit<ProgramLoad, 'seconds'>,
+): Promise<Programs> {
+  const start = (role: 'echo' | 'calls', ...args: string[]): LineProcess =>
+    entry.go === true ? startNatsClient(role, [broker.address ?? '']) : startJavaSide(entry, args);
+  const server = start('echo');
+  // A program that does not answer has ended, or was killed.
+  const client = start('calls', await server.readLine());
+  const run = async (seconds: number): Promise<LoopResult> => {
+    client.writeLine([bytes, concurrency, Math.round(seconds * 1000)].join(' '));
+    return JSON.parse(await client.readLine()) as LoopResult;
   };
-  try {
-    const client = start('client', await start('server').readLine());
-    const run = async (time: number): Promise<LoopResult> => {
-      client.writeLine([bytes, concurrency, Math.round(time * 1000)].join(' '));
-      return JSON.parse(await client.readLine()) as LoopResult;
-    };
+  return {
+    pids: new Map(Object.entries({ server: server.pid, client: client.pid })),
     // Several runs, so that the end of a run is compiled too.
-    for (let slice = 0; slice < 4; slice += 1) await run(warmSeconds[entry.go === true ? 'go' : 'java'] / 4);
-    const before = [...started].map(([side, { pid }]) => ({ side, pid, cpuUs: readProcess(pid).cpuUs }));
+    warmUp: async () => {
+      for (let slice = 0; slice < 4; slice += 1) await run(warmSeconds[entry.go === true ? 'go' : 'java'] / 4);
+    },
+    run,
+    stop: () => Promise.all([server.stop(), client.stop()]),
+  };
+}
+
+/** Starts both processes, warms them up and measures once. */
+export async function measurePrograms(entry: Entry, broker: RunningBroker, load: ProgramLoad): Promise<ProgramRound> {
+  const programs = await startPrograms(entry, broker, load);
+  try {
+    await programs.warmUp();
+    const before = [...programs.pids].map(([side, pid]) => ({ side, pid, cpuUs: readProcess(pid).cpuUs }));
     const brokerBefore = await broker.cost();
-    const answer = await run(seconds);
+    const answer = await programs.run(load.seconds);
     const sides = before.map(({ side, pid, cpuUs }) => {
       const now = readProcess(pid);
       return [side, { cpuUs: now.cpuUs - cpuUs, rssPeakBytes: now.rssPeakBytes }] as const;
@@ -58,7 +75,7 @@ export async function measurePrograms(
     const ofBroker = await broker.cost();
     return { answer, sides: [...sides, ['broker', { ...ofBroker, cpuUs: ofBroker.cpuUs - brokerBefore.cpuUs }]] };
   } finally {
-    await Promise.all([...started.values()].map(async (program) => program.stop()));
+    await programs.stop();
   }
 }
 

@@ -86,7 +86,7 @@ export const rpcBench: Bench = {
     const chosen = smoke || payload !== undefined || concurrency !== undefined;
     const beside = chosen ? [] : [besideCase];
     await run.measure('rpc', beside, async (entry, one) => measureCalls(run, entry, one));
-    goals(run);
+    addRpcGoals(run);
   },
 };
 
@@ -196,7 +196,8 @@ export function roundOf(answer: LoopResult, sides: Parameters<typeof costOf>[1])
   return { opsPerSec: ops / seconds, p50us, p99us, p999us, ...costOf(opsWithDrain, sides) };
 }
 
-function goals(run: Run): void {
+/** Adds the goals whose contenders were measured. */
+export function addRpcGoals(run: Run): void {
   for (const load of [64, 1024]) {
     const { name } = caseOf(100, load);
     run.ratioGoal(name, 'limit', load === 64 ? 0.7 : 0.6);

@@ -21,6 +21,12 @@ describe('bench options', () => {
     assert.deepEqual({ peers, rounds, payload }, { peers: ['limit'], rounds: 5, payload: undefined });
   });
 
+  it('runs the headline cases if no bench is named', () => {
+    assert.equal(run('--json').bench, 'headline');
+    assert.deepEqual(run('--seconds 2').lengths, { rounds: undefined, seconds: 2 });
+    assert.equal(run('--list').list, true);
+  });
+
   it('takes ours and the limit alone for a smoke run, and shortly', () => {
     const { peers, rounds, seconds, bench } = run('--smoke --peers nats');
     assert.deepEqual({ peers, rounds, bench }, { peers: ['limit'], rounds: 1, bench: undefined });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { compareInTurns, median, spread, tidyNumber } from '../../bench/harness/stats.js';
+import { compareRounds, isBeyondNoise, median, splitNoise, spread, tidyNumber } from '../../bench/harness/stats.js';
+import { drawUnit, SeededRandom } from '../../src/core/random.js';
 
 describe('bench statistics', () => {
   it('takes the middle value, or the mean of the two middle ones', () => {
@@ -20,12 +21,6 @@ describe('bench statistics', () => {
     );
   });
 
-  it('finds a difference of 2 % in turns, while the machine becomes three times as slow', async () => {
-    let slowness = 100;
-    const measure = (cost: number) => () => Promise.resolve(cost * (slowness += 1));
-    assert.equal((await compareInTurns(measure(1.02), measure(1), 100)).toFixed(2), '1.02');
-  });
-
   it('calls the spread zero when all rounds agree', () => {
     assert.equal(spread([5, 5, 5]), 0);
     assert.equal(spread([8, 10, 12]), 0.4);
@@ -38,3 +33,57 @@ describe('bench statistics', () => {
     assert.equal(tidyNumber(1_234_567.8), 1_234_568);
   });
 });
+
+describe('ratios within rounds', () => {
+  const seeds = Array.from({ length: 400 }, (_, seed) => seed);
+  const noise = { drift: 0.2, starts: 0.02, turns: 0.05 };
+  const shareFound = (factor: number, given = noise): number =>
+    seeds.filter((seed) => isBeyondNoise(compareRounds(...drawRates(seed, factor, given)))).length / seeds.length;
+
+  it('have the median and the interval of a calculation by hand', () => {
+    // The logarithms are 0, ln 2 and 2 ln 2, so the margin is 4.303 * ln 2 / sqrt(3).
+    assert.deepEqual(compareRounds([[3], [10], [28]], [[3], [5], [7]]), { median: 2, low: 0.357, high: 11.2 });
+  });
+
+  it('have no interval and no verdict from one batch', () => {
+    const estimate = compareRounds([[2, 4, 60]], [[1, 2, 3]]);
+    assert.deepEqual(estimate, { median: 2 });
+    assert.equal(isBeyondNoise(estimate), false);
+  });
+
+  it('show 10 % although the rates spread by more than half', () => {
+    assert.ok(spread(drawRates(1, 1.1, noise)[0].flat()) > 0.58);
+    assert.ok(shareFound(1.1) > 0.9);
+  });
+
+  it('seldom find a difference between equal systems, also if their starts differ much', () => {
+    for (const starts of [0, 0.02, 0.2]) assert.ok(shareFound(1, { ...noise, starts }) < 0.1, String(starts));
+  });
+
+  it('tell drift, starts and turns apart', () => {
+    const given = { drift: 0.2, starts: 0.1, turns: 0.05 };
+    const found = splitNoise(...drawRates(1, 1, given, 1000));
+    for (const name of ['drift', 'starts', 'turns'] as const)
+      assert.ok(Math.abs(found[name] / given[name] - 1) < 0.1, name);
+  });
+});
+
+/** The rates of two systems in batches of ten rounds. The first is faster by `factor`. */
+function drawRates(
+  seed: number,
+  factor: number,
+  noise: ReturnType<typeof splitNoise>,
+  batches = 5,
+): [number[][], number[][]] {
+  const random = new SeededRandom(seed);
+  // The sum of twelve uniform numbers is nearly normal, with a variance of 1.
+  const draw = (deviation: number): number =>
+    Math.exp(deviation * Array.from({ length: 12 }, () => drawUnit(random) - 0.5).reduce((sum, one) => sum + one));
+  const machine = Array.from({ length: batches }, () => Array.from({ length: 10 }, () => draw(noise.drift)));
+  const drawSystem = (rate: number): number[][] =>
+    machine.map((speeds) => {
+      const start = draw(noise.starts);
+      return speeds.map((speed) => rate * start * speed * draw(noise.turns));
+    });
+  return [drawSystem(factor), drawSystem(1)];
+}

@@ -1,0 +1,231 @@
+/** The headline cases: those of the table in the README, and calls and events beside Moleculer, NATS and rsocket-java. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Entry } from '../contender.js';
+import { entries, isProgram } from '../contenders.js';
+import { inFlight, recordBytes } from '../copies/client.js';
+import { type Place, startCluster } from '../copies/clusters.js';
+import { warmSeconds as copiesWarmSeconds } from '../copies/suite.js';
+import { toPlantCase } from '../goals.js';
+import { Crew } from '../harness/agents.js';
+import type { LoopResult } from '../harness/closed-loop.js';
+import { CpuMeter } from '../harness/cpu-meter.js';
+import { missing, serverOf } from '../harness/needs.js';
+import type { Run } from '../harness/run.js';
+import { compareRounds } from '../harness/stats.js';
+import { cases as mqttCases, cleanCase, pageNames, storedCase } from '../mqtt/mqtt-bench.js';
+import { startSide, warmUp as warmUpMqtt } from '../mqtt/sides.js';
+import { checkWithNewAlarms, measureLoad } from '../plant/costs.js';
+import { climb, lowRate, peers, toNotHeld, warmSeconds, withHeadings } from '../plant/plant-bench.js';
+import { findMissing, startSystem, type SystemName } from '../plant/systems.js';
+import { addBusGoals, assembleBus, comparedCase, floodOnce, warmUpBus } from '../suite/bus.js';
+import { startPrograms } from '../suite/rpc-programs.js';
+import { addRpcGoals, assembleRpc, roundOf, warmUp } from '../suite/rpc.js';
+import type { Contest, Entrant, Metered } from './contest.js';
+
+type StartEntry = (run: Run, entry: Entry, defer: (end: () => unknown) => void) => Promise<Metered>;
+
+function listEntries(run: Run, name: string, names: readonly string[], start: StartEntry): Entrant[] {
+  return entries
+    .filter((entry) => names.includes(entry.name))
+    .map((entry) => ({
+      peer: entry.name,
+      case: name,
+      ...serverOf(entry),
+      findObstacle: () => missing(entry),
+      start: (defer) => start(run, entry, defer),
+    }));
+}
+
+function createCrew(defer: (end: () => unknown) => void): Crew {
+  const crew = new Crew();
+  defer(() => crew.stop());
+  return crew;
+}
+
+const load = { payload: 100, concurrency: 64 };
+
+const startCalls: StartEntry = async (run, entry, defer) => {
+  const crew = createCrew(defer);
+  const broker = await run.broker(crew, entry);
+  const { seconds } = run.options;
+  const toTurn = (answer: LoopResult) => ({ ...roundOf(answer, []), ops: answer.opsWithDrain });
+  if (isProgram(entry)) {
+    const programs = await startPrograms(entry, broker, { bytes: load.payload, concurrency: load.concurrency });
+    defer(() => programs.stop());
+    return {
+      listPids: () => [...programs.pids.values(), ...broker.pids],
+      warmUp: async () => (run.options.smoke ? undefined : programs.warmUp()),
+      takeTurn: async () => toTurn(await programs.run(seconds)),
+    };
+  }
+  const { client, server } = await assembleRpc(run, entry, load.payload, { crew, broker });
+  return {
+    listPids: () => [client.pid, server.pid, ...broker.pids],
+    warmUp: () => warmUp(run, client, load),
+    takeTurn: async () => toTurn(await client.ask<LoopResult>('run', { concurrency: load.concurrency, seconds })),
+  };
+};
+
+const inShortTurns = { ours: ['scalebus'], turnSeconds: 0.2, roundsPerBatch: 10, hasRestarts: true };
+
+/** Calls between two processes. */
+export const calls: Contest = {
+  ...inShortTurns,
+  bench: 'rpc',
+  subject: { payload: '100 B', concurrency: load.concurrency },
+  figure: 'ops/s',
+  secondsMax: 260,
+  listEntrants: (run) =>
+    listEntries(run, '100 B x64', ['scalebus', 'limit', 'moleculer', 'nats', 'nats-go', 'rsocket-java'], startCalls),
+  addGoals: addRpcGoals,
+};
+
+const startEvents: StartEntry = async (run, entry, defer) => {
+  const crew = createCrew(defer);
+  const broker = await run.broker(crew, entry);
+  const ready = await assembleBus(run, entry, comparedCase, { crew, broker });
+  return {
+    listPids: () => [...[...ready.publishers, ...ready.subscribers].map(({ pid }) => pid), ...broker.pids],
+    warmUp: () => warmUpBus(run, entry, ready, comparedCase),
+    takeTurn: () => floodOnce(entry, ready, comparedCase, run.options.seconds),
+  };
+};
+
+const events: Contest = {
+  ...inShortTurns,
+  bench: 'bus',
+  subject: { payload: 'iot', concurrency: comparedCase.concurrency },
+  figure: 'ops/s',
+  secondsMax: 180,
+  listEntrants: (run) =>
+    listEntries(
+      run,
+      comparedCase.name,
+      ['scalebus', 'limit', 'moleculer', 'nats', 'nats-msgpackr', 'nats-batched'],
+      startEvents,
+    ),
+  addGoals: addBusGoals,
+};
+
+const syncedCase = 'write, synced';
+
+const startCopies: StartEntry = async ({ options }, entry, defer) => {
+  const folder = mkdtempSync(join(tmpdir(), 'bench-copies-'));
+  defer(() => rmSync(folder, { recursive: true, force: true }));
+  const place: Place = { crew: createCrew(defer), folder, ends: [] };
+  defer(() => Promise.all(place.ends.map((end) => end())));
+  const client = await (await startCluster(entry, place))('synced');
+  await client.write(0.1);
+  await client.read();
+  return {
+    listPids: () => client.pids,
+    warmUp: () => client.write(Math.max(options.smoke ? 0 : (copiesWarmSeconds[entry.name] ?? 0), options.warmSeconds)),
+    takeTurn: async () => {
+      const { records, seconds } = await client.write(options.seconds);
+      return { ops: records, opsPerSec: records / seconds };
+    },
+    check: () => client.read(),
+  };
+};
+
+const copies: Contest = {
+  bench: 'copies',
+  subject: { payload: `${recordBytes} B`, concurrency: inFlight },
+  figure: 'ops/s',
+  ours: ['scalebus'],
+  // In a shorter turn, filling and emptying the window would weigh too much.
+  turnSeconds: 1,
+  roundsPerBatch: 4,
+  hasRestarts: false,
+  listEntrants: (run) => listEntries(run, syncedCase, ['scalebus', 'jetstream', 'kafka'], startCopies),
+  addGoals: (run) => run.ratioGoal(syncedCase, 'jetstream', 2),
+};
+
+/** A goal divides persistent sessions by clean ones of the same run, so the page needs both. */
+const sessionCases = mqttCases.filter(([name]) => name === cleanCase || name === storedCase);
+
+const mqtt: Contest = {
+  ...inShortTurns,
+  bench: 'mqtt',
+  subject: { payload: '', concurrency: 1 },
+  figure: 'CPU us',
+  roundsPerBatch: 6,
+  secondsMax: 200,
+  listEntrants: ({ options }) =>
+    sessionCases.flatMap(([name, traffic]) =>
+      ['scalebus', '3 nodes', 'mosquitto', 'aedes'].map((sideName): Entrant => ({
+        peer: pageNames[sideName] ?? sideName,
+        case: name,
+        findObstacle: () => entries.flatMap((entry) => (entry.name === sideName ? missing(entry) : [])).join(''),
+        start: async (defer) => {
+          const side = await startSide(sideName);
+          defer(() => side.stop());
+          const turn = { at: 0, durationMs: options.seconds * 1000 };
+          return {
+            listPids: () => side.pids,
+            warmUp: () => warmUpMqtt(side, [traffic], options.warmSeconds),
+            takeTurn: async () => ({ ops: await side.clients.ask<number>('send', turn) }),
+          };
+        },
+      })),
+    ),
+  addGoals: (run, read) => {
+    for (const [name, , goals] of sessionCases) {
+      const readSide = (side: string) =>
+        read(pageNames[side.replace(/ clean$/, '')] ?? side, side.endsWith(' clean') ? cleanCase : name);
+      for (const [one, other, atMost] of goals) {
+        const { median } = compareRounds(readSide(one), readSide(other));
+        if (!Number.isNaN(median)) run.goal(name, `${one} / ${other}`, median, { atMost });
+      }
+    }
+  },
+};
+
+async function startPlant({ options }: Run, name: SystemName, defer: (end: () => unknown) => void): Promise<Metered> {
+  const [devices, rate] = options.smoke ? [100, lowRate] : [3000, 3000];
+  const { seconds } = options;
+  const system = await startSystem(name, { devices });
+  defer(() => system.stop());
+  // This load is light, so all systems get it at the same time.
+  await measureLoad(system, { rate: lowRate, seconds: options.smoke ? devices / lowRate : warmSeconds });
+  const between = new CpuMeter(system.pids);
+  return {
+    listPids: system.pids,
+    warmUp: async () => {
+      const lag = options.smoke ? undefined : await climb(system, rate);
+      if (lag !== undefined) throw new Error(toNotHeld(lag));
+      between.takeUs();
+    },
+    // What a system does by timer would fall into a load that never pauses. So its time between the turns counts too.
+    takeTurn: async () => {
+      const [ops, betweenUs] = [rate * seconds, between.takeUs()];
+      const costs = await measureLoad(system, { rate, seconds });
+      between.takeUs();
+      return { ops, figures: withHeadings({ ...costs, cpuUs: costs.cpuUs + betweenUs / ops }) };
+    },
+    check: () => checkWithNewAlarms(system, devices),
+  };
+}
+
+const plant: Contest = {
+  bench: 'plant',
+  subject: { payload: '', concurrency: 1 },
+  figure: 'CPU us',
+  ours: [peers['one node'], peers['three nodes']],
+  // A turn ends with the wait for its last report, which would weigh too much in a shorter one.
+  turnSeconds: 3,
+  roundsPerBatch: 2,
+  hasRestarts: false,
+  listEntrants: (run) =>
+    (['three nodes', 'one node', 'mosquitto', 'stack'] as const).map((name) => ({
+      peer: peers[name],
+      case: toPlantCase(3000),
+      findObstacle: () => findMissing(name) ?? '',
+      start: (defer) => startPlant(run, name, defer),
+    })),
+};
+
+/** `copies` is the last, because the disk stays busy after it. */
+export const contests: readonly Contest[] = [calls, events, mqtt, plant, copies];
