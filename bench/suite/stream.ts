@@ -71,7 +71,7 @@ async function flow(run: Run, { crew, server, client }: StreamCrew): Promise<Rou
   // Measures the stream of the warm-up. A second stream would share the link with the remaining items of the first.
   await client.ask('open');
   await pause(warmSeconds * 1000);
-  const broker = { address: undefined, cost: async () => Promise.resolve({ cpuUs: 0, rssPeakBytes: 0 }) };
+  const broker = { address: undefined, pids: [], cost: async () => Promise.resolve({ cpuUs: 0, rssPeakBytes: 0 }) };
   const { answer, sides } = await metered(crew, watched, broker, async () =>
     client.ask<StreamResult>('finish', { seconds }),
   );
