@@ -117,7 +117,7 @@ export function ratioRows(figures: readonly FigureLine[]): string[][] {
       ratio.figure,
       amount(ratio.median),
       ratio.low === undefined ? '' : `${amount(ratio.low)} to ${amount(ratio.high)}`,
-      isBeyondNoise(ratio) ? 'beyond the noise' : 'within the noise',
+      ratio.low === undefined ? 'unknown' : `${isBeyondNoise(ratio) ? 'beyond' : 'within'} the noise`,
     ]),
   );
 }

@@ -44,6 +44,15 @@ function createCrew(defer: (end: () => unknown) => void): Crew {
   return crew;
 }
 
+let lastStart: Promise<unknown> = Promise.resolve();
+
+/** Clusters start one after the other, because their first elections need an idle machine. */
+function startAlone<Result>(start: () => Promise<Result>): Promise<Result> {
+  const started = lastStart.then(start);
+  lastStart = Promise.allSettled([started]);
+  return started;
+}
+
 const load = { payload: 100, concurrency: 64 };
 
 const startCalls: StartEntry = async (run, entry, defer) => {
@@ -56,7 +65,7 @@ const startCalls: StartEntry = async (run, entry, defer) => {
     defer(() => programs.stop());
     return {
       listPids: () => [...programs.pids.values(), ...broker.pids],
-      warmUp: async () => (run.options.smoke ? undefined : programs.warmUp()),
+      warmUp: () => programs.warmUp(),
       takeTurn: async () => toTurn(await programs.run(seconds)),
     };
   }
@@ -116,7 +125,7 @@ const startCopies: StartEntry = async ({ options }, entry, defer) => {
   defer(() => rmSync(folder, { recursive: true, force: true }));
   const place: Place = { crew: createCrew(defer), folder, ends: [] };
   defer(() => Promise.all(place.ends.map((end) => end())));
-  const client = await (await startCluster(entry, place))('synced');
+  const client = await startAlone(async () => (await startCluster(entry, place))('synced'));
   await client.write(0.1);
   await client.read();
   return {
@@ -186,7 +195,7 @@ const mqtt: Contest = {
 async function startPlant({ options }: Run, name: SystemName, defer: (end: () => unknown) => void): Promise<Metered> {
   const [devices, rate] = options.smoke ? [100, lowRate] : [3000, 3000];
   const { seconds } = options;
-  const system = await startSystem(name, { devices });
+  const system = await startAlone(() => startSystem(name, { devices }));
   defer(() => system.stop());
   // This load is light, so all systems get it at the same time.
   await measureLoad(system, { rate: lowRate, seconds: options.smoke ? devices / lowRate : warmSeconds });

@@ -35,6 +35,8 @@ export const roles: Roles = {
       user: 'shop',
       password: '123456',
       database: 'postgres',
+      // A connection that ends between two turns would take its process, and so its CPU time, with it.
+      idleTimeoutMillis: 0,
     });
     const isUp = (): Promise<boolean> => pool.query('SELECT 1').then(Boolean, () => false);
     await until('PostgreSQL', isUp, 60_000);
