@@ -74,7 +74,9 @@ export function splitNoise(one: Batches, other: Batches): Record<'drift' | 'star
 }
 
 function toLogRatios(ours: Batches, theirs: Batches): number[][] {
-  return ours.map((batch, at) => batch.map((value, round) => Math.log(value / (theirs[at]?.[round] ?? Number.NaN))));
+  // Two rates of zero are equal too.
+  const toLog = (value: number, by = Number.NaN): number => (value === by ? 0 : Math.log(value / by));
+  return ours.map((batch, at) => batch.map((value, round) => toLog(value, theirs[at]?.[round])));
 }
 
 function mean(values: readonly number[]): number {

@@ -59,7 +59,12 @@ const startCalls: StartEntry = async (run, entry, defer) => {
   const crew = createCrew(defer);
   const broker = await run.broker(crew, entry);
   const { seconds } = run.options;
-  const toTurn = (answer: LoopResult) => ({ ...roundOf(answer, []), ops: answer.opsWithDrain });
+  // A turn is so short that one pause of the machine can fill it. If its calls are answered afterwards, it is slow and no failure.
+  const toTurn = (answer: LoopResult) => ({
+    ...roundOf({ ...answer, ops: answer.opsWithDrain }, []),
+    opsPerSec: answer.ops / answer.seconds,
+    ops: answer.opsWithDrain,
+  });
   if (isProgram(entry)) {
     const programs = await startPrograms(entry, broker, { bytes: load.payload, concurrency: load.concurrency });
     defer(() => programs.stop());
