@@ -206,8 +206,9 @@ export class Run {
 
   /** Starts the broker that an entry needs. */
   async broker(crew: Crew, { broker, module, name }: Entry): Promise<RunningBroker> {
-    if (broker === undefined)
+    if (broker === undefined) {
       return { address: undefined, pids: [], cost: () => Promise.resolve({ cpuUs: 0, rssPeakBytes: 0 }) };
+    }
     const port = await freePort();
     const own = broker === 'own';
     const { agent, info } = await crew.add<number>({

@@ -80,8 +80,9 @@ export async function takeTurns<Result>(
     for (let round = batch * roundsPerBatch; round < (batch + 1) * roundsPerBatch; round += 1) {
       for (const name of orderRound([...results.keys()], round)) {
         const system = running.get(name);
-        if (system !== undefined)
+        if (system !== undefined) {
           await attempt(name, async () => results.get(name)?.[batch]?.push(await system.takeTurn()));
+        }
       }
     }
     isLast = !goesOn(batch + 1) || batch + 1 >= batches;

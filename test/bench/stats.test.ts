@@ -63,8 +63,9 @@ describe('ratios within rounds', () => {
   it('tell drift, starts and turns apart', () => {
     const given = { drift: 0.2, starts: 0.1, turns: 0.05 };
     const found = splitNoise(...drawRates(1, 1, given, 1000));
-    for (const name of ['drift', 'starts', 'turns'] as const)
+    for (const name of ['drift', 'starts', 'turns'] as const) {
       assert.ok(Math.abs(found[name] / given[name] - 1) < 0.1, name);
+    }
   });
 });
 
