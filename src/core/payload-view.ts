@@ -29,7 +29,11 @@ export class PayloadView {
     return this;
   }
 
-  /** Lets go of a long payload that the receiver has read. */
+  /**
+   * Lets go of a long payload that the receiver has read. Only the link that owns the view calls it, so the views of a program's own links
+   * need not have it.
+   * @internal
+   */
   release(): void {
     if (this.bytes.length > keptBytesMax) this.set(emptyBytes, 0, 0, 0);
   }

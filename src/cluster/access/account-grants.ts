@@ -11,7 +11,7 @@ import {
   topicToSegments,
 } from '../../core/topic.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
-import type { Rights } from './api.js';
+import type { ListedRight, Rights } from './api.js';
 import { always, deviceGrants, type Grants } from './grants.js';
 import { createDeviceSet, type Labels } from './scope.js';
 
@@ -47,6 +47,12 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     },
     'mqtt-read': subscribe && withLastAnswer(overMqtt(subscribe)),
   };
+}
+
+/** Says whether one list of the rights has a name, or a pattern that matches a topic. */
+export function isListed(rights: Rights, right: ListedRight, name: string): boolean {
+  const isTopic = right === 'publish' || right === 'subscribe' || right === 'request' || right === 'answer';
+  return (isTopic ? findTopicGrant : findNameGrant)(rights[right])?.(name) === true;
 }
 
 /** Says whether an account may do all that it could before a change. */

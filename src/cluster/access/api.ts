@@ -35,6 +35,9 @@ export interface Rights {
   readonly quotas?: Quotas | undefined;
 }
 
+/** The rights that every account has as a list. */
+export type ListedRight = Exclude<keyof Rights, 'edge' | 'speak' | 'quotas'>;
+
 /** Says who may do what. Everything that lets in others than members asks it. */
 export interface Access extends FixedAccess {
   /** By the name of the account. */
@@ -45,6 +48,12 @@ export interface Access extends FixedAccess {
   hasHistory: () => boolean;
   /** An account as it is now. Each change revokes it. An unknown account may do nothing, and neither may that of a tenant, unless the way in translates. */
   principalOf(account: string, wayIn?: 'translates-tenants'): Principal;
+  /**
+   * Says whether the rights of an account name one topic, service, stream, device or area. It knows nothing of tenants, scopes or the names of
+   * the system.
+   * @deprecated Use `principalOf(account).allows(right, name)`.
+   */
+  allows(account: string, right: ListedRight, name: string): boolean;
   /** A tenant as it is now. */
   findTenant(name: string): Tenant | undefined;
   /** The tenant of a verified user: of an account, or of a device. */

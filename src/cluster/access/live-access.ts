@@ -1,6 +1,6 @@
 import { Listeners, type Unlisten } from '../../core/listeners.js';
-import { hasAllRights, rightsToGrants } from './account-grants.js';
-import type { Access, FixedAccess, Rights } from './api.js';
+import { hasAllRights, isListed, rightsToGrants } from './account-grants.js';
+import type { Access, FixedAccess, ListedRight, Rights } from './api.js';
 import { DeviceLabels } from './device-labels.js';
 import { mergeRights, type Role } from './options.js';
 import { Principal } from './principal.js';
@@ -116,6 +116,10 @@ export class LiveAccess implements Access {
     const principal = this.#principals.get(account) ?? this.#createPrincipal(account);
     if (principal.scope.tenant === undefined || wayIn !== undefined) return principal;
     return new Principal({ name: account, grants: {}, revoked: principal.revoked });
+  }
+
+  allows(account: string, right: ListedRight, name: string): boolean {
+    return isListed(this.rightsOf(account), right, name);
   }
 
   listen(listener: (account: string) => void): Unlisten {

@@ -1,19 +1,30 @@
 import assert from 'node:assert/strict';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { ClusterError } from '../../core/errors.js';
-import type { PlacedRole, Placement, PlacementRole } from '../../state/placement/api.js';
+import type { PlacedRole, Placement, PlacementRole, RoleInfo } from '../../state/placement/api.js';
 import { describeCases, type TestRunner, type Waiter } from './suite.js';
+
+/** `T`, in which the members `K` may be missing. */
+type WithOptional<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>;
+
+type CheckedRole = WithOptional<PlacedRole, 'isStrict' | 'missingNodes'>;
+
+/** A placement that a program supplies. It may lack the members that the suite does not use and that earlier releases did not have. */
+interface CheckedPlacement extends Omit<Placement, 'join' | 'info'> {
+  join(role: PlacementRole): CheckedRole;
+  info(): readonly WithOptional<RoleInfo, 'kept' | 'waiting'>[];
+}
 
 /** The placements of a new cluster of one node or more. */
 export interface PlacementFixture extends Waiter {
-  readonly placements: readonly Placement[];
+  readonly placements: readonly CheckedPlacement[];
 }
 
 /** A role on all nodes. A call appends its text to the record of the key `k`. */
 interface Joined {
   readonly fixture: PlacementFixture;
-  readonly roles: readonly PlacedRole[];
-  readonly owner: PlacedRole;
+  readonly roles: readonly CheckedRole[];
+  readonly owner: CheckedRole;
   /** For each node the slots that were loaded and not released. */
   readonly loaded: readonly ReadonlySet<number>[];
   readonly call: (text: string, node?: number) => Promise<string>;
@@ -100,7 +111,7 @@ async function join(fixture: PlacementFixture, options: Partial<PlacementRole>):
   const { placements } = fixture;
   const loaded = placements.map(() => new Set<number>());
   const roles = placements.map((placement, node) => {
-    const role: PlacedRole = placement.join({
+    const role: CheckedRole = placement.join({
       name: 'texts',
       slots,
       loaded: (slot) => void loaded[node]?.add(slot),

@@ -29,9 +29,20 @@ describe('the access of accounts', () => {
     ] as const;
     for (const [account, right, name, expected] of asked) {
       assert.equal(access.principalOf(account).allows(right, name), expected, `${account} ${right} ${name}`);
+      assert.equal(access.allows(account, right, name), expected, `the old name: ${account} ${right} ${name}`);
     }
     assert.deepEqual(access.keyOf('bare'), hash(new TextEncoder().encode(key)));
     assert.equal(access.keyOf('nobody'), undefined);
+  });
+
+  it('answers under the old name `allows` from the lists of the account alone', () => {
+    const access = accessOf({ ann: { key, devices: ['boiler/b1'], manage: ['rules'], publish: ['/**'] } });
+    assert.deepEqual(
+      [access.allows('ann', 'devices', 'boiler/b1'), access.allows('ann', 'devices', 'b')],
+      [true, false],
+    );
+    assert.deepEqual([access.allows('ann', 'manage', 'rules'), access.allows('ann', 'view', 'rules')], [true, false]);
+    assert.equal(access.allows('ann', 'publish', '/device/boiler/b2'), true);
   });
 
   it('answers for any name without an error', () => {
