@@ -1,4 +1,4 @@
-/** The recorded release and today take turns with the queue of a bridge. */
+/** The release 23bcc59 and today take turns with the queue of a bridge. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { BridgeEnd, BridgeMessage, ClusterNode } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
@@ -14,7 +14,7 @@ const all = { from: '/plant/{device}', remote_topic: 'readings/{device}' };
 const copy = { from: '/plant/{device}', remote_topic: 'copy/{device}' };
 const hot = { from: '/plant/{device}', where: 'value > 90', remote_topic: 'shutdown/{device}' };
 
-describe(`the queue of a bridge and ${recordedRelease}`, function bridgeQueues() {
+describe(`the queue of a bridge and ${earlyRelease}`, function bridgeQueues() {
   this.timeout(180_000);
   const label = drawLabel();
   let old: Product;
@@ -23,8 +23,8 @@ describe(`the queue of a bridge and ${recordedRelease}`, function bridgeQueues()
   let sent: BridgeMessage[];
 
   before(async function load() {
-    needRelease(this, recordedRelease);
-    old = await loadPackage(buildRelease(recordedRelease));
+    needRelease(this, earlyRelease);
+    old = await loadPackage(buildRelease(earlyRelease));
     today = await loadSources(todayFolder);
   });
   beforeEach(() => {

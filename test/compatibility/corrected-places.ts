@@ -1,5 +1,5 @@
 /**
- * The recorded release placed a mistake in a resource by the words of its message, so it often pointed at another field, or at a digit that
+ * 23bcc59 placed a mistake in a resource by the words of its message, so it often pointed at another field, or at a digit that
  * the message had by chance. `corrected-places.txt` has each such case with its place of today.
  */
 import assert from 'node:assert/strict';

@@ -1,4 +1,7 @@
-/** The recorded release writes data of every kind, and makes a backup of it. Today opens both, and finds everything. */
+/**
+ * Each release writes data of every kind, and makes a backup of it. Today opens both, and finds everything. A release that has the option
+ * writes with `copies: 3`, and its running cluster is also upgraded node by node.
+ */
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,190 +9,229 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, recordedReleases, releasesWithCopies, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
-import { definitions, Plant, readValues } from './plant.js';
+import { checkFleet, writeFleet } from './fleet-data.js';
+import { definitions, drawVoterPort, Plant, readValues } from './plant.js';
 import { loadPackage, loadSources, type Product } from './product.js';
 
-/** The key of an account. It looks like a placeholder, but the recorded release took it as it is. */
+/** The key of an account. It looks like a placeholder, but 23bcc59 took it as it is. Later releases need `$${` for that. */
 const literalKey = '${ADMIN_PASSWORD}';
 const handled = { level: 'handled' } as const;
 const session = { clientId: 'reader', clean: false } as const;
 const order = { text: 'größe', bytes: Uint8Array.of(1, 2), list: [1.5, null] };
 
-describe(`data folders of ${recordedRelease}`, function dataFolders() {
-  this.timeout(180_000);
-  let folder: string | undefined;
-  let written: Written;
-  let today: Product;
+for (const release of recordedReleases) {
+  describe(`data folders of ${release}`, function dataFolders() {
+    this.timeout(180_000);
+    const voterPort = releasesWithCopies.includes(release) ? drawVoterPort() : undefined;
+    let folder: string | undefined;
+    let written: Written;
+    let old: Product;
+    let today: Product;
 
-  before(async function write() {
-    needRelease(this, recordedRelease);
-    folder = mkdtempSync(join(tmpdir(), 'scalebus-data-'));
-    written = await writeEverything(await loadPackage(buildRelease(recordedRelease)), folder);
-    today = await loadSources(todayFolder);
-  });
-  after(() => {
-    if (folder !== undefined) rmSync(folder, { recursive: true });
-  });
+    before(async function write() {
+      needRelease(this, release);
+      folder = mkdtempSync(join(tmpdir(), 'scalebus-data-'));
+      old = await loadPackage(buildRelease(release));
+      written = await writeEverything(old, folder, release === earlyRelease ? literalKey : `$${literalKey}`, voterPort);
+      today = await loadSources(todayFolder);
+    });
+    after(() => {
+      if (folder !== undefined) rmSync(folder, { recursive: true });
+    });
 
-  it('run in that release from their backup, as after a downgrade', async () => {
-    const data = join(written.folder, 'downgraded');
-    const product = await loadPackage(buildRelease(recordedRelease));
-    cpSync(join(written.folder, 'backup'), data, { recursive: true });
-    const plant = new Plant(product, product, data);
-    try {
-      await plant.start();
-      await plant.a.resources.wait(written.revision, 60_000);
-      assert.deepEqual(await describeResources(plant.b), written.resources);
-    } finally {
-      await plant.stop();
-    }
-  });
-
-  // A backup shows running nodes, as the folders do after a crash.
-  for (const kind of ['stopped', 'backup']) {
-    describe(kind === 'stopped' ? 'after a stop' : 'from a backup', () => {
-      let plant: Plant;
-
-      before(async () => {
-        plant = new Plant(today, today, join(written.folder, kind));
+if (release === earlyRelease) {
+    it('run in that release from their backup, as after a downgrade', async () => {
+      const data = join(written.folder, 'downgraded');
+      cpSync(join(written.folder, 'backup'), data, { recursive: true });
+      const plant = new Plant(old, old, data);
+      try {
         await plant.start();
         await plant.a.resources.wait(written.revision, 60_000);
-      });
-      after(() => plant.stop());
-
-      it('have the same resources, and all of them run', async () => {
         assert.deepEqual(await describeResources(plant.b), written.resources);
-        const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
-        assert.deepEqual(
-          states.filter(({ state }) => state !== 'ready'),
-          [],
-        );
-        assert.equal(new Set(states.map(({ id }) => id)).size, 13);
-        assert.deepEqual(await plant.apply(plant.b), []);
-        assert.deepEqual(plant.limits.at(-1), { ordersMax: 20, snake_case: 'kept', after: '30s' });
-      });
-
-      it('have the same streams, which programs define again without a conflict', async () => {
-        for (const [name, definition] of Object.entries(definitions)) await plant.b.streams.define(name, definition);
-        // A stream shows no id until its home serves it again.
-        await eventually('each stream has a home', async () =>
-          (await plant.a.streams.list()).every(({ available }) => available),
-        );
-        assert.deepEqual(await describeStreams(plant.a), written.streams);
-        for (const name of ['plain', 'orders', 'payments']) {
-          assert.deepEqual(await readValues(plant.b, name), ['first', order, 'third']);
-          const stream = await plant.a.streams.open(name);
-          const { sequence, repeated } = await stream.append('again', { id: 'order 2' });
-          assert.deepEqual({ sequence, repeated }, { sequence: 2, repeated: true });
-        }
-      });
-
-      it('let consumers go on where they were', async () => {
-        for (const name of ['plain', 'orders', 'payments']) {
-          const consumer = (await plant.b.streams.open(name)).consumer('billing', {
-            ackWaitMs: 20_000,
-            attemptsMax: 7,
-          });
-          for await (const { sequence, key, headers } of consumer) {
-            assert.deepEqual([sequence, key, headers['origin']], [2, 'k', 'shop']);
-            break;
-          }
-        }
-      });
-
-      it('have objects and shared data', async () => {
-        const { objects, shared } = plant.b;
-        for (const key of orderKeys) assert.equal(await objects.get('order', key)['pay']?.(1), 31);
-        assert.deepEqual(await shared.map('prices').entries(), new Map([['pump', { euro: 12 }]]));
-        assert.equal(await shared.counter('visits').get(), 5);
-        assert.deepEqual(await shared.set('sites').values(), ['north']);
-        assert.deepEqual([await shared.queue('work').take(), await shared.queue('work').take()], ['one', 'two']);
-      });
-
-      it('have keys, locks and jobs of the registry', async () => {
-        const { registry, jobs } = plant.b;
-        assert.deepEqual(await registry.get('/plant/owner'), written.entry);
-        const lock = await registry.lock('door');
-        assert.ok(lock.token > written.token, `token ${lock.token} after ${written.token}`);
-        await lock.release();
-        assert.deepEqual(await jobs.status('report', 'monday'), written.job);
-        assert.equal(await jobs.start('report', { id: 'monday' }), false);
-        await jobs.define('report', {}, ({ input }) => `today: ${String(input)}`);
-        assert.equal((await jobs.wait('report', 'tuesday')).result, 'today: waiting');
-      });
-
-      it('have MQTT sessions, retained messages and the deny list', async () => {
-        const messages: string[] = [];
-        const reader = await plant.connect(session, messages);
-        await eventually('the queued message arrives', () => messages.length === 1);
-        await (await plant.connect({})).publishAsync('news/2', 'fresh', { qos: 1 });
-        await eventually('the subscription still holds', () => messages.length === 2);
-        await reader.subscribeAsync('state/#', { qos: 1 });
-        await eventually('the retained message arrives', () => messages.length === 3);
-        assert.deepEqual(messages, ['news/1 queued', 'news/2 fresh', 'state/door open']);
-        await assert.rejects(plant.connect({ clientId: 'thief' }), /refused/);
-      });
-
-      it('have devices with their values and kept commands', async () => {
-        const { devices } = plant.b;
-        const { labels, settings, secretNames, kept } = await devices.get('boiler/b1');
-        assert.deepEqual({ labels, settings, secretNames, kept }, written.device);
-        assert.equal(kept?.length, 1);
-        assert.deepEqual((await devices.read('boiler/b2')).properties, { temperature: 61 });
-      });
-
-      it('have alarms and the state of rules', async () => {
-        assert.deepEqual((await today.clusterAlarms(plant.b).list({})).alarms, written.alarms);
-        const rise = firstValueFrom(plant.b.bus.observe('/rise/t1'));
-        await plant.b.bus.publishConfirmed('/level/t1', 17, handled);
-        assert.deepEqual((await rise).value, { by: 7 });
-      });
-
-      it('have the queue of a paused bridge', async () => {
-        assert.equal((await plant.a.bridges.info('cloud')).state, 'paused');
-        await plant.a.bridges.resume('cloud');
-        await eventually('the bridge delivers', () => plant.delivered.length >= 2);
-        assert.deepEqual(plant.delivered, ['one', 'two']);
-      });
-
-      it('let an edge send what it has kept, and nothing twice', async () => {
-        await plant.startEdge(today, plant.a.address);
-        await eventually('the hub has the record', async () => (await readValues(plant.a, 'halls')).includes('kept'));
-        assert.deepEqual(await readValues(plant.a, 'halls'), ['sent', 'kept']);
-      });
-
-      it('let in an account whose stored key looks like a placeholder, with that text only', async () => {
-        const server = today.createConsole(plant.b, { listen: '127.0.0.1:0', accounts: true });
-        await server.start();
-        const login = async (key: string): Promise<number> => {
-          const headers = { authorization: `Basic ${btoa(`admin:${key}`)}` };
-          return (await fetch(`${server.url}api/members`, { headers })).status;
-        };
-        assert.deepEqual([await login(literalKey), await login(variable)], [200, 401]);
-      });
+      } finally {
+        await plant.stop();
+      }
     });
-  }
+}
 
-  // The variable is set, so that a reader which resolves the stored text would change the key.
-  const variable = 'the value of the variable';
-  before(() => void (process.env['ADMIN_PASSWORD'] = variable));
-  after(() => void delete process.env['ADMIN_PASSWORD']);
-});
+    // A backup shows running nodes, as the folders do after a crash.
+    const kinds = { stopped: 'after a stop', backup: 'from a backup', running: 'after an upgrade node by node' };
+    for (const [kind, title] of Object.entries(kinds)) {
+      if (kind === 'running' && voterPort === undefined) continue;
+      describe(title, () => {
+        let plant: Plant;
+
+        before(async () => {
+          const product = kind === 'running' ? old : today;
+          plant = new Plant(product, product, join(written.folder, kind), voterPort);
+          await plant.start();
+          if (kind === 'running') await upgradeEachNode(plant, today, written.revision);
+          await plant.a.resources.wait(written.revision, 60_000);
+        });
+        after(() => plant.stop());
+
+        it('have the same resources, and all of them run', async () => {
+          assert.deepEqual(await describeResources(plant.b), written.resources);
+          const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
+          assert.deepEqual(
+            states.filter(({ state }) => state !== 'ready'),
+            [],
+          );
+          assert.equal(new Set(states.map(({ id }) => id)).size, written.fleet === undefined ? 13 : 14);
+          assert.deepEqual(await plant.apply(plant.b), []);
+          assert.deepEqual(plant.limits.at(-1), { ordersMax: 20, snake_case: 'kept', after: '30s' });
+        });
+
+        it('have the same streams, which programs define again without a conflict', async () => {
+          for (const [name, definition] of Object.entries(definitions)) await plant.b.streams.define(name, definition);
+          // A stream shows no id until its home serves it again.
+          await eventually('each stream has a home', async () =>
+            (await plant.a.streams.list()).every(({ available }) => available),
+          );
+          assert.deepEqual(await describeStreams(plant.a), written.streams);
+          for (const name of ['plain', 'orders', 'payments']) {
+            assert.deepEqual(await readValues(plant.b, name), ['first', order, 'third']);
+            const stream = await plant.a.streams.open(name);
+            const { sequence, repeated } = await stream.append('again', { id: 'order 2' });
+            assert.deepEqual({ sequence, repeated }, { sequence: 2, repeated: true });
+          }
+        });
+
+        it('let consumers go on where they were', async () => {
+          for (const name of ['plain', 'orders', 'payments']) {
+            const consumer = (await plant.b.streams.open(name)).consumer('billing', {
+              ackWaitMs: 20_000,
+              attemptsMax: 7,
+            });
+            for await (const { sequence, key, headers } of consumer) {
+              assert.deepEqual([sequence, key, headers['origin']], [2, 'k', 'shop']);
+              break;
+            }
+          }
+        });
+
+        it('have objects and shared data', async () => {
+          const { objects, shared } = plant.b;
+          for (const key of orderKeys) assert.equal(await objects.get('order', key)['pay']?.(1), 31);
+          assert.deepEqual(await shared.map('prices').entries(), new Map([['pump', { euro: 12 }]]));
+          assert.equal(await shared.counter('visits').get(), 5);
+          assert.deepEqual(await shared.set('sites').values(), ['north']);
+          assert.deepEqual([await shared.queue('work').take(), await shared.queue('work').take()], ['one', 'two']);
+        });
+
+        it('have keys, locks and jobs of the registry', async () => {
+          const { registry, jobs } = plant.b;
+          assert.deepEqual(await registry.get('/plant/owner'), written.entry);
+          const lock = await registry.lock('door');
+          assert.ok(lock.token > written.token, `token ${lock.token} after ${written.token}`);
+          await lock.release();
+          assert.deepEqual(await jobs.status('report', 'monday'), written.job);
+          assert.equal(await jobs.start('report', { id: 'monday' }), false);
+          await jobs.define('report', {}, ({ input }) => `today: ${String(input)}`);
+          assert.equal((await jobs.wait('report', 'tuesday')).result, 'today: waiting');
+        });
+
+        it('have MQTT sessions, retained messages and the deny list', async () => {
+          const messages: string[] = [];
+          const reader = await plant.connect(session, messages);
+          await eventually('the queued message arrives', () => messages.length === 1);
+          await (await plant.connect({})).publishAsync('news/2', 'fresh', { qos: 1 });
+          await eventually('the subscription still holds', () => messages.length === 2);
+          await reader.subscribeAsync('state/#', { qos: 1 });
+          await eventually('the retained message arrives', () => messages.length === 3);
+          assert.deepEqual(messages, ['news/1 queued', 'news/2 fresh', 'state/door open']);
+          await assert.rejects(plant.connect({ clientId: 'thief' }), /refused/);
+        });
+
+        it('have devices with their values and kept commands', async () => {
+          const { devices } = plant.b;
+          const { labels, settings, secretNames, kept } = await devices.get('boiler/b1');
+          assert.deepEqual({ labels, settings, secretNames, kept }, written.device);
+          assert.equal(kept?.length, 1);
+          assert.deepEqual((await devices.read('boiler/b2')).properties, { temperature: 61 });
+        });
+
+        if (voterPort !== undefined) {
+          it('have wanted state, history, files, rollouts and encrypted secrets', () =>
+            checkFleet(plant.b, written.fleet ?? assert.fail()));
+        }
+
+        it('have alarms and the state of rules', async () => {
+          assert.deepEqual((await today.clusterAlarms(plant.b).list({})).alarms, written.alarms);
+          const rise = firstValueFrom(plant.b.bus.observe('/rise/t1'));
+          await plant.b.bus.publishConfirmed('/level/t1', 17, handled);
+          assert.deepEqual((await rise).value, { by: 7 });
+        });
+
+        it('have the queue of a paused bridge', async () => {
+          assert.equal((await plant.a.bridges.info('cloud')).state, 'paused');
+          await plant.a.bridges.resume('cloud');
+          await eventually('the bridge delivers', () => plant.delivered.length >= 2);
+          assert.deepEqual(plant.delivered, ['one', 'two']);
+        });
+
+        it('let an edge send what it has kept, and nothing twice', async () => {
+          await plant.startEdge(today, plant.a.address);
+          await eventually('the hub has the record', async () => (await readValues(plant.a, 'halls')).includes('kept'));
+          assert.deepEqual(await readValues(plant.a, 'halls'), ['sent', 'kept']);
+        });
+
+        it('let in an account whose stored key looks like a placeholder, with that text only', async () => {
+          const server = today.createConsole(plant.b, { listen: '127.0.0.1:0', accounts: true });
+          await server.start();
+          const login = async (key: string): Promise<number> => {
+            const headers = { authorization: `Basic ${btoa(`admin:${key}`)}` };
+            return (await fetch(`${server.url}api/members`, { headers })).status;
+          };
+          assert.deepEqual([await login(literalKey), await login(variable)], [200, 401]);
+        });
+      });
+    }
+
+    // The variable is set, so that a reader which resolves the stored text would change the key.
+    const variable = 'the value of the variable';
+    before(() => void (process.env['ADMIN_PASSWORD'] = variable));
+    after(() => void delete process.env['ADMIN_PASSWORD']);
+  });
+}
+
+/** After each step, every node writes to what the others wrote, whichever release it has then. */
+async function upgradeEachNode(plant: Plant, today: Product, revision: number): Promise<void> {
+  const names = ['c', 'a', 'b'] as const;
+  const appended: string[] = [];
+  await plant.a.resources.wait(revision, 60_000);
+  for (const upgraded of names) {
+    await plant.upgrade(upgraded, today);
+    for (const name of names) {
+      const node = plant.node(name);
+      const value = `${name} after ${upgraded}`;
+      const count = appended.push(value);
+      assert.equal((await (await node.streams.open('steps')).append(value)).sequence, count);
+      assert.deepEqual(await readValues(node, 'steps'), appended);
+      assert.equal(await node.objects.get('order', 'steps')['pay']?.(1), count);
+      assert.equal(await node.shared.counter('steps').add(), count);
+      assert.equal(await node.devices.put(`boiler/after-${upgraded}`), name === names[0] ? 'added' : 'unchanged');
+      await node.registry.put(`/steps/${count}`, value);
+    }
+  }
+  for (const [at, value] of appended.entries())
+    assert.equal((await plant.a.registry.get(`/steps/${at + 1}`))?.value, value);
+}
 
 /** Enough keys for both nodes to own some. */
 const orderKeys = ['1', '2', '3', '4', '5', '6', '7', '8'];
 
 type Written = Awaited<ReturnType<typeof writeEverything>>;
 
-/** Leaves the folders `stopped` and `backup`, and returns what the old release itself says about their content. */
-async function writeEverything(old: Product, folder: string) {
-  const plant = new Plant(old, old, join(folder, 'stopped'));
+/** Leaves the folders `stopped`, `backup` and `running`, and returns what the old release itself says about their content. */
+async function writeEverything(old: Product, folder: string, key: string, voterPort: number | undefined) {
+  const plant = new Plant(old, old, join(folder, 'stopped'), voterPort);
   try {
     await plant.start();
     const { a, b } = plant;
-    const text = `{ kind: config, name: limits, value: 1 }\n---\nkind: account\nname: admin\nkey: ${literalKey}\nmanage: ['*']`;
+    const text = `{ kind: config, name: limits, value: 1 }\n---\nkind: account\nname: admin\nkey: ${key}\nmanage: ['*']`;
     await a.resources.apply([{ file: 'first.yaml', text }]);
     await plant.apply(a);
     await writeStreams(plant, old);
@@ -197,11 +239,21 @@ async function writeEverything(old: Product, folder: string) {
     const parts = { ...(await writeRegistry(b)), ...(await writeClients(plant, old)), ...(await writeRules(b, old)) };
     await a.bridges.pause('cloud');
     for (const value of ['one', 'two']) await a.bridges.send('cloud', '/cloud/up', value);
+    const fleet = voterPort === undefined ? undefined : await writeFleet(plant);
     const resources = await describeResources(a);
-    const written = { folder, resources, revision: 2, streams: await describeStreams(a), ...parts };
+    const written = {
+      folder,
+      resources,
+      revision: fleet?.revision ?? 2,
+      fleet,
+      streams: await describeStreams(a),
+      ...parts,
+    };
     const backup = await old.run('backup', join(folder, 'backup'), '--node', a.address);
     assert.equal(backup.exitCode, 0, backup.errors);
     cpSync(join(folder, 'stopped/hall1'), join(folder, 'backup/hall1'), { recursive: true });
+    await plant.stop();
+    cpSync(join(folder, 'stopped'), join(folder, 'running'), { recursive: true });
     return written;
   } finally {
     await plant.stop();
@@ -211,6 +263,7 @@ async function writeEverything(old: Product, folder: string) {
 async function writeStreams(plant: Plant, old: Product): Promise<void> {
   const { a, b } = plant;
   for (const [name, definition] of Object.entries(definitions)) await a.streams.define(name, definition);
+  await a.streams.define('steps');
   for (const name of ['plain', 'orders', 'payments']) {
     const stream = await b.streams.open(name);
     await stream.append('first');

@@ -1,4 +1,4 @@
-/** A cluster of the recorded release gets a data key, node by node. */
+/** A cluster of the release 23bcc59 gets a data key, node by node. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { textToBytes } from '../../src/core/text.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
@@ -33,14 +33,14 @@ async function plant(node: ClusterNode, id: number): Promise<void> {
   assert.deepEqual(new Set(reports.map(({ state }) => state)), new Set(['ready']));
 }
 
-describe(`${recordedRelease} and the data key`, function dataKeys() {
+describe(`${earlyRelease} and the data key`, function dataKeys() {
   this.timeout(240_000);
   const nodes: ClusterNode[] = [];
   let folder = '';
 
   before(function start() {
     folder = mkdtempSync(join(tmpdir(), 'data-key-'));
-    needRelease(this, recordedRelease);
+    needRelease(this, earlyRelease);
   });
   after(async () => {
     for (const node of nodes.toReversed()) await node.stop();
@@ -53,7 +53,7 @@ describe(`${recordedRelease} and the data key`, function dataKeys() {
     );
 
   it('keeps working while it is a member, and its files are encrypted after its update', async () => {
-    const [released, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    const [released, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
     const start = async (node: ClusterNode): Promise<ClusterNode> => {
       nodes.push(node);
       await node.start();

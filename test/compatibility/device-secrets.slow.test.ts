@@ -1,10 +1,10 @@
-/** Issued and rotated secrets of devices beside a node of the recorded release. */
+/** Issued and rotated secrets of devices beside a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../src/core/text.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
@@ -19,19 +19,19 @@ async function logIn({ devices }: ClusterNode, user: string, password: string): 
   return (await devices.authenticate(attempt)).kind;
 }
 
-describe(`${recordedRelease} and rotated secrets`, function rotatedSecrets() {
+describe(`${earlyRelease} and rotated secrets`, function rotatedSecrets() {
   this.timeout(240_000);
   const nodes: ClusterNode[] = [];
 
   before(function start() {
-    needRelease(this, recordedRelease);
+    needRelease(this, earlyRelease);
   });
   after(async () => {
     for (const node of nodes.toReversed()) await node.stop();
   });
 
   it('knows only the new secret, ends an overlap with a plain one, and keeps others from rotating', async () => {
-    const [released, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    const [released, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
     const common = { port: 0, joinTimeoutMs, logger: quiet, label: `device-secrets-${process.pid}` };
     const node = today.createNode({ ...common, name: 'a', seeds: [] });
     nodes.push(node);

@@ -6,11 +6,11 @@ import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { askPart, hashAll, hashOf, makeBytes, mebibyte } from '../features/files/file-fixture.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
-describe(`files beside a node of ${recordedRelease}`, function mixedFiles() {
+describe(`files beside a node of ${earlyRelease}`, function mixedFiles() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   let old: Product;
@@ -18,8 +18,8 @@ describe(`files beside a node of ${recordedRelease}`, function mixedFiles() {
   let folder: string;
 
   before(async function load() {
-    needRelease(this, recordedRelease);
-    [old, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    needRelease(this, earlyRelease);
+    [old, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
   });
   beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-files-'))));
   afterEach(async () => {

@@ -1,15 +1,15 @@
-/** The figures of the fleet in a cluster whose devices are connected to a node of the recorded release. */
+/** The figures of the fleet in a cluster whose devices are connected to a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
 import { serveConsole } from '../../src/console/console-service.js';
 import { createNode } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease } from './history.js';
+import { earlyRelease } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, quiet } from './product.js';
 
-describe(`the figures of the fleet beside a node of ${recordedRelease}`, function mixed() {
+describe(`the figures of the fleet beside a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const stops: (() => unknown)[] = [];
   after(async () => {
@@ -17,8 +17,8 @@ describe(`the figures of the fleet beside a node of ${recordedRelease}`, functio
   });
 
   it('count its devices, connections and reports', async function counts() {
-    needRelease(this, recordedRelease);
-    const earlier = await loadPackage(buildRelease(recordedRelease));
+    needRelease(this, earlyRelease);
+    const earlier = await loadPackage(buildRelease(earlyRelease));
     const options = { port: 0, joinTimeoutMs, label: drawLabel(), logger: quiet };
     const node = createNode({ ...options, name: 'new', seeds: [] });
     stops.push(() => node.stop());

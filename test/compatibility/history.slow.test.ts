@@ -1,4 +1,4 @@
-/** A history is switched on while the cluster still has a node of the recorded release. */
+/** A history is switched on while the cluster still has a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,14 +7,14 @@ import mqtt from 'mqtt';
 import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const dayMs = 86_400_000;
 const streams = ['inbox', 'commits', 'young', 'days', 'hours'].map((part) => `history.default.${part}`);
 
-describe(`a history beside a node of ${recordedRelease}`, function mixedHistory() {
+describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
   this.timeout(180_000);
   let old: Product;
   let today: Product;
@@ -23,8 +23,8 @@ describe(`a history beside a node of ${recordedRelease}`, function mixedHistory(
   const running: ClusterNode[] = [];
 
   before(async function load() {
-    needRelease(this, recordedRelease);
-    [old, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    needRelease(this, earlyRelease);
+    [old, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
   });
   beforeEach(() => {
     [folder, label] = [mkdtempSync(join(tmpdir(), 'scalebus-history-')), drawLabel()];

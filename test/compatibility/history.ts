@@ -6,10 +6,25 @@ import { join } from 'node:path';
 /** The checkout that is tested. */
 export const todayFolder: string = join(import.meta.dirname, '../..');
 
-/** The commits that count as released: their programs go on to run, their data opens, and their nodes join clusters of today. */
-export type Release = '2ec91f2' | '23bcc59';
+/**
+ * The commits that count as released, the oldest first: their programs go on to run, their data opens, and their nodes join clusters of
+ * today. To record a release, add its commit here and run `npx tsx test/compatibility/make-records.ts`.
+ */
+export const releases = ['2ec91f2', '23bcc59', '98126cf8'] as const;
 
-/** The release that the files in `records` describe. */
+/** The commit of a release. */
+export type Release = (typeof releases)[number];
+
+/** The releases that have a folder in `records`. The first release had no console, YAML files or stored data. */
+export const recordedReleases: readonly Release[] = releases.slice(1);
+
+/** The releases that have the option `copies`, wanted state, history, files, rollouts and the data key. */
+export const releasesWithCopies: readonly Release[] = releases.slice(2);
+
+/** The last release without those features. Tests show with it what they do beside a node that lacks them. */
+export const earlyRelease: Release = '23bcc59';
+
+/** The release with which the bench compares today. */
 export const recordedRelease: Release = '23bcc59';
 
 /** Says why a release cannot be read here; `undefined` when it can. */

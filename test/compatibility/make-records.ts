@@ -1,8 +1,8 @@
-/** `npx tsx test/compatibility/make-records.ts`: writes the files in `records` from the recorded release in the history. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+/** `npx tsx test/compatibility/make-records.ts`: writes the missing files in `records`, each from the commit of its release. */
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { recordedRelease, unpackRelease } from './history.js';
+import { recordedReleases, type Release, unpackRelease } from './history.js';
 import { loadSources, type Product } from './product.js';
 import { listCommands } from './read-commands.js';
 import { listRoutes, listServices } from './read-node.js';
@@ -10,23 +10,40 @@ import { PublicTypes } from './read-types.js';
 import { listYamlResults, type Reader, readYamlFiles, type YamlFile } from './read-yaml.js';
 import { type Facts, recordHeading, recordPath, writeFacts } from './record-file.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'scalebus-release-'));
-try {
-  unpackRelease(recordedRelease, folder);
-  const product = await loadSources(folder);
-  writeFacts('commands.txt', await listCommands(product));
-  writeFacts('routes.txt', await listRoutes(product));
-  writeFacts('services.txt', await listServices(product));
-  writeFacts('types.txt', new PublicTypes(folder).list());
-  const files = [...findDocumentFiles(), ...(await findIncludedProfiles(product))];
-  const parts = files.map(({ reader, name, text }) => `=== ${reader} ${name}\n${text}`);
-  writeFileSync(recordPath('yaml-of-documents.txt'), `${recordHeading}\n${parts.join('')}`);
-  writeFacts('yaml-results.txt', keepPromises(await listYamlResults(product, readYamlFiles())));
-} finally {
-  rmSync(folder, { recursive: true });
+for (const release of recordedReleases) {
+  // This record is written last, so a run that has failed goes on.
+  if (existsSync(recordPath(release, 'yaml-results.txt'))) continue;
+  const folder = mkdtempSync(join(tmpdir(), 'scalebus-release-'));
+  try {
+    unpackRelease(release, folder);
+    await record(release, folder);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 }
 
-function findDocumentFiles(): readonly YamlFile[] {
+async function record(release: Release, folder: string): Promise<void> {
+  const product = await loadSources(folder);
+  mkdirSync(recordPath(release, ''), { recursive: true });
+  const lists = {
+    'commands.txt': () => listCommands(product),
+    'routes.txt': () => listRoutes(product),
+    'services.txt': () => listServices(product),
+    'types.txt': async () => new PublicTypes(folder).list(),
+  };
+  for (const [name, list] of Object.entries(lists)) {
+    if (!existsSync(recordPath(release, name))) writeFacts(release, name, await list());
+  }
+  // The record of an earlier release already checks the files that have not changed.
+  const known = recordedReleases.slice(0, recordedReleases.indexOf(release)).flatMap((one) => readYamlFiles(one));
+  const parts = [...findDocumentFiles(folder), ...(await findIncludedProfiles(product))]
+    .filter(({ reader, text }) => !known.some((file) => file.reader === reader && file.text === text))
+    .map(({ reader, name, text }) => `=== ${reader} ${name}\n${text}`);
+  writeFileSync(recordPath(release, 'yaml-of-documents.txt'), `${recordHeading(release)}\n${parts.join('')}`);
+  writeFacts(release, 'yaml-results.txt', keepPromises(await listYamlResults(product, release, readYamlFiles(release))));
+}
+
+function findDocumentFiles(folder: string): readonly YamlFile[] {
   const paths = ['docs', 'examples'].flatMap((top) =>
     readdirSync(join(folder, top), { recursive: true, encoding: 'utf8' }).map((path) => `${top}/${path}`),
   );
@@ -38,7 +55,7 @@ function findDocumentFiles(): readonly YamlFile[] {
       findReaders(text).map((reader) => ({
         reader,
         name: `${path}#${index + 1}`,
-        text: reader === 'config' ? toLoopback(text) : text,
+        text: toOneFolder(reader === 'config' ? withData(toLoopback(text)) : text),
       })),
     );
   });
@@ -47,6 +64,8 @@ function findDocumentFiles(): readonly YamlFile[] {
 function findReaders(text: string): readonly Reader[] {
   // These are files of Kubernetes and Docker Compose.
   if (/^(?:apiVersion|services):/m.test(text)) return [];
+  // This is only a part of a profile.
+  if (text.startsWith('topics:')) return [];
   if (/^kind: product/m.test(text)) return ['resource', 'product'];
   if (/^kind:/m.test(text)) return ['resource'];
   if (/^(?:from|at):/m.test(text)) return ['rule'];
@@ -63,6 +82,16 @@ function toLoopback(text: string): string {
     .replaceAll(/unix:[\w/]*\//g, 'unix:');
 }
 
+/** The documents leave out `data` where they only show `copies`. */
+function withData(text: string): string {
+  return /^copies:/m.test(text) && !/^data:/m.test(text) ? `${text}data: data/own\n` : text;
+}
+
+/** A file is tried in the folder that has the files which it names. */
+function toOneFolder(text: string): string {
+  return text.replaceAll(/\.\.\/(?=secrets|services|data)/g, '');
+}
+
 /** The reference tells users to save these and change them. */
 async function findIncludedProfiles(product: Product): Promise<readonly YamlFile[]> {
   const files: YamlFile[] = [];
@@ -75,9 +104,10 @@ async function findIncludedProfiles(product: Product): Promise<readonly YamlFile
 /** The words of a message and its further places may change. A damaged file that was accepted may be refused later. */
 function keepPromises(results: Facts): Facts {
   const kept: Facts = new Map();
+  const refused: string[] = [];
   for (const [subject, words] of results) {
     const [isDamaged, isAccepted] = [subject.includes(' with '), words[0] === 'accepted'];
-    if (!isDamaged && !isAccepted) throw new Error(`${recordedRelease} refuses ${subject}: ${words.join(', ')}`);
+    if (!isDamaged && !isAccepted) refused.push(`${subject}: ${words.join(', ')}`);
     if (isDamaged && isAccepted) continue;
     const place = words.find((word) => word.startsWith('at '));
     kept.set(
@@ -85,5 +115,6 @@ function keepPromises(results: Facts): Facts {
       words.filter((word) => word === place || !/^(?:at|says) /.test(word)),
     );
   }
+  if (refused.length > 0) throw new Error(`the release refuses its own files:\n${refused.join('\n')}`);
   return kept;
 }

@@ -1,4 +1,4 @@
-/** A node of the recorded release and a node of today in one cluster, as during an upgrade, and the command line of each against the other. */
+/** A node of each release and a node of today in one cluster, as during an upgrade, and the command line of each against the other. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, recordedReleases, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { Plant, readValues } from './plant.js';
 import { loadPackage, loadSources, type Product } from './product.js';
@@ -14,171 +14,175 @@ import { assertNoLoss } from './record-file.js';
 
 const handled = { level: 'handled' } as const;
 
-describe(`${recordedRelease} and today`, function mixedCluster() {
-  this.timeout(180_000);
-  const folders: string[] = [];
-  let old: Product;
-  let today: Product;
+for (const release of recordedReleases) {
+  describe(`${release} and today`, function mixedCluster() {
+    this.timeout(180_000);
+    const folders: string[] = [];
+    let old: Product;
+    let today: Product;
 
-  const createFolder = (): string => {
-    const folder = mkdtempSync(join(tmpdir(), 'scalebus-mixed-'));
-    folders.push(folder);
-    return folder;
-  };
+    const createFolder = (): string => {
+      const folder = mkdtempSync(join(tmpdir(), 'scalebus-mixed-'));
+      folders.push(folder);
+      return folder;
+    };
 
-  before(async function build() {
-    needRelease(this, recordedRelease);
-    [old, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
-  });
-  after(() => {
-    for (const folder of folders) rmSync(folder, { recursive: true });
-  });
+    before(async function build() {
+      needRelease(this, release);
+      [old, today] = [await loadPackage(buildRelease(release)), await loadSources(todayFolder)];
+    });
+    after(() => {
+      for (const folder of folders) rmSync(folder, { recursive: true });
+    });
 
-  for (const isOldFirst of [true, false]) {
-    describe(`in one cluster whose registry, broker and bridge are ${isOldFirst ? 'old' : 'new'}`, () => {
-      let plant: Plant;
-      let ofA: Product;
-      let ofB: Product;
-      const bothWays = (): ReadonlyArray<readonly [ClusterNode, ClusterNode]> => [
-        [plant.a, plant.b],
-        [plant.b, plant.a],
-      ];
+    for (const isOldFirst of [true, false]) {
+      describe(`in one cluster whose registry, broker and bridge are ${isOldFirst ? 'old' : 'new'}`, () => {
+        let plant: Plant;
+        let ofA: Product;
+        let ofB: Product;
+        const bothWays = (): ReadonlyArray<readonly [ClusterNode, ClusterNode]> => [
+          [plant.a, plant.b],
+          [plant.b, plant.a],
+        ];
+
+        before(async () => {
+          [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
+          plant = new Plant(ofA, ofB, createFolder());
+          await plant.start();
+          await plant.apply(plant.b);
+        });
+        after(() => plant.stop());
+
+        it('run the same resources, whichever node applies them', async () => {
+          const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
+          assert.deepEqual(
+            states.filter(({ state }) => state !== 'ready'),
+            [],
+          );
+          assert.equal(new Set(states.map(({ id }) => id)).size, 12);
+          assert.deepEqual(await plant.apply(plant.a), []);
+        });
+
+        it('carry events and calls', async () => {
+          for (const [from, to] of bothWays()) {
+            const event = firstValueFrom(to.bus.observe(`/to/${to.name}`));
+            const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled);
+            await eventually('the event is confirmed', async () => (await publish()).confirmed.includes(to.name));
+            assert.deepEqual((await event).value, { n: 1 });
+            const define = ({ defineService, call }: Product) =>
+              defineService(`echo-${to.name}`, { version: '1.0.0', methods: { say: call<string, string>() } });
+            const [served, called] = to === plant.a ? [define(ofA), define(ofB)] : [define(ofB), define(ofA)];
+            to.rpc.register(served, { say: (text) => `${to.name}: ${text}` });
+            await from.rpc.whenAvailable(called);
+            assert.equal(await from.rpc.client(called).say('hello'), `${to.name}: hello`);
+          }
+        });
+
+        it('keep copies of streams for each other', async () => {
+          for (const [home, other] of bothWays()) {
+            const [name, definition] = [`of-${home.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
+            await home.streams.define(name, definition);
+            const stream = await other.streams.define(name, definition);
+            assert.deepEqual(await stream.append('one'), { sequence: 1, repeated: false, copies: 2 });
+            for await (const delivery of stream.consumer('billing')) {
+              await delivery.done();
+              break;
+            }
+            assert.deepEqual(await readValues(home, name), ['one']);
+            assert.equal((await (await home.streams.open(name)).consumer('billing').info()).pending, 0);
+          }
+        });
+
+        it('store each record once that the other node appends in a batch', async () => {
+          for (const [home, other] of bothWays()) {
+            const name = `batches-of-${home.name}`;
+            await home.streams.define(name, { copies: 2 });
+            const stream = await other.streams.define(name, { copies: 2 });
+            const sequences: number[] = [];
+            for (const batch of [
+              [1, 2, 3],
+              [4, 5],
+            ]) {
+              const receipts = await Promise.all(batch.map((value) => stream.append(value)));
+              sequences.push(...receipts.map(({ sequence }) => sequence));
+            }
+            assert.deepEqual(sequences, [1, 2, 3, 4, 5]);
+            assert.deepEqual(await readValues(home, name), sequences);
+          }
+        });
+
+        if (release === earlyRelease) {
+          it('keep no stream in a way that the old node cannot read', async () => {
+            const { streams } = isOldFirst ? plant.b : plant.a;
+            await streams.define('changed', { copies: 2 });
+            const refusal = { code: 'incompatible', message: /cannot change while node [ab] has an earlier release/ };
+            await assert.rejects(streams.update('changed', { strict: true }), refusal);
+            const three = await streams.define('three', { copies: 3 });
+            assert.equal((await three.append('one')).copies, 1);
+          });
+        }
+
+        it('share objects, counters and devices', async () => {
+          const keys = Array.from({ length: 24 }, (_, index) => String(index));
+          for (const [round, node] of [plant.a, plant.b].entries()) {
+            for (const key of keys) {
+              assert.equal(await node.objects.get('order', key)['pay']?.(1), round + 1);
+              assert.equal(await node.shared.counter(key).add(), round + 1);
+              assert.equal(await node.devices.put(`boiler/${key}`), round === 0 ? 'added' : 'unchanged');
+            }
+          }
+          let owners: readonly (string | undefined)[] = [];
+          // A slot has no owner while it moves.
+          await eventually('each key has an owner', async () => {
+            owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
+            return !owners.includes(undefined);
+          });
+          assert.deepEqual(new Set(owners), new Set(['a', 'b']));
+        });
+
+        it('share the state of rules, and the queue of a bridge', async () => {
+          for (let boiler = 0; boiler < 16; boiler += 1) {
+            await (boiler % 2 === 0 ? plant.a : plant.b).bus.publishConfirmed(`/heat/b${boiler}`, 90, handled);
+          }
+          for (const alarms of [ofA.clusterAlarms(plant.a), ofB.clusterAlarms(plant.b)]) {
+            await eventually('all alarms are raised', async () => (await alarms.list({})).alarms.length === 16);
+          }
+          await plant.b.bridges.send('cloud', '/cloud/up', 'one');
+          await eventually('the bridge delivers', () => plant.delivered.includes('one'));
+        });
+
+        it('take the records of an edge of the other version', async () => {
+          await plant.a.streams.define('halls', { sources: [{ edge: '*', stream: 'hall' }] });
+          const edge = await plant.startEdge(ofB, plant.a.address);
+          await (await edge.streams.define('hall')).append('sent');
+          await eventually('the hub has the record', async () => (await readValues(plant.b, 'halls')).includes('sent'));
+        });
+      });
+    }
+
+    describe('with --json', () => {
+      let expected: Session;
 
       before(async () => {
-        [ofA, ofB] = isOldFirst ? [old, today] : [today, old];
-        plant = new Plant(ofA, ofB, createFolder());
-        await plant.start();
-        await plant.apply(plant.b);
-      });
-      after(() => plant.stop());
-
-      it('run the same resources, whichever node applies them', async () => {
-        const states = (await plant.a.resources.status()).flatMap((report) => report.resources);
-        assert.deepEqual(
-          states.filter(({ state }) => state !== 'ready'),
-          [],
-        );
-        assert.equal(new Set(states.map(({ id }) => id)).size, 12);
-        assert.deepEqual(await plant.apply(plant.a), []);
+        expected = await typeCommands(old, old, createFolder());
+        const failed = commands.filter((line, index) => (expected[index]?.exitCode === 0) === line.startsWith('!'));
+        assert.deepEqual(failed, [], 'the old release itself must do as the list says');
       });
 
-      it('carry events and calls', async () => {
-        for (const [from, to] of bothWays()) {
-          const event = firstValueFrom(to.bus.observe(`/to/${to.name}`));
-          const publish = () => from.bus.publishConfirmed(`/to/${to.name}`, { n: 1 }, handled);
-          await eventually('the event is confirmed', async () => (await publish()).confirmed.includes(to.name));
-          assert.deepEqual((await event).value, { n: 1 });
-          const define = ({ defineService, call }: Product) =>
-            defineService(`echo-${to.name}`, { version: '1.0.0', methods: { say: call<string, string>() } });
-          const [served, called] = to === plant.a ? [define(ofA), define(ofB)] : [define(ofB), define(ofA)];
-          to.rpc.register(served, { say: (text) => `${to.name}: ${text}` });
-          await from.rpc.whenAvailable(called);
-          assert.equal(await from.rpc.client(called).say('hello'), `${to.name}: hello`);
-        }
+      it('the old command line gets the same from new nodes', async () => {
+        assertNoLoss(compareSessions(expected, await typeCommands(old, today, createFolder())));
       });
 
-      it('keep copies of streams for each other', async () => {
-        for (const [home, other] of bothWays()) {
-          const [name, definition] = [`of-${home.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
-          await home.streams.define(name, definition);
-          const stream = await other.streams.define(name, definition);
-          assert.deepEqual(await stream.append('one'), { sequence: 1, repeated: false, copies: 2 });
-          for await (const delivery of stream.consumer('billing')) {
-            await delivery.done();
-            break;
-          }
-          assert.deepEqual(await readValues(home, name), ['one']);
-          assert.equal((await (await home.streams.open(name)).consumer('billing').info()).pending, 0);
-        }
+      it('the new command line prints the same for old nodes', async () => {
+        assertNoLoss(compareSessions(expected, await typeCommands(today, old, createFolder())));
       });
 
-      it('store each record once that the other node appends in a batch', async () => {
-        for (const [home, other] of bothWays()) {
-          const name = `batches-of-${home.name}`;
-          await home.streams.define(name, { copies: 2 });
-          const stream = await other.streams.define(name, { copies: 2 });
-          const sequences: number[] = [];
-          for (const batch of [
-            [1, 2, 3],
-            [4, 5],
-          ]) {
-            const receipts = await Promise.all(batch.map((value) => stream.append(value)));
-            sequences.push(...receipts.map(({ sequence }) => sequence));
-          }
-          assert.deepEqual(sequences, [1, 2, 3, 4, 5]);
-          assert.deepEqual(await readValues(home, name), sequences);
-        }
+      it('the new command line prints the same for new nodes', async () => {
+        assertNoLoss(compareSessions(expected, await typeCommands(today, today, createFolder())));
       });
-
-      it('keep no stream in a way that the old node cannot read', async () => {
-        const { streams } = isOldFirst ? plant.b : plant.a;
-        await streams.define('changed', { copies: 2 });
-        const refusal = { code: 'incompatible', message: /cannot change while node [ab] has an earlier release/ };
-        await assert.rejects(streams.update('changed', { strict: true }), refusal);
-        const three = await streams.define('three', { copies: 3 });
-        assert.equal((await three.append('one')).copies, 1);
-      });
-
-      it('share objects, counters and devices', async () => {
-        const keys = Array.from({ length: 24 }, (_, index) => String(index));
-        for (const [round, node] of [plant.a, plant.b].entries()) {
-          for (const key of keys) {
-            assert.equal(await node.objects.get('order', key)['pay']?.(1), round + 1);
-            assert.equal(await node.shared.counter(key).add(), round + 1);
-            assert.equal(await node.devices.put(`boiler/${key}`), round === 0 ? 'added' : 'unchanged');
-          }
-        }
-        let owners: readonly (string | undefined)[] = [];
-        // A slot has no owner while it moves.
-        await eventually('each key has an owner', async () => {
-          owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
-          return !owners.includes(undefined);
-        });
-        assert.deepEqual(new Set(owners), new Set(['a', 'b']));
-      });
-
-      it('share the state of rules, and the queue of a bridge', async () => {
-        for (let boiler = 0; boiler < 16; boiler += 1) {
-          await (boiler % 2 === 0 ? plant.a : plant.b).bus.publishConfirmed(`/heat/b${boiler}`, 90, handled);
-        }
-        for (const alarms of [ofA.clusterAlarms(plant.a), ofB.clusterAlarms(plant.b)]) {
-          await eventually('all alarms are raised', async () => (await alarms.list({})).alarms.length === 16);
-        }
-        await plant.b.bridges.send('cloud', '/cloud/up', 'one');
-        await eventually('the bridge delivers', () => plant.delivered.includes('one'));
-      });
-
-      it('take the records of an edge of the other version', async () => {
-        await plant.a.streams.define('halls', { sources: [{ edge: '*', stream: 'hall' }] });
-        const edge = await plant.startEdge(ofB, plant.a.address);
-        await (await edge.streams.define('hall')).append('sent');
-        await eventually('the hub has the record', async () => (await readValues(plant.b, 'halls')).includes('sent'));
-      });
-    });
-  }
-
-  describe('with --json', () => {
-    let expected: Session;
-
-    before(async () => {
-      expected = await typeCommands(old, old, createFolder());
-      const failed = commands.filter((line, index) => (expected[index]?.exitCode === 0) === line.startsWith('!'));
-      assert.deepEqual(failed, [], 'the old release itself must do as the list says');
-    });
-
-    it('the old command line gets the same from new nodes', async () => {
-      assertNoLoss(compareSessions(expected, await typeCommands(old, today, createFolder())));
-    });
-
-    it('the new command line prints the same for old nodes', async () => {
-      assertNoLoss(compareSessions(expected, await typeCommands(today, old, createFolder())));
-    });
-
-    it('the new command line prints the same for new nodes', async () => {
-      assertNoLoss(compareSessions(expected, await typeCommands(today, today, createFolder())));
     });
   });
-});
+}
 
 /** Each line works on what the lines before it have left. A line with `!` must fail. Numbers without a unit keep their old meaning. */
 const commands = `

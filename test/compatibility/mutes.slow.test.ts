@@ -1,4 +1,4 @@
-/** Muted alarms with escalations in a cluster that gets a node of the recorded release. */
+/** Muted alarms with escalations in a cluster that gets a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,14 +7,14 @@ import type { Alarm, ClusterNode } from '../../src/index.js';
 import { placementOf } from '../../src/state/placement/feature.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const keys = Array.from({ length: 24 }, (_, at) => `b${at}`);
 const rule = 'name: hot\nfrom: /heat/{boiler}\neach: boiler\nalarm: { raise: value > 80 }\n';
 
-describe(`mutes beside a node of ${recordedRelease}`, function mixed() {
+describe(`mutes beside a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   const label = drawLabel();
@@ -37,8 +37,8 @@ describe(`mutes beside a node of ${recordedRelease}`, function mixed() {
   }
 
   it('are refused, and alarms that this node has owned in a mute are announced after it', async function visits() {
-    needRelease(this, recordedRelease);
-    const [today, earlier] = [await loadSources(todayFolder), await loadPackage(buildRelease(recordedRelease))];
+    needRelease(this, earlyRelease);
+    const [today, earlier] = [await loadSources(todayFolder), await loadPackage(buildRelease(earlyRelease))];
     const node = await start(today, 'new', `${rule}escalate: [{ after: 1h, to: /page }]`);
     const alarms = today.clusterAlarms(node);
     const told: string[] = [];

@@ -1,4 +1,4 @@
-/** A node of the recorded release meets documents in the spellings of today. It must refuse them, and never read them as something else. */
+/** A node of the release 23bcc59 meets documents in the spellings of today. It must refuse them, and never read them as something else. */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,25 +6,25 @@ import { join } from 'node:path';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import type { CommandResult } from './run-command.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
-describe(`${recordedRelease} and the documents of today`, function newSpellings() {
+describe(`${earlyRelease} and the documents of today`, function newSpellings() {
   this.timeout(180_000);
   const nodes: ClusterNode[] = [];
   let old: ClusterNode;
   let today: ClusterNode;
 
   before(async function start() {
-    needRelease(this, recordedRelease);
+    needRelease(this, earlyRelease);
     process.env['ACCOUNT_OF_TEST'] = 'the real long secret 1234';
     const common = { port: 0, joinTimeoutMs, logger: quiet, label: `spellings-${process.pid}` };
     today = (await loadSources(todayFolder)).createNode({ ...common, name: 'today', seeds: [], registry: true });
     nodes.push(today);
     await today.start();
-    old = (await loadPackage(buildRelease(recordedRelease))).createNode({
+    old = (await loadPackage(buildRelease(earlyRelease))).createNode({
       ...common,
       name: 'old',
       seeds: [today.address],
@@ -93,7 +93,7 @@ describe(`${recordedRelease} and the documents of today`, function newSpellings(
 
   it('gets only documents without placeholders from the command of today, if it has no newer node beside it', async () => {
     const options = { port: 0, logger: quiet, label: `alone-${process.pid}`, name: 'old', seeds: [], registry: true };
-    const alone = (await loadPackage(buildRelease(recordedRelease))).createNode(options);
+    const alone = (await loadPackage(buildRelease(earlyRelease))).createNode(options);
     nodes.push(alone);
     await alone.start();
     const login = (fields: string): string => `kind: mqtt-broker\nname: m\nnodes: [away]\nlogins: [{ ${fields} }]`;

@@ -1,33 +1,41 @@
-/** Today offers all that the recorded release offered. It may offer more. */
+/** Today offers all that the releases offered. It may offer more. */
 import assert from 'node:assert/strict';
-import { recordedRelease, todayFolder } from './history.js';
+import { recordedReleases, todayFolder } from './history.js';
 import { loadSources } from './product.js';
 import { listCommands } from './read-commands.js';
 import { listRoutes, listServices } from './read-node.js';
 import { assertNoLoss, type Facts, findLosses, readFacts } from './record-file.js';
 
-describe(`today offers what ${recordedRelease} offered`, function offers() {
+describe('today offers what the releases offered', function offers() {
   this.timeout(180_000);
 
   it('every command, argument and flag', async () => {
-    const recorded = readFacts('commands.txt');
-    assert.ok(recorded.has('scalebus stream read --from'));
-    const today = await listCommands(await loadSources(todayFolder));
-    assertNoLoss(compareInputs(recorded, new Map([...today].map(([name, words]) => [name, words.flatMap(inMs)]))));
+    const listed = await listCommands(await loadSources(todayFolder));
+    const today = new Map([...listed].map(([name, words]) => [name, words.flatMap(inMs)]));
+    checkRecords('commands.txt', 'scalebus stream read --from', (recorded) => compareInputs(recorded, today));
   });
 
   it('every route with its right, input and answer', async () => {
-    const recorded = readFacts('routes.txt');
-    assert.ok(recorded.has('POST /api/bridges/replay body.name'));
-    assertNoLoss(compareInputs(recorded, await listRoutes(await loadSources(todayFolder))));
+    const today = await listRoutes(await loadSources(todayFolder));
+    checkRecords('routes.txt', 'POST /api/bridges/replay body.name', (recorded) => compareInputs(recorded, today));
   });
 
   it('every built-in service with its methods', async () => {
-    const recorded = readFacts('services.txt');
-    assert.ok(recorded.has('scalebus.bridges replay'));
-    assertNoLoss(findLosses(recorded, await listServices(await loadSources(todayFolder))));
+    const today = await listServices(await loadSources(todayFolder));
+    checkRecords('services.txt', 'scalebus.bridges replay', (recorded) => findLosses(recorded, today));
   });
 });
+
+/** Compares the record of each release. `sample` is a subject that shows that the record was read. */
+function checkRecords(name: string, sample: string, compare: (recorded: Facts) => readonly string[]): void {
+  assertNoLoss(
+    recordedReleases.flatMap((release) => {
+      const recorded = readFacts(release, name);
+      assert.ok(recorded.has(sample));
+      return compare(recorded).map((loss) => `${release}: ${loss}`);
+    }),
+  );
+}
 
 describe('the comparison with a record', () => {
   it('names what is gone or changed, and allows more', () => {
@@ -61,7 +69,7 @@ function compareInputs(recorded: Facts, today: Facts): readonly string[] {
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000 };
 
-/** All recorded defaults of times are milliseconds, so `10s` is the same default as `10000`. */
+/** In 23bcc59 all defaults of times are milliseconds, so `10s` is the same default as `10000`. */
 function inMs(word: string): readonly string[] {
   const [, count, unit = ''] = /^default (\d+)(ms|s|m)$/.exec(word) ?? [];
   return count === undefined ? [word] : [word, `default ${Number(count) * (unitMs[unit] ?? 1)}`];

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { unknown } from 'valibot';
+import { readField } from '../../src/core/errors.js';
 import type { BridgeEnd, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
@@ -21,7 +22,7 @@ export const definitions = {
   halls: { sources: [{ edge: '*', stream: 'hall' }] },
 } as const satisfies Readonly<Record<string, StreamDefinition>>;
 
-/** A resource of every kind, with the spellings of the recorded release. */
+/** A resource of every kind, with the spellings of 23bcc59. */
 const resources = `
 { kind: role, name: hall, publish: [/hall/**] }
 ---
@@ -72,55 +73,77 @@ queueAgeMaxMs: 3600000
 
 const profile = "{ product: meter, topics: [{ topic: 'meters/{device}', report: { volts: value } }] }";
 
-/** The nodes `a` and `b` of one cluster, with `a` as its registry. */
+/** The name of a node of the plant. */
+export type NodeName = 'a' | 'b' | 'c';
+
+/** The first of three ports for voters, which keep their addresses. They are below those that systems give to outgoing connections. */
+export function drawVoterPort(): number {
+  return 20_000 + 3 * Math.floor(Math.random() * 4000);
+}
+
+/**
+ * The nodes `a` and `b` of one cluster, with `a` as its registry. With `voterPort` it has a third node `c`. All three are then voters, and
+ * have `copies: 3`, a history and a data key.
+ */
 export class Plant {
-  readonly a: ClusterNode;
   /** What the bridge has delivered. */
   readonly delivered: unknown[] = [];
   /** The values that the nodes got for the setting `limits`. */
   readonly limits: unknown[] = [];
   readonly #products: readonly [Product, Product];
   readonly #folder: string;
+  readonly #voterPort: number | undefined;
   readonly #label = drawLabel();
   readonly #stops: Array<() => Promise<unknown>> = [];
-  #b: ClusterNode | undefined;
+  readonly #nodes = new Map<NodeName, ClusterNode>();
 
   /** Each node has a data folder with its name below `folder`. */
-  constructor(ofA: Product, ofB: Product, folder: string) {
+  constructor(ofA: Product, ofB: Product, folder: string, voterPort?: number) {
     this.#products = [ofA, ofB];
     this.#folder = folder;
-    this.a = this.#create(ofA, 'a', { registry: true });
+    this.#voterPort = voterPort;
+  }
+
+  get a(): ClusterNode {
+    return this.node('a');
   }
 
   get b(): ClusterNode {
-    if (this.#b === undefined) throw new Error('the plant has not started');
-    return this.#b;
+    return this.node('b');
   }
 
-  /** Starts both nodes, with the code that a program gives them at each start. */
+  node(name: NodeName): ClusterNode {
+    const node = this.#nodes.get(name);
+    if (node === undefined) throw new Error(`the node ${name} has not started`);
+    return node;
+  }
+
+  /** Starts all nodes, with the code that a program gives them at each start. */
   async start(): Promise<void> {
-    await this.a.start();
-    const seeds = [this.a.address];
-    this.#b = this.#create(this.#products[1], 'b', { seeds, joinTimeoutMs, registry: { voters: seeds } });
-    await this.b.start();
-    for (const node of [this.a, this.b]) {
-      node.config.watch('limits', unknown(), (value) => void this.limits.push(value));
-    }
-    await Promise.all(
-      [this.a, this.b].flatMap((node) => [
-        node.shared.join(),
-        node.objects.define('order', {
-          state: { paid: 0 },
-          methods: { pay: ({ state }, amount: number) => (state.paid += amount) },
-        }),
-      ]),
-    );
+    const [ofA, ofB] = this.#products;
+    await this.#startNode(ofA, 'a');
+    await this.#startNode(ofB, 'b');
+    if (this.#voterPort !== undefined) await this.#startNode(ofB, 'c');
+    // On a busy machine, the first election can take longer than a request waits.
+    await eventually('the registry has a leader', () => hasLeader(this.a), 120_000);
+    await Promise.all([...this.#nodes.values()].map((node) => this.#runProgram(node)));
+  }
+
+  /** Upgrades a node as the guide says: drains it, and starts another product on its folder. */
+  async upgrade(name: NodeName, product: Product): Promise<void> {
+    const node = this.node(name);
+    const { exitCode, errors } = await product.run('drain', name, '--node', node.address);
+    if (exitCode !== 0) throw new Error(`drain ${name}: ${errors}`);
+    await node.stop();
+    await this.#runProgram(await this.#startNode(product, name));
   }
 
   /** Applies a resource of every kind, waits until they run, and returns what has changed. */
   async apply(node: ClusterNode): Promise<readonly unknown[]> {
     const files = { 'meter.yaml': { base64: btoa(profile) } };
-    const { revision, changes } = await node.resources.apply([{ file: 'plant.yaml', text: resources, files }]);
+    // With copies, a broker needs a second one to keep its sessions.
+    const text = this.#voterPort === undefined ? resources : resources.replaceAll('nodes: [a]', 'nodes: [a, b, c]');
+    const { revision, changes } = await node.resources.apply([{ file: 'plant.yaml', text, files }]);
     await node.resources.wait(revision, 60_000);
     return changes;
   }
@@ -149,7 +172,41 @@ export class Plant {
 
   /** Stops clients and nodes, the newest first. */
   async stop(): Promise<void> {
-    for (const stop of this.#stops.splice(0).toReversed()) await stop();
+    const stops = this.#stops.splice(0).toReversed();
+    // Voters stop together, or the last one waits for a majority that has gone.
+    if (this.#voterPort !== undefined) await Promise.all(stops.map((stop) => stop()));
+    else for (const stop of stops) await stop();
+  }
+
+  async #startNode(product: Product, name: NodeName): Promise<ClusterNode> {
+    const seeds = [...this.#nodes].flatMap(([other, { address }]) => (other === name ? [] : [address]));
+    const node = this.#create(product, name, { seeds, joinTimeoutMs, ...this.#optionsOf(name, seeds) });
+    this.#nodes.set(name, node);
+    await node.start();
+    return node;
+  }
+
+  #optionsOf(name: NodeName, seeds: readonly string[]): NodeOptions {
+    const first = this.#voterPort;
+    if (first === undefined) return { registry: name === 'a' ? true : { voters: seeds } };
+    return {
+      port: first + 'abc'.indexOf(name),
+      registry: { voters: [0, 1, 2].map((at) => `127.0.0.1:${first + at}`) },
+      copies: 3,
+      history: true,
+      dataKey: 'a data key with 32 characters or more',
+    };
+  }
+
+  async #runProgram(node: ClusterNode): Promise<void> {
+    node.config.watch('limits', unknown(), (value) => void this.limits.push(value));
+    await Promise.all([
+      node.shared.join(),
+      node.objects.define('order', {
+        state: { paid: 0 },
+        methods: { pay: ({ state }, amount: number) => (state.paid += amount) },
+      }),
+    ]);
   }
 
   #create(product: Product, name: string, options: NodeOptions): ClusterNode {
@@ -169,6 +226,16 @@ export class Plant {
     node.bridges.defineEnd('kept', end);
     this.#stops.push(() => node.stop());
     return node;
+  }
+}
+
+async function hasLeader({ registry }: ClusterNode): Promise<boolean> {
+  try {
+    await registry.get('/plant/owner');
+    return true;
+  } catch (error) {
+    if (readField(error, 'code') === 'quorum-lost') return false;
+    throw error;
   }
 }
 

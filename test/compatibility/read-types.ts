@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import type { Facts } from './record-file.js';
 
-const entries: Readonly<Record<string, string>> = {
+/** The source file of each entry of the package. */
+export const entries: Readonly<Record<string, string>> = {
   scalebus: 'src/index.ts',
   'scalebus/testing': 'src/testing/index.ts',
   'scalebus/browser': 'src/clients/browser/index.ts',
@@ -25,6 +26,18 @@ const stepsMax = 5;
 const primitives = ts.TypeFlags.String | ts.TypeFlags.Number | ts.TypeFlags.BigInt | ts.TypeFlags.BooleanLiteral;
 const told = primitives | ts.TypeFlags.StringLiteral | ts.TypeFlags.NumberLiteral | ts.TypeFlags.Null;
 
+/** Reads files with the options of a strict program. */
+export function createProgram(files: readonly string[]): ts.Program {
+  return ts.createProgram(files, {
+    strict: true,
+    exactOptionalPropertyTypes: true,
+    module: ts.ModuleKind.NodeNext,
+    target: ts.ScriptTarget.ES2023,
+    lib: ['lib.es2023.d.ts'],
+    types: ['node'],
+  });
+}
+
 /** The public types of one checkout. */
 export class PublicTypes {
   readonly #checker: ts.TypeChecker;
@@ -33,17 +46,7 @@ export class PublicTypes {
   readonly #names = new Map<ts.Type, string>();
 
   constructor(folder: string) {
-    const program = ts.createProgram(
-      Object.values(entries).map((path) => join(folder, path)),
-      {
-        strict: true,
-        exactOptionalPropertyTypes: true,
-        module: ts.ModuleKind.NodeNext,
-        target: ts.ScriptTarget.ES2023,
-        lib: ['lib.es2023.d.ts'],
-        types: ['node'],
-      },
-    );
+    const program = createProgram(Object.values(entries).map((path) => join(folder, path)));
     this.#checker = program.getTypeChecker();
     for (const [entry, path] of Object.entries(entries)) {
       const file = program.getSourceFile(join(folder, path));
@@ -185,7 +188,8 @@ export class PublicTypes {
   }
 }
 
-function isObject(type: ts.Type): boolean {
+/** Objects, functions, and intersections of them. */
+export function isObject(type: ts.Type): boolean {
   return type.isIntersection() ? type.types.every(isObject) : (type.flags & ts.TypeFlags.Object) !== 0;
 }
 
@@ -193,7 +197,8 @@ function objectFlagsOf(type: ts.Type): ts.ObjectFlags {
   return (type.flags & ts.TypeFlags.Object) === 0 ? ts.ObjectFlags.None : (type as ts.ObjectType).objectFlags;
 }
 
-function isReference(type: ts.Type): type is ts.TypeReference {
+/** Instances of generic classes and interfaces, also arrays and tuples. */
+export function isReference(type: ts.Type): type is ts.TypeReference {
   return (objectFlagsOf(type) & ts.ObjectFlags.Reference) !== 0;
 }
 
@@ -206,11 +211,14 @@ function isMap(type: ts.Type): boolean {
 }
 
 function isInLibrary(symbol: ts.Symbol): boolean {
-  return symbol.declarations?.some((node) => node.getSourceFile().isDeclarationFile) === true;
+  // The declarations of releases are kept in `node_modules/.cache`.
+  return (
+    symbol.declarations?.some((node) => /\/node_modules\/(?!\.cache\/)/.test(node.getSourceFile().fileName)) === true
+  );
 }
 
 /** Arrays, tuples, promises and so on. A mapped type such as `Partial<T>` has our members, although a library declares it. */
-function isFromLibrary(type: ts.Type): boolean {
+export function isFromLibrary(type: ts.Type): boolean {
   const symbol = symbolOf(type);
   if (symbol === undefined) return isReference(type);
   return (symbol.flags & (ts.SymbolFlags.Class | ts.SymbolFlags.Interface)) !== 0 && isInLibrary(symbol);
@@ -222,7 +230,8 @@ function isOwnClass(type: ts.Type): boolean {
   return symbol !== undefined && (symbol.flags & ts.SymbolFlags.Class) !== 0 && !isInLibrary(symbol);
 }
 
-function isPublic(member: ts.Symbol): boolean {
+/** Whether programs see a member, and the package declares it. */
+export function isPublic(member: ts.Symbol): boolean {
   const node = member.valueDeclaration;
   const isHidden = node && (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.NonPublicAccessibilityModifier) !== 0;
   return isHidden !== true && !member.name.startsWith('#') && member.name !== 'prototype' && !isInLibrary(member);

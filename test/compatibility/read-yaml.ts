@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isMap, isScalar, isSeq, parseAllDocuments, type ParsedNode } from 'yaml';
 import type { ClusterNode } from '../../src/index.js';
+import { earlyRelease, type Release } from './history.js';
 import { type Product, quiet } from './product.js';
 import { type Facts, recordPath } from './record-file.js';
 
@@ -17,10 +18,14 @@ export interface YamlFile {
   readonly text: string;
 }
 
-/** Reads the files of the documents, and the files that have the fields which no document shows. Each begins with `=== READER NAME`. */
-export function readYamlFiles(): readonly YamlFile[] {
-  return ['yaml-of-documents.txt', 'yaml-of-other-fields.txt'].flatMap((record) =>
-    readFileSync(recordPath(record), 'utf8')
+/**
+ * Reads the files of the documents of a release. Those of 23bcc59 include the files with the fields that no document shows.
+ * Each begins with `=== READER NAME`.
+ */
+export function readYamlFiles(release: Release = earlyRelease): readonly YamlFile[] {
+  const others = release === earlyRelease ? [join(import.meta.dirname, 'yaml-of-other-fields.txt')] : [];
+  return [recordPath(release, 'yaml-of-documents.txt'), ...others].flatMap((path) =>
+    readFileSync(path, 'utf8')
       .split(/^=== /m)
       .slice(1)
       .map((part) => {
@@ -29,6 +34,9 @@ export function readYamlFiles(): readonly YamlFile[] {
       }),
   );
 }
+
+const longSecret = 'a-secret-with-32-characters-or-more';
+const readTlsFixture = (name: string): string => readFileSync(join(import.meta.dirname, '../fixtures/tls', name), 'utf8');
 
 /** The files that the YAML files name. */
 const companions: Readonly<Record<string, string>> = {
@@ -39,6 +47,14 @@ const companions: Readonly<Record<string, string>> = {
     '{"@context":"dtmi:dtdl:context;2","@id":"dtmi:a:Controller;1","@type":"Interface","contents":[]}',
   'Thermostat.json': '{"@context":"dtmi:dtdl:context;2","@id":"dtmi:a:Thermostat;1","@type":"Interface","contents":[]}',
   'rules/climate.yaml': '{ name: climate, from: /in, to: /out }',
+  'anna.txt': 'the password of anna',
+  'server.pem': readTlsFixture('node-a.pem'),
+  'server.key': readTlsFixture('node-a-key.pem'),
+  'devices-ca.pem': readTlsFixture('device-ca.pem'),
+  'services/boilers.mjs': 'export function start() {}',
+  ...Object.fromEntries(
+    ['cluster-key', 'data-key', 'db-password', 'admin-password', 'operator-password'].map((name) => [`secrets/${name}`, longSecret]),
+  ),
   acl: 'topic read #\n',
   passwords: '',
   'mqtt-passwords': '',
@@ -46,12 +62,14 @@ const companions: Readonly<Record<string, string>> = {
   'last.yaml': 'notAField: 1\n',
 };
 
-/** Describes the result of each file, and of each damaged form of it that is refused. */
-export async function listYamlResults(product: Product, files: readonly YamlFile[]): Promise<Facts> {
+/** Describes the result of each file of a release. Those of 23bcc59, which have every field of that time, are also tried in damaged forms. */
+export async function listYamlResults(product: Product, release: Release, files: readonly YamlFile[]): Promise<Facts> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-yaml-'));
-  mkdirSync(join(folder, 'rules'));
+  for (const name of ['rules', 'secrets', 'services']) mkdirSync(join(folder, name));
   for (const [name, text] of Object.entries(companions)) writeFileSync(join(folder, name), text);
-  const secrets = files.flatMap(({ text }) => text.match(/(?<=env: )[A-Z_]+/g) ?? []);
+  const secrets = files.flatMap(({ text }) => text.match(/(?<=env: )[A-Z_\d]+/g) ?? []);
+  const variables = files.flatMap(({ text }) => text.match(/(?<=\$\{)[A-Z_\d]+(?=\})/g) ?? []);
+  for (const name of variables) process.env[name] = longSecret;
   for (const name of secrets) process.env[name] = 'a secret of the node';
   const node = product.createNode({
     port: 0,
@@ -67,7 +85,7 @@ export async function listYamlResults(product: Product, files: readonly YamlFile
     await node.start();
     for (const { reader, name, text } of files) {
       facts.set(`${reader} ${name}`, await judge({ product, node, folder }, reader, text));
-      for (const variant of damage(text)) {
+      for (const variant of release === earlyRelease ? damage(text) : []) {
         const words = await judge({ product, node, folder }, reader, variant.text, variant.field);
         facts.set(`${reader} ${name} with ${variant.what}`, words);
       }
@@ -75,7 +93,7 @@ export async function listYamlResults(product: Product, files: readonly YamlFile
     return facts;
   } finally {
     await node.stop();
-    for (const name of secrets) Reflect.deleteProperty(process.env, name);
+    for (const name of [...secrets, ...variables]) Reflect.deleteProperty(process.env, name);
     rmSync(folder, { recursive: true });
   }
 }

@@ -1,30 +1,32 @@
-/** The files in `records`. Each line has a subject, two spaces, and words that were true of it in the recorded release. */
+/** The files in `records`. Each line has a subject, two spaces, and words that were true of it in the release that names their folder. */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { recordedRelease } from './history.js';
+import type { Release } from './history.js';
 
 /** The words about each subject. */
 export type Facts = Map<string, readonly string[]>;
 
 /** The first line of a record. */
-export const recordHeading: string = `# Written by make-records.ts from ${recordedRelease}. Do not edit: users rely on every line.`;
+export function recordHeading(release: Release): string {
+  return `# Written by make-records.ts from ${release}. Do not edit: users rely on every line.`;
+}
 
 /** The path of a file in `records`. */
-export function recordPath(name: string): string {
-  return join(import.meta.dirname, 'records', name);
+export function recordPath(release: Release, name: string): string {
+  return join(import.meta.dirname, 'records', release, name);
 }
 
 /** Reads a record. */
-export function readFacts(name: string): Facts {
-  const lines = readFileSync(recordPath(name), 'utf8').trimEnd().split('\n').slice(1);
+export function readFacts(release: Release, name: string): Facts {
+  const lines = readFileSync(recordPath(release, name), 'utf8').trimEnd().split('\n').slice(1);
   return new Map(lines.map((line) => line.split('  ')).map(([subject = '', ...words]) => [subject, words]));
 }
 
 /** Writes a record, sorted by subject. */
-export function writeFacts(name: string, facts: Facts): void {
+export function writeFacts(release: Release, name: string, facts: Facts): void {
   const lines = [...facts].map(([subject, words]) => [subject, ...words].join('  ')).toSorted();
-  writeFileSync(recordPath(name), `${[recordHeading, ...lines].join('\n')}\n`);
+  writeFileSync(recordPath(release, name), `${[recordHeading(release), ...lines].join('\n')}\n`);
 }
 
 /** Names each recorded subject or word that today lacks. Today may have more. */
@@ -39,5 +41,5 @@ export function findLosses(recorded: Facts, today: Facts): readonly string[] {
 
 /** Fails with all losses, one in each line. */
 export function assertNoLoss(losses: readonly string[]): void {
-  assert.ok(losses.length === 0, `users of ${recordedRelease} rely on these:\n${losses.join('\n')}`);
+  assert.ok(losses.length === 0, `users of a release rely on these:\n${losses.join('\n')}`);
 }

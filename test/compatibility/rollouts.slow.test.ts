@@ -1,4 +1,4 @@
-/** A rollout runs while the cluster still has a node of the recorded release. */
+/** A rollout runs while the cluster still has a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,11 +7,11 @@ import mqtt from 'mqtt';
 import type { ClusterNode } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, quiet } from './product.js';
 
-describe(`a rollout beside a node of ${recordedRelease}`, function mixedRollout() {
+describe(`a rollout beside a node of ${earlyRelease}`, function mixedRollout() {
   this.timeout(180_000);
   const ends: (() => unknown)[] = [];
   after(async () => {
@@ -19,8 +19,8 @@ describe(`a rollout beside a node of ${recordedRelease}`, function mixedRollout(
   });
 
   it('is applied through that node, and updates a device at its broker', async function update() {
-    needRelease(this, recordedRelease);
-    const [old, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    needRelease(this, earlyRelease);
+    const [old, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
     const data = mkdtempSync(join(tmpdir(), 'scalebus-rollouts-'));
     ends.push(() => rmSync(data, { recursive: true }));
     const options = { port: 0, joinTimeoutMs, label: drawLabel(), logger: quiet };

@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { readValues } from './plant.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const key = 'the secret of hall 1';
 
-describe(`sources between ${recordedRelease} and today`, function sources() {
+describe(`sources between ${earlyRelease} and today`, function sources() {
   this.timeout(180_000);
   let old: Product;
   let today: Product;
@@ -21,8 +21,8 @@ describe(`sources between ${recordedRelease} and today`, function sources() {
   let sent: number[];
 
   before(async function build() {
-    needRelease(this, recordedRelease);
-    [old, today] = [await loadPackage(buildRelease(recordedRelease)), await loadSources(todayFolder)];
+    needRelease(this, earlyRelease);
+    [old, today] = [await loadPackage(buildRelease(earlyRelease)), await loadSources(todayFolder)];
   });
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'scalebus-sources-'));

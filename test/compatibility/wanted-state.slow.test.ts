@@ -1,4 +1,4 @@
-/** Wanted state in a cluster that gets a node of the recorded release. */
+/** Wanted state in a cluster that gets a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,13 +9,13 @@ import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { placementOf } from '../../src/state/placement/feature.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { recordedRelease, todayFolder } from './history.js';
+import { earlyRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const names = Array.from({ length: 24 }, (_, at) => `p/d${at}`);
 
-describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
+describe(`wanted state beside a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   const label = drawLabel();
@@ -36,7 +36,7 @@ describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
   }
 
   it('is refused while that node keeps devices, and survives its changes of the records', async function rewrites() {
-    needRelease(this, recordedRelease);
+    needRelease(this, earlyRelease);
     const node = await start(await loadSources(todayFolder), 'new');
     const { devices } = node;
     await devices.want('site=north', { limit: 80 });
@@ -44,7 +44,7 @@ describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
       await devices.put(name);
       await devices.want(name, { own: name });
     }
-    const old = await start(await loadPackage(buildRelease(recordedRelease)), 'old');
+    const old = await start(await loadPackage(buildRelease(earlyRelease)), 'old');
     const placement = await placementOf(node);
     await eventually('the old node has its share', () => {
       const places = names.map((name) => placement.explain('devices', name));
@@ -63,10 +63,10 @@ describe(`wanted state beside a node of ${recordedRelease}`, function mixed() {
   });
 
   it('is left to the edge by a hub of that release', async function asksHub() {
-    needRelease(this, recordedRelease);
+    needRelease(this, earlyRelease);
     const key = 'the secret of hall 1';
     const accounts = { hall: { key, publish: ['/device/**'], answer: ['/device/**'] } };
-    const old = await loadPackage(buildRelease(recordedRelease));
+    const old = await loadPackage(buildRelease(earlyRelease));
     const hub = await start(old, 'center', { key: 'the key of the cluster', accounts });
     const options = { seeds: [], data: folder, edge: { hub: [hub.address], key } };
     const client = (await start(await loadSources(todayFolder), 'hall', options)).rpc.client(hubQuestionsContract);

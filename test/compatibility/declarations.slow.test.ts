@@ -1,0 +1,80 @@
+/** Programs that the compiler accepted with the declarations of a release are accepted with those of today. */
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { findBreaks } from './compare-declarations.js';
+import { releases, todayFolder } from './history.js';
+import { declareRelease, emitDeclarations, needRelease, releaseCache } from './old-release.js';
+import { entries } from './read-types.js';
+import { assertNoLoss } from './record-file.js';
+
+/** Types that only the package makes. */
+const handles = ['ClusterNode', 'HostNode', 'NodeParts'];
+
+const accepted = [
+  // The type of `packageVersion` is its text, which each release changes.
+  /^scalebus:packageVersion can now be "/,
+  // 98126cf8 declared this inner method of a link, and so refused the own links of earlier programs. It still exists when a program runs.
+  / \.payload \.release is gone$/,
+];
+
+describe('the declarations of today', function declarations() {
+  this.timeout(180_000);
+  let today: string;
+
+  before(() => {
+    mkdirSync(releaseCache, { recursive: true });
+    today = mkdtempSync(join(releaseCache, 'today-'));
+    emitDeclarations(todayFolder, today);
+  });
+  after(() => rmSync(today, { recursive: true }));
+
+  for (const release of releases) {
+    it(`give all that ${release} gave, and need no more`, function compare() {
+      needRelease(this, release);
+      const old = declareRelease(release);
+      const files = Object.entries(entries)
+        .map(([name, source]) => {
+          const path = source.replace(/^src\/(.*)\.ts$/, '$1.d.ts');
+          return { name, old: join(old, path), today: join(today, path) };
+        })
+        .filter((entry) => existsSync(entry.old));
+      assert.ok(files.length >= 2);
+      assertNoLoss(findBreaks(files, handles).filter((line) => !accepted.some((pattern) => pattern.test(line))));
+    });
+  }
+});
+
+describe('the comparison of declarations', () => {
+  it('names what programs no longer get or must now supply, and allows the opposite', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'scalebus-declarations-'));
+    const files = { name: 'p', old: join(folder, 'old.d.ts'), today: join(folder, 'today.d.ts') };
+    writeFileSync(
+      files.old,
+      `export declare class Box { #private; take(store: { find(key: string): { size: number } }): void; size: number }
+      export declare function open(box: Box, options: { a?: 1; b?: 1; c: 1 | 2; d: 1 }): Promise<{ e: 1; f?: 1; g: 1; h: 'x' | 'y' }>;
+      export type Lost = 1;`,
+    );
+    writeFileSync(
+      files.today,
+      `export declare class Box { #private; take(store: { find(key: string): { size: number; age: number } }): void; size: number | null; more: 1 }
+      export declare function open(box: Box, options: { a: 1; c: 1; d?: 1 | 2; more?: 1 }, third: 1): Promise<{ e?: 1; g: 1; h: 'x' | 'y' | 'z'; more: 1 }>;`,
+    );
+    try {
+      assert.deepEqual(findBreaks([files], []).toSorted(), [
+        'p:Box new () .size can now be null',
+        'p:Box new () .take (0) .find () .age is now needed',
+        'p:Lost is gone',
+        'p:open () <0> .e can now be missing',
+        'p:open () <0> .f is gone',
+        'p:open (1) .a is now needed',
+        'p:open (1) .b is gone',
+        'p:open (1) .c no longer takes 2',
+        'p:open (2) is now needed',
+      ]);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+});
