@@ -244,8 +244,9 @@ class Comparison {
           });
         }
       }
-      if (before.parameters.length > now.parameters.length)
+      if (before.parameters.length > now.parameters.length) {
         this.#breaks.push(`${way} (${now.parameters.length}) is gone`);
+      }
       const [result, resultNow] = [before.getReturnType(), now.getReturnType()];
       // Nobody uses the result of a function that returns `void`.
       if (((direction === 'gets' ? result : resultNow).flags & ts.TypeFlags.Void) !== 0) continue;

@@ -41,20 +41,20 @@ for (const release of recordedReleases) {
       if (folder !== undefined) rmSync(folder, { recursive: true });
     });
 
-if (release === earlyRelease) {
-    it('run in that release from their backup, as after a downgrade', async () => {
-      const data = join(written.folder, 'downgraded');
-      cpSync(join(written.folder, 'backup'), data, { recursive: true });
-      const plant = new Plant(old, old, data);
-      try {
-        await plant.start();
-        await plant.a.resources.wait(written.revision, 60_000);
-        assert.deepEqual(await describeResources(plant.b), written.resources);
-      } finally {
-        await plant.stop();
-      }
-    });
-}
+    if (release === earlyRelease) {
+      it('run in that release from their backup, as after a downgrade', async () => {
+        const data = join(written.folder, 'downgraded');
+        cpSync(join(written.folder, 'backup'), data, { recursive: true });
+        const plant = new Plant(old, old, data);
+        try {
+          await plant.start();
+          await plant.a.resources.wait(written.revision, 60_000);
+          assert.deepEqual(await describeResources(plant.b), written.resources);
+        } finally {
+          await plant.stop();
+        }
+      });
+    }
 
     // A backup shows running nodes, as the folders do after a crash.
     const kinds = { stopped: 'after a stop', backup: 'from a backup', running: 'after an upgrade node by node' };
@@ -216,8 +216,9 @@ async function upgradeEachNode(plant: Plant, today: Product, revision: number): 
       await node.registry.put(`/steps/${count}`, value);
     }
   }
-  for (const [at, value] of appended.entries())
+  for (const [at, value] of appended.entries()) {
     assert.equal((await plant.a.registry.get(`/steps/${at + 1}`))?.value, value);
+  }
 }
 
 /** Enough keys for both nodes to own some. */

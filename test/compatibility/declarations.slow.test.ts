@@ -10,7 +10,7 @@ import { entries } from './read-types.js';
 import { assertNoLoss } from './record-file.js';
 
 /** Types that only the package makes. */
-const handles = ['ClusterNode', 'HostNode', 'NodeParts'];
+const handles = ['ClusterNode', 'HostNode', 'HostParts', 'NodeParts'];
 
 const accepted = [
   // The type of `packageVersion` is its text, which each release changes.

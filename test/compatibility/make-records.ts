@@ -40,7 +40,11 @@ async function record(release: Release, folder: string): Promise<void> {
     .filter(({ reader, text }) => !known.some((file) => file.reader === reader && file.text === text))
     .map(({ reader, name, text }) => `=== ${reader} ${name}\n${text}`);
   writeFileSync(recordPath(release, 'yaml-of-documents.txt'), `${recordHeading(release)}\n${parts.join('')}`);
-  writeFacts(release, 'yaml-results.txt', keepPromises(await listYamlResults(product, release, readYamlFiles(release))));
+  writeFacts(
+    release,
+    'yaml-results.txt',
+    keepPromises(await listYamlResults(product, release, readYamlFiles(release))),
+  );
 }
 
 function findDocumentFiles(folder: string): readonly YamlFile[] {

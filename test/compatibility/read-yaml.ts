@@ -36,7 +36,8 @@ export function readYamlFiles(release: Release = earlyRelease): readonly YamlFil
 }
 
 const longSecret = 'a-secret-with-32-characters-or-more';
-const readTlsFixture = (name: string): string => readFileSync(join(import.meta.dirname, '../fixtures/tls', name), 'utf8');
+const readTlsFixture = (name: string): string =>
+  readFileSync(join(import.meta.dirname, '../fixtures/tls', name), 'utf8');
 
 /** The files that the YAML files name. */
 const companions: Readonly<Record<string, string>> = {
@@ -53,7 +54,10 @@ const companions: Readonly<Record<string, string>> = {
   'devices-ca.pem': readTlsFixture('device-ca.pem'),
   'services/boilers.mjs': 'export function start() {}',
   ...Object.fromEntries(
-    ['cluster-key', 'data-key', 'db-password', 'admin-password', 'operator-password'].map((name) => [`secrets/${name}`, longSecret]),
+    ['cluster-key', 'data-key', 'db-password', 'admin-password', 'operator-password'].map((name) => [
+      `secrets/${name}`,
+      longSecret,
+    ]),
   ),
   acl: 'topic read #\n',
   passwords: '',

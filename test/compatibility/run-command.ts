@@ -1,4 +1,6 @@
 /** Runs a command line in this process, which saves the start of a process for each command. */
+import { realpathSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { mock } from 'node:test';
 import { pathToFileURL } from 'node:url';
 
@@ -30,6 +32,8 @@ export async function runCommand(main: string, args: readonly string[]): Promise
   try {
     // A new address makes the entry run again. The modules that it imports are loaded only once.
     runs += 1;
+    // Since 98126cf8, the entry of a package only requires a CommonJS file, which must run again too.
+    Reflect.deleteProperty(createRequire(import.meta.url).cache, realpathSync(main).replace(/\.js$/, '.cjs'));
     await import(`${pathToFileURL(main).href}?run=${runs}`);
     return { exitCode: Number(process.exitCode ?? 0), ...printed };
   } finally {

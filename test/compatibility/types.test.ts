@@ -17,6 +17,10 @@ describe('today exports what the releases exported @slow', function exported() {
       assert.ok(recorded.has('scalebus type NodeOptions .seeds <0>'));
       // The type of `packageVersion` is its text, which each release changes.
       recorded.set('scalebus value packageVersion', []);
+      // Programs supply this type, and those of 23bcc59 lack the members that 98126cf8 required.
+      for (const member of ['isStrict', 'missingNodes']) {
+        recorded.delete(`scalebus/testing type PlacementFixture .placements <0> .join () .${member}`);
+      }
       const today = types.follow(recorded);
       // The members of a type that is gone need no lines of their own.
       const hasParent = (way: string): boolean => {
