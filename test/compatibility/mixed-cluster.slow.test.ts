@@ -308,6 +308,8 @@ async function prepare(plant: Plant, { call, clusterAlarms, defineService }: Pro
 /** Replaces what differs from run to run. A point in time becomes the hours from now, so that a wrong unit still shows. */
 function toStable(name: string, value: unknown): unknown {
   if (['message', 'epoch', 'home', 'oldestMs'].includes(name)) return `some ${typeof value}`;
+  // A node names the streams whose home it is. Its first point is about all stored data.
+  if (name === 'weakPoints' && Array.isArray(value)) return value.slice(0, 1);
   if (typeof value === 'number' && value > 1e12) return `in ${Math.round((value - Date.now()) / 3_600_000)} hours`;
   if (typeof value !== 'string') return value;
   return value.replaceAll(/(?<=127\.0\.0\.1:)\d+|\b[\da-f]{32}\b|\b\d{13}\b|\b[ab]-\w{10}\b/g, '*');
