@@ -236,6 +236,7 @@ async function writeEverything(old: Product, folder: string, key: string, voterP
     await a.resources.apply([{ file: 'first.yaml', text }]);
     await plant.apply(a);
     await writeStreams(plant, old);
+    if (voterPort !== undefined) await a.streams.define('steps');
     await writeShared(b);
     const parts = { ...(await writeRegistry(b)), ...(await writeClients(plant, old)), ...(await writeRules(b, old)) };
     await a.bridges.pause('cloud');
@@ -264,7 +265,6 @@ async function writeEverything(old: Product, folder: string, key: string, voterP
 async function writeStreams(plant: Plant, old: Product): Promise<void> {
   const { a, b } = plant;
   for (const [name, definition] of Object.entries(definitions)) await a.streams.define(name, definition);
-  await a.streams.define('steps');
   for (const name of ['plain', 'orders', 'payments']) {
     const stream = await b.streams.open(name);
     await stream.append('first');
