@@ -6,11 +6,11 @@ import { promisify } from 'node:util';
 import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, packageVersion } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
-import { type Release, todayFolder } from './history.js';
+import { releases, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
-for (const release of ['2ec91f2', '23bcc59', '98126cf8'] as readonly Release[]) {
+for (const release of releases) {
   describe(`the versions in a cluster of ${release} and today`, function versions() {
     this.timeout(180_000);
     const nodes: ClusterNode[] = [];

@@ -76,7 +76,7 @@ describe('the tests with servers of a change', () => {
 
   it('are those of the changed feature, and none for a change that no server sees', () => {
     assert.deepEqual(chosenBy('src/features/history/start.ts'), ['test/servers/history-databases.test.ts']);
-    assert.deepEqual(chosenBy('src/features/jobs/start.ts', 'src/index.ts', 'CHANGELOG.md'), []);
+    assert.deepEqual(chosenBy('src/features/jobs/start.ts', 'src/index.ts', 'docs/style.md'), []);
   });
 
   it('include those that import a changed fixture, or run a changed page', () => {
