@@ -1,9 +1,10 @@
 /** Emits the package to dist/: the declarations that users can reach, bundled JavaScript, and a command that can be executed. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, rmSync } from 'node:fs';
+import { appendFileSync, chmodSync, cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { copyDeclarations } from './declarations.js';
 import { bundleOnce, fewerCollections } from './package/bundle-once.js';
+import { findCommit } from './package/find-commit.js';
 
 const entries = [
   'index',
@@ -22,7 +23,9 @@ execFileSync(process.execPath, [...compiler, ...onlyEmit], {
   env: { ...fewerCollections, ...process.env },
   stdio: 'inherit',
 });
-copyDeclarations(entries, allDeclarations, 'dist');
+await copyDeclarations(entries, allDeclarations, 'dist');
 rmSync(allDeclarations, { recursive: true });
 cpSync(join(bundleOnce(), 'dist'), 'dist', { recursive: true });
 chmodSync('dist/cli/main.js', 0o755);
+const commit = findCommit('.', process.env);
+if (commit !== undefined) appendFileSync('dist/chunks/loader.cjs', `exports.buildCommit = "${commit}";\n`);

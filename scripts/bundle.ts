@@ -2,20 +2,21 @@
  * Writes the package's JavaScript into a folder: one file for each entry and what they share, with dependencies left outside.
  * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
  * The code is CommonJS, and the entries for `import` pass on its names; see decision 0065.
- * Names are not shortened, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
+ * Each file has a source map, which leads to the folder `src` of the package.
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join, posix, relative, resolve } from 'node:path';
-import { brotliCompressSync } from 'node:zlib';
-import { build, type BuildOptions, type Plugin, type PluginBuild, transform } from 'esbuild';
+import { createHash } from 'node:crypto';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join, posix, resolve } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { build, type BuildOptions, type Plugin, type PluginBuild } from 'esbuild';
 import { buildPage } from './build-page.js';
 import { buildSchemas } from './described-fields.js';
 import { cutPrefix, planCoreChunks } from './package/core-chunks.js';
 import { findModuleOnly, isModuleOnly, readLicences, takeOwnParts } from './package/dependencies.js';
-import { dropSpaces } from './package/drop-spaces.js';
 import { nameChunks } from './package/name-chunks.js';
-import { loaderCode, toCommonJs } from './package/to-commonjs.js';
+import { type Output, readOutputs, writeWithMap } from './package/source-maps.js';
+import { addedLines, createLoader, toCommonJs } from './package/to-commonjs.js';
 
 const checkout = resolve(import.meta.dirname, '..');
 const [folder = 'dist'] = process.argv.slice(2);
@@ -50,27 +51,42 @@ const builtSchemas: Plugin = {
   setup: (bundler) => bundler.onLoad({ filter: /packed-schemas\.ts$/ }, () => ({ contents: schemasCode })),
 };
 
+/** scripts/build.ts adds the commit to the loader. So the bundle stays valid when only the commit changes. */
+const builtCommit: Plugin = {
+  name: 'commit',
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /build-commit\.ts$/ }, () => ({ contents: 'export const buildCommit = $loader.buildCommit;' })),
+};
+
+/** esbuild writes nothing itself. Its paths, also those in the source maps, are those of the package. */
+const common = {
+  absWorkingDir: checkout,
+  outbase: 'src',
+  outdir: 'dist',
+  write: false,
+  bundle: true,
+  sourcemap: 'external',
+  sourcesContent: false,
+  logLevel: 'warning',
+} satisfies BuildOptions;
+
 rmSync(join(outdir, 'chunks'), { recursive: true, force: true });
 const options = {
-  absWorkingDir: checkout,
+  ...common,
   entryPoints: [...libraries, program],
-  outbase: 'src',
-  outdir,
   outExtension: { '.js': '.cjs' },
   chunkNames: 'chunks/[name]-[hash]',
-  bundle: true,
   splitting: true,
   packages: 'external',
-  plugins: [builtPage, builtSchemas, takeOwnParts],
+  plugins: [builtPage, builtSchemas, builtCommit, takeOwnParts],
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
   metafile: true,
-  logLevel: 'warning',
 } satisfies BuildOptions;
-const draft = await build({ ...options, write: false });
+const draft = await build({ ...options, sourcemap: false });
 const core = planCoreChunks(draft.metafile, checkout);
-const { metafile } = await build({
+const { metafile, outputFiles } = await build({
   ...options,
   entryPoints: [...options.entryPoints, ...core.entries.map((name) => ({ in: name, out: name }))],
   plugins: [...options.plugins, core.plugin],
@@ -78,52 +94,47 @@ const { metafile } = await build({
   logOverride: { 'ignored-bare-import': 'silent' },
 });
 
-const loaderFile = join(outdir, 'chunks/loader.cjs');
-writeFileSync(loaderFile, loaderCode);
+const outputs = readOutputs(outputFiles, checkout).filter(({ path }) => !path.includes(cutPrefix));
+const buildHash = outputs.reduce((hash, { code }) => hash.update(code), createHash('sha256')).digest('hex').slice(0, 8);
+const rename = nameChunks(metafile.outputs, core.files);
+for (const output of outputs) writeCommonJs(output);
+writeFileSync(join(outdir, 'chunks/loader.cjs'), createLoader(buildHash));
 writeFileSync(join(outdir, 'chunks', pageFile), packPage(await buildPage()));
 writeFileSync(join(outdir, 'chunks/LICENSES.txt'), toAscii(readLicences()));
 
-const rename = nameChunks(metafile);
-for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
-  const written = readFileSync(join(checkout, output), 'utf8');
-  rmSync(join(checkout, output));
-  if (entryPoint.includes(cutPrefix)) continue;
-  const file = join(checkout, rename(output));
+function writeCommonJs(output: Output): void {
+  const { entryPoint = '' } = metafile.outputs[output.path] ?? {};
   const findAwaited = (path?: string): string[] =>
-    findModuleOnly(metafile.outputs, path === undefined ? output : posix.join(output, '..', path));
-  const { code, names } = toCommonJs(dropSpaces(await dropComments(written)), {
-    file: output,
-    loader: `./${relative(dirname(file), loaderFile).replaceAll('\\', '/')}`,
+    findModuleOnly(metafile.outputs, path === undefined ? output.path : posix.join(output.path, '..', path));
+  const { code, names } = toCommonJs(output.code, {
+    file: output.path,
+    loader: `./${posix.relative(posix.dirname(output.path), 'dist/chunks/loader.cjs')}`,
+    build: buildHash,
     isProgram: entryPoint === program,
     isModuleOnly,
     findAwaited,
   });
-  writeFileSync(file, toAscii(rename(code)));
+  const isLibrary = libraries.includes(entryPoint);
+  const end = isLibrary ? 'Object.defineProperty(module.exports, "__esModule", { value: true });\n' : '';
+  // In a source map, each semicolon ends a line.
+  const map = { ...output.map, mappings: ';'.repeat(addedLines) + output.map.mappings };
+  const file = writeWithMap({ path: rename(output.path), code: toAscii(rename(code)) + end, map }, checkout, outdir);
   const moduleFile = file.replace(/\.cjs$/, '.js');
   if (entryPoint === program) {
     // An import would scan the whole file for the names of its exports.
     const start = "await createRequire(import.meta.url)('./main.cjs');";
     writeFileSync(moduleFile, `#!/usr/bin/env node\nimport { createRequire } from 'node:module';\n${start}\n`);
-  } else if (libraries.includes(entryPoint)) {
+  } else if (isLibrary) {
     assert.deepEqual(findAwaited(), [], `${entryPoint} must load packages that are only ES modules by import()`);
-    writeFileSync(file, 'Object.defineProperty(module.exports, "__esModule", { value: true });\n', { flag: 'a' });
     writeFileSync(moduleFile, `export {\n${names.map((name) => `  ${name},\n`).join('')}} from './index.cjs';\n`);
   }
 }
 
-/** A module that gives the files of the page. Brotli over all of them is a fifth smaller than the gzip of the tarball. */
+/** A module that gives the files of the page. They are compressed, because V8 keeps the text of a module in memory. */
 function packPage(files: Readonly<Record<string, string>>): string {
-  const packed = brotliCompressSync(JSON.stringify(files)).toString('base64');
-  const unpack = "require('node:util').promisify(require('node:zlib').brotliDecompress)";
+  const packed = gzipSync(JSON.stringify(files)).toString('base64');
+  const unpack = "require('node:util').promisify(require('node:zlib').gunzip)";
   return `module.exports = async () => JSON.parse(await ${unpack}(Buffer.from('${packed}', 'base64')));\n`;
-}
-
-/** esbuild keeps the comments inside classes and objects, which only take room here. Licenses and the names of the source files stay. */
-async function dropComments(code: string): Promise<string> {
-  const settings = { target: options.target, legalComments: 'inline' } as const;
-  const marked = code.replaceAll(/^\/\/ (?:(?=src\/)|\S*(?=node_modules\/))/gm, '//! ');
-  const bare = await transform(marked, { ...settings, minifyWhitespace: true });
-  return (await transform(bare.code, settings)).code.replaceAll(/^\/\/! (?=src\/|node_modules\/)/gm, '// ');
 }
 
 /**
@@ -139,36 +150,27 @@ function toAscii(code: string): string {
   );
 }
 
-// The NestJS entries import the package by its name. So the other entries never mention NestJS, which most users do not have.
 for (const format of ['esm', 'cjs'] as const) {
-  await build({
-    absWorkingDir: checkout,
+  const small = { ...common, format, outExtension: { '.js': format === 'cjs' ? '.cjs' : '.js' } };
+  // The NestJS entries import the package by its name. So the other entries never mention NestJS, which most users do not have.
+  const nestjs = await build({
+    ...small,
     entryPoints: ['src/clients/nestjs/index.ts', 'src/clients/nestjs/microservices.ts'],
-    outbase: 'src',
-    outdir,
-    outExtension: { '.js': format === 'cjs' ? '.cjs' : '.js' },
-    bundle: true,
     packages: 'external',
     plugins: [{ name: 'public', setup: usePublicEntry }],
-    format,
     platform: 'node',
     target: 'node20.19',
-    logLevel: 'warning',
   });
-}
-
-// One file without imports, so that a page can also load it without a bundler.
-for (const format of ['esm', 'cjs'] as const) {
-  await build({
-    absWorkingDir: checkout,
+  // One file without imports, so that a page can also load it without a bundler.
+  const browser = await build({
+    ...small,
     entryPoints: ['src/clients/browser/index.ts'],
-    outfile: join(outdir, `clients/browser/index.${format === 'cjs' ? 'cjs' : 'js'}`),
-    bundle: true,
-    format,
     platform: 'browser',
     target: 'es2022',
-    logLevel: 'warning',
   });
+  for (const output of readOutputs([...nestjs.outputFiles, ...browser.outputFiles], checkout)) {
+    writeWithMap(output, checkout, outdir);
+  }
 }
 
 function usePublicEntry(bundler: PluginBuild): void {

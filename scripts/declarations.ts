@@ -1,6 +1,7 @@
 /** Writes the declaration files of the package: only those that the entries refer to, and each once where that is possible. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
+import { describeDeclarations } from './package/describe-declarations.js';
 import { pruneDeclarations } from './package/prune-declarations.js';
 
 /** A relative path in `from './x.js'`, `import('./x.js')` or `import './x.js'`. */
@@ -12,9 +13,10 @@ const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.j
  *
  * @param entries - Declaration files without their extension, such as `testing/index`.
  */
-export function copyDeclarations(entries: readonly string[], from: string, to: string): void {
+export async function copyDeclarations(entries: readonly string[], from: string, to: string): Promise<void> {
   const hasBothForms = (path: string): boolean => entries.includes(path) || path.startsWith('clients/nestjs/');
-  for (const [path, text] of pruneDeclarations(entries, (one) => readFileSync(join(from, `${one}.d.ts`), 'utf8'))) {
+  const needed = pruneDeclarations(entries, (one) => readFileSync(join(from, `${one}.d.ts`), 'utf8'));
+  for (const [path, text] of await describeDeclarations(needed)) {
     mkdirSync(join(to, dirname(path)), { recursive: true });
     writeFileSync(join(to, `${path}.d.cts`), text.replaceAll(relativeImport, '$1$2$3.cjs$2'));
     if (!hasBothForms(path)) continue;

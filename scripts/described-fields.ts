@@ -1,7 +1,7 @@
 /** Loads declarations with their doc comments, which the compiler would otherwise drop. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { compileFunction } from 'node:vm';
 import { build, type Plugin } from 'esbuild';
@@ -10,8 +10,15 @@ import type { createSchemas } from '../src/cli/file-schemas.js';
 
 const checkout = resolve(import.meta.dirname, '..');
 
-/** The exports of each of these source files. Every field in them has its doc comment as the trait `doc`. */
-export async function loadDescribed(files: readonly string[]): Promise<readonly Readonly<Record<string, unknown>>[]> {
+/**
+ * The exports of each of these source files. Every field in them has its doc comment as the trait `doc`.
+ *
+ * @param constants - Names of constants by their file. Each is exported with a `$` before its name, also if the source keeps it private.
+ */
+export async function loadDescribed(
+  files: readonly string[],
+  constants: ReadonlyMap<string, readonly string[]> = new Map(),
+): Promise<readonly Readonly<Record<string, unknown>>[]> {
   const entry = join(checkout, 'package.json');
   const { outputFiles } = await build({
     stdin: {
@@ -21,7 +28,7 @@ export async function loadDescribed(files: readonly string[]): Promise<readonly 
     bundle: true,
     write: false,
     packages: 'external',
-    plugins: [keepComments],
+    plugins: [keepComments(constants)],
     format: 'cjs',
     supported: { 'dynamic-import': false },
     platform: 'node',
@@ -39,15 +46,19 @@ export async function buildSchemas(): ReturnType<typeof createSchemas> {
   return (module as { readonly createSchemas: typeof createSchemas }).createSchemas();
 }
 
-const keepComments: Plugin = {
-  name: 'comments',
-  setup(bundler) {
-    bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-      const text = readFileSync(path, 'utf8');
-      return text.includes('/kinds.js') ? { contents: wrapProperties(path, text), loader: 'ts' } : undefined;
-    });
-  },
-};
+function keepComments(constants: ReadonlyMap<string, readonly string[]>): Plugin {
+  return {
+    name: 'comments',
+    setup(bundler) {
+      bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+        const text = readFileSync(path, 'utf8');
+        const names = constants.get(relative(checkout, path).replaceAll('\\', '/')) ?? [];
+        const code = text.includes('/kinds.js') ? wrapProperties(path, text) : text;
+        return { contents: code + names.map((name) => `export { ${name} as $${name} };`).join(''), loader: 'ts' };
+      });
+    },
+  };
+}
 
 /** Makes `name: withDoc(value, 'comment')` of each property that has a doc comment. */
 function wrapProperties(path: string, text: string): string {

@@ -1,5 +1,4 @@
-/** Gives the chunks names that pack well. esbuild ends each name with a hash of its own, and thousands of lines repeat these names. */
-import { createHash } from 'node:crypto';
+/** Names each chunk after its code. esbuild calls most of them `chunk`, with a hash that changes with every edit. */
 import { basename } from 'node:path';
 import type { Metafile } from 'esbuild';
 
@@ -7,19 +6,31 @@ const hashedName = /[\w.-]+-[A-Z0-9]{8}\.cjs/g;
 
 /**
  * Returns a function that replaces the names of the chunks in a path or in code.
- * The numbers follow the paths of the source, so that similar code is close together in the tarball.
- * All names end with one hash of the build. So a process whose package was replaced while it ran cannot load a chunk of the other version.
+ * A chunk has the name of its entry, or else of its largest source file: `src/features/rules/run.ts` gives `rules.run.cjs`.
+ *
+ * @param core - The source files that every program loads. Their chunks have many subjects, so they begin with `startup`.
  */
-export function nameChunks({ outputs }: Metafile): (text: string) => string {
-  const chunks = Object.entries(outputs)
-    .filter(([path]) => path.includes('/chunks/'))
-    .map(([path, { inputs }]) => {
-      const sources = Object.keys(inputs).filter((source) => source.startsWith('src/'));
-      return `${sources[Math.floor(sources.length / 2)] ?? ''} ${basename(path)}`;
-    })
-    .toSorted()
-    .map((line) => line.slice(line.lastIndexOf(' ') + 1));
-  const build = createHash('sha256').update(chunks.join()).digest('hex').slice(0, 8);
-  const names = new Map(chunks.map((name, at) => [name, `${String(at).padStart(3, '0')}-${build}.cjs`]));
+export function nameChunks(outputs: Metafile['outputs'], core: readonly string[]): (text: string) => string {
+  const names = new Map<string, string>();
+  const counts = new Map<string, number>();
+  for (const [path, output] of Object.entries(outputs)) {
+    if (!/\/chunks\/.*\.cjs$/.test(path)) continue;
+    const name = nameOf(output, core);
+    const count = (counts.get(name) ?? 0) + 1;
+    counts.set(name, count);
+    names.set(basename(path), count === 1 ? `${name}.cjs` : `${name}-${count}.cjs`);
+  }
   return (text) => text.replaceAll(hashedName, (name) => names.get(name) ?? name);
+}
+
+function nameOf({ entryPoint, inputs }: Metafile['outputs'][string], core: readonly string[]): string {
+  // If other chunks use the code of an entry too, the chunk of the entry only passes on its names.
+  if (entryPoint !== undefined) return toSubject(entryPoint) + (entryPoint in inputs ? '' : '.exports');
+  const [largest] = Object.entries(inputs).toSorted(([, a], [, b]) => b.bytesInOutput - a.bytesInOutput);
+  if (largest === undefined) return 'helpers';
+  return (core.includes(largest[0]) ? 'startup.' : '') + toSubject(largest[0]);
+}
+
+function toSubject(source: string): string {
+  return source.replaceAll(/^src\/(?:features\/)?|^.*node_modules\/@?|\.\w+$/g, '').replaceAll('/', '.');
 }

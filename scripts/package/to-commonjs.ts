@@ -1,6 +1,7 @@
 /**
  * Turns the chunks that esbuild wrote into CommonJS. esbuild splits only ES modules, and its own conversion of a file reads each
  * imported name through a getter at each use. Here an import becomes a constant. See decision 0065.
+ * Every statement stays in its line, so the source map that esbuild wrote holds for the result.
  */
 import assert from 'node:assert/strict';
 import ts from 'typescript';
@@ -9,8 +10,10 @@ import ts from 'typescript';
 export interface Conversion {
   /** Begins the messages. */
   readonly file: string;
-  /** The path from this file to the module with `loaderCode`. */
+  /** The path from this file to the module with `createLoader`. */
   readonly loader: string;
+  /** The hash that all files of this build share. */
+  readonly build: string;
   /** The file is a program: it may use `await` outside of functions, and exports the promise of its end. */
   readonly isProgram: boolean;
   /** The packages that `require()` cannot load. */
@@ -22,8 +25,13 @@ export interface Conversion {
 /**
  * What the converted files share at run time. Jest refuses `import()`, so there a package is required. That call is hidden from
  * bundlers, which would otherwise take both formats of the package.
+ * Chunks keep their names from one release to the next. So each tells its build, and a process never runs a mix of two.
  */
-export const loaderCode = `"use strict";
+export const createLoader = (build: string): string => `"use strict";
+exports.forBuild = (build) => {
+  if (build === "${build}") return exports;
+  throw new Error("The package scalebus was replaced while this process ran. Restart the process.");
+};
 const imported = new Map();
 // A program that was bundled as an ES module has no __filename.
 const fileUrl = require("node:url").pathToFileURL(typeof __filename === "string" ? __filename : process.argv[1] ?? "main.js").href;
@@ -37,6 +45,9 @@ exports.requireInstead = (name) => (error) => {
 };
 `;
 
+/** The number of lines that `toCommonJs` puts before the code. */
+export const addedLines = 2;
+
 /** Node.js passes these to each CommonJS file. */
 const reservedNames = new Set(['module', 'exports', 'require', '__filename', '__dirname', '$loader']);
 
@@ -47,27 +58,29 @@ interface Edit {
 
 /** The CommonJS form of a chunk, and the names that it exports. Fails for code that would behave differently in that form. */
 export function toCommonJs(code: string, conversion: Conversion): { code: string; names: readonly string[] } {
-  const source = ts.createSourceFile('chunk.js', code.replace(/^#!.*\n/, ''), ts.ScriptTarget.Latest);
+  const source = ts.createSourceFile('chunk.js', code.replace(/^#!.*/, ''), ts.ScriptTarget.Latest);
   const { edits, assigned } = scanExpressions(source, conversion);
-  const imports: string[] = [];
   const exported = new Map<string, string>();
   for (const node of source.statements) {
     for (const name of declaredNames(node)) assert.ok(!reservedNames.has(name), `${conversion.file} declares ${name}`);
-    if (ts.isImportDeclaration(node)) imports.push(importToRequire(node, conversion));
-    else if (ts.isExportDeclaration(node)) for (const [name, local] of readExports(node)) exported.set(name, local);
-    else continue;
-    edits.push({ node, text: '' });
+    if (ts.isImportDeclaration(node)) {
+      edits.push({ node, text: importToRequire(node, conversion, node.getText(source).includes('\n')) });
+    } else if (ts.isExportDeclaration(node)) {
+      assert.equal(node, source.statements.at(-1), `${conversion.file} has code after its exports`);
+      for (const [name, local] of readExports(node)) exported.set(name, local);
+      edits.push({ node, text: '' });
+    }
   }
   for (const local of exported.values()) {
     assert.ok(!assigned.has(local), `${conversion.file} changes its export ${local}, and importers would not see that`);
   }
   const fields = Array.from(exported, ([name, local]) => `  ${name === local ? name : `${name}: ${local}`},\n`);
-  const body = imports.join('') + applyEdits(source, edits);
+  const body = `${applyEdits(source, edits).trimEnd()}\n`;
+  const head = `"use strict";\nconst $loader = require("${conversion.loader}").forBuild("${conversion.build}");`;
   const whole = conversion.isProgram
-    ? `module.exports = (async () => {\nawait ${importAll(conversion.findAwaited())};\n${body}})();\n`
-    : `${body}module.exports = {\n${fields.join('')}};\n`;
-  const loader = whole.includes('$loader.') ? `const $loader = require("${conversion.loader}");\n` : '';
-  return { code: `"use strict";\n${loader}${whole}`, names: [...exported.keys()] };
+    ? `${head} module.exports = (async () => { await ${importAll(conversion.findAwaited())};\n${body}})();\n`
+    : `${head}\n${body}module.exports = {\n${fields.join('')}};\n`;
+  return { code: whole, names: [...exported.keys()] };
 }
 
 /** esbuild gives no inner variable the name of an outer one, so a name is enough to know which one is assigned. */
@@ -132,17 +145,17 @@ function importAll(names: readonly string[]): string {
   return loads.length === 0 ? 'Promise.resolve()' : `Promise.all([${loads.join(', ')}])`;
 }
 
-function importToRequire({ importClause, moduleSpecifier }: ts.ImportDeclaration, conversion: Conversion): string {
+function importToRequire({ importClause, moduleSpecifier }: ts.ImportDeclaration, conversion: Conversion, hasLines: boolean): string {
   assert.ok(ts.isStringLiteral(moduleSpecifier));
   const path = moduleSpecifier.text;
   const isKept = conversion.isModuleOnly(path);
   const loaded = isKept ? `$loader.kept("${path}")` : `require("${path}")`;
-  if (importClause === undefined) return `${loaded};\n`;
+  if (importClause === undefined) return `${loaded};`;
   const { name, namedBindings } = importClause;
   const byDefault = isKept ? `${loaded}.default` : loaded;
-  const lines = name === undefined ? [] : [`const ${name.text} = ${byDefault};\n`];
+  const lines = name === undefined ? [] : [`const ${name.text} = ${byDefault};`];
   if (namedBindings !== undefined && ts.isNamespaceImport(namedBindings)) {
-    lines.push(`const ${namedBindings.name.text} = ${loaded};\n`);
+    lines.push(`const ${namedBindings.name.text} = ${loaded};`);
   } else if (namedBindings !== undefined) {
     const fields = namedBindings.elements.map(({ propertyName, name: local }) => {
       assert.ok(
@@ -151,9 +164,10 @@ function importToRequire({ importClause, moduleSpecifier }: ts.ImportDeclaration
       );
       return propertyName === undefined ? local.text : `${propertyName.text}: ${local.text}`;
     });
-    lines.push(`const { ${fields.join(', ')} } = ${loaded};\n`);
+    const list = hasLines ? `\n  ${fields.join(',\n  ')}\n` : ` ${fields.join(', ')} `;
+    lines.push(`const {${list}} = ${loaded};`);
   }
-  return lines.join('');
+  return lines.join(' ');
 }
 
 function readExports({ exportClause, moduleSpecifier }: ts.ExportDeclaration): [name: string, local: string][] {
@@ -165,9 +179,9 @@ function applyEdits(source: ts.SourceFile, edits: readonly Edit[]): string {
   let result = '';
   let done = 0;
   for (const { node, text } of edits.toSorted((a, b) => a.node.end - b.node.end)) {
-    result += source.text.slice(done, node.getStart(source)) + text;
-    // A statement that is removed takes its line break along.
-    done = node.end + (text === '' ? 1 : 0);
+    const missingLines = node.getText(source).split('\n').length - text.split('\n').length;
+    result += source.text.slice(done, node.getStart(source)) + text + '\n'.repeat(missingLines);
+    done = node.end;
   }
   return result + source.text.slice(done);
 }

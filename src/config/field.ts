@@ -117,13 +117,19 @@ type UnitName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name,
 type GivenAt<S extends Shape, Name extends keyof S> = [UnitName<S, Name>] extends [never] ? Given<S[Name]> : number;
 type IsNeeded<S extends Shape, Name extends keyof S> =
   PresenceIn<S[Name]> extends 'required' ? ([UnitName<S, Name>] extends [never] ? true : false) : false;
+
+/**
+ * The same as `To` for each name of a field. TypeScript keeps the doc comment of a mapped property only if the new key is assignable to the
+ * old one. It decides that once, with `string` in place of `Name`, and then this type gives `From`. So `drain` has the hover text of `drainMs`.
+ */
+type Renamed<Name, From, To> = Name extends string ? (string extends Name ? From : To) : never;
 type Flat<T> = { [Name in keyof T]: T[Name] };
 
 /** What a program may give for these fields. */
 export type GivenShape<S extends Shape> = Flat<
   { readonly [Name in keyof S as IsNeeded<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
     readonly [Name in keyof S as IsNeeded<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
-  } & { readonly [Name in keyof S as UnitName<S, Name>]?: Exclude<Given<S[Name]>, number> | undefined }
+  } & { readonly [Name in keyof S as Renamed<Name, Name, UnitName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined }
 >;
 
 /** What reading these fields returns. A field without a value and without a default is left out. */

@@ -1,26 +1,26 @@
-/** What the tarball has, and how large it is. */
+/** What the tarball has. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { findCommit } from '../../scripts/package/find-commit.js';
 import { rootFolder } from '../integration/process-fixture.js';
 import { findBrokenLinks } from '../docs/links.js';
 import { installedFolder, installTimeoutMs, packInto, type UserFolder } from './user-folder.js';
 
-const packedBytesMax = 3_000_000;
-
 describe('the tarball', function tarball() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
-  let packed: string;
   let installed: string;
   let files: readonly string[];
 
   before(async () => {
     folder = await installedFolder();
-    packed = await packInto(folder);
+    const packed = await packInto(folder);
     installed = join(folder.path, 'node_modules/scalebus');
     files = (await folder.type(`tar -tzf ${packed}`)).replaceAll(/^package\//gm, '').split('\n');
   });
+
+  const read = (path: string): string => readFileSync(join(installed, path), 'utf8');
 
   it('is made of a source that compiles with no other global types than those of Node.js', async () => {
     const compiler = join(rootFolder, 'node_modules/typescript-native/bin/tsc');
@@ -28,20 +28,37 @@ describe('the tarball', function tarball() {
     await folder.type(`GOGC=400 node '${compiler}' -p '${project}' --noEmit --singleThreaded`);
   });
 
-  it('has at most 3 MB', () => {
-    const { size } = statSync(join(folder.path, packed));
-    assert.ok(size <= packedBytesMax, `it has ${size} bytes`);
+  it('has its code in ASCII, because one wider character doubles the memory that a file takes', () => {
+    const chunks = files.filter((path) => /^dist\/chunks\/.*\.cjs$/.test(path));
+    assert.ok(chunks.includes('dist/chunks/page.cjs'));
+    assert.deepEqual(chunks.filter((path) => /\P{ASCII}/u.test(read(path))), []);
   });
 
-  it('has its code in ASCII, because one wider character doubles the memory that a file takes', async () => {
-    const code = await folder.type(`tar -xzf ${packed} package/dist/chunks && ls package/dist/chunks`);
-    const names = code.trim().split('\n');
-    assert.ok(names.includes('page.cjs'));
-    const read = (name: string): string => readFileSync(join(folder.path, 'package/dist/chunks', name), 'utf8');
-    assert.deepEqual(
-      names.filter((name) => /\P{ASCII}/u.test(read(name))),
-      [],
-    );
+  it('has a source map for all compiled code, and each source that a map names', () => {
+    const compiled = files.filter((path) => /^dist\/.*\.c?js$/.test(path) && /^\/\/ src\//m.test(read(path)));
+    assert.ok(compiled.includes('dist/clients/browser/index.js'));
+    const sources = compiled.flatMap((path) => {
+      assert.ok(read(path).endsWith(`\n//# sourceMappingURL=${posix.basename(path)}.map\n`), path);
+      const map = JSON.parse(read(`${path}.map`)) as { readonly sources: readonly string[] };
+      return map.sources.map((source) => posix.join(path, '..', source));
+    });
+    assert.ok(sources.includes('src/node/create-node.ts'));
+    assert.deepEqual(sources.filter((path) => !files.includes(path)), []);
+  });
+
+  it('knows its commit', async () => {
+    assert.equal(await folder.readCommit('.'), String(findCommit(rootFolder, process.env)));
+  });
+
+  it('refuses a chunk of another build, which a process meets if the package is replaced while it runs', async () => {
+    const chunk = files.find((path) => /^dist\/chunks\/rules\..*\.cjs$/.test(path)) ?? assert.fail('no chunk of rules');
+    const other = join(installed, 'dist/chunks/other.cjs');
+    folder.write('node_modules/scalebus/dist/chunks/other.cjs', read(chunk).replace(/forBuild\("\w+/, '$&0'));
+    try {
+      await assert.rejects(folder.type(`node '${other}'`), /was replaced while this process ran/);
+    } finally {
+      rmSync(other);
+    }
   });
 
   it('has the code and the types of every entry in both module formats, the guides and the files for deployments', () => {
@@ -76,7 +93,6 @@ describe('the tarball', function tarball() {
   });
 
   it('has the licence of each package that is a part of its code', () => {
-    const read = (path: string): string => readFileSync(join(installed, path), 'utf8');
     const code = files.filter((path) => /^dist\/.*\.c?js$/.test(path)).map(read);
     const parts = new Set(code.join('').match(/(?<=^ *\/\/ \S*node_modules\/)(?:@[\w-]+\/)?[\w.-]+/gm));
     const licensed = read('dist/chunks/LICENSES.txt').match(/(?<=contains parts of )[^,]+(?=.*\n\n\S)/g) ?? [];
@@ -102,8 +118,8 @@ describe('the tarball', function tarball() {
       const code = [...chunks, '../cli/main.cjs', '../testing/index.cjs'].map(read).join('');
       for (const [, name] of code.matchAll(/\\$loader\\.kept\\("(.+?)"\\)/g)) require('./loader.cjs').keep(name)(await import(name));
       let count = 0;
-      for (const [, fields, path] of code.matchAll(/^const (.+) = require\\("(.+)"\\);$/gm)) {
-        for (const [, name] of fields.matchAll(/[{,] ([\\w$]+)/g)) assert.ok(name in require(path), name + ' of ' + path);
+      for (const [, fields, path] of code.matchAll(/^const (\\{[^}]*\\}|[\\w$]+) = require\\("([^"]+)"\\);/gm)) {
+        for (const [, name] of fields.matchAll(/[{,]\\s+([\\w$]+)/g)) assert.ok(name in require(path), name + ' of ' + path);
         if (/^[\\w$]+$/.test(fields)) assert.equal(require(path).__esModule && require(path).default, undefined, path);
         count += 1;
       }
@@ -115,21 +131,4 @@ describe('the tarball', function tarball() {
       rmSync(join(installed, 'dist/chunks/names.mjs'));
     }
   });
-
-  for (const [format, load] of [
-    ['import', "(await import('scalebus'))"],
-    ['require', "require('scalebus')"],
-  ] as const) {
-    it(`names its functions in a stack trace, and their source above them, after ${format}`, async () => {
-      folder.write(
-        'stack.cjs',
-        `(async () => ${load}.createNode({ name: 'no name' }))().catch((e) => console.log(e.stack))`,
-      );
-      const stack = await folder.type('node stack.cjs');
-      const [, file = '', line = ''] =
-        /at (?:\w+\.)?createNode .*?\((.+):(\d+):\d+\)/.exec(stack) ?? assert.fail(stack);
-      const before = readFileSync(file, 'utf8').split('\n').slice(0, Number(line));
-      assert.match(before.findLast((text) => text.startsWith('// src/')) ?? '', /create-node\.ts$/);
-    });
-  }
 });

@@ -24,16 +24,18 @@ describe('the first steps of the README, in an empty folder', function example()
     folder.remove();
   });
 
-  it('work from a tarball', async () => {
-    await follow(block('install').replace(/"git[^"]*"/, `.${await packInto(folder)}`));
-  });
-
-  it('work from the URL of a git repository', async function fromGit() {
-    // It installs all tools of the build once more: half a minute of processor time.
-    if (process.env['CI'] !== 'true') this.skip();
-    copyCheckout(join(folder.path, 'scalebus'));
-    await follow(block('install'));
-  });
+  // An install from git fetches all tools of the build once more, so only CI runs it. It ends with a tarball too, and the steps after it are the same.
+  if (process.env['CI'] === 'true') {
+    it('work from the URL of a git repository, whose commit the package knows', async () => {
+      const commit = copyCheckout(join(folder.path, 'scalebus'));
+      await follow(block('install'));
+      assert.equal(await folder.readCommit('plant'), commit.slice(0, 8));
+    });
+  } else {
+    it('work from a tarball', async () => {
+      await follow(block('install').replace(/"git[^"]*"/, `.${await packInto(folder)}`));
+    });
+  }
 
   /** Installs, waits for the alarm and the data of its chart, and runs the program beside the platform. */
   async function follow(install: string): Promise<void> {
@@ -59,8 +61,8 @@ describe('the first steps of the README, in an empty folder', function example()
   }
 });
 
-/** A repository with one commit: the files of this checkout as they are now. */
-function copyCheckout(target: string): void {
+/** A repository with one commit: the files of this checkout as they are now. Returns the commit. */
+function copyCheckout(target: string): string {
   const git = (cwd: string, ...args: string[]): string => execFileSync('git', args, { cwd, encoding: 'utf8' });
   const files = git(rootFolder, 'ls-files', '--cached', '--others', '--exclude-standard').trim().split('\n');
   for (const file of files) cpSync(join(rootFolder, file), join(target, file));
@@ -70,4 +72,5 @@ function copyCheckout(target: string): void {
   git(target, 'config', 'pack.window', '0');
   git(target, 'add', '--all');
   git(target, '-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '--quiet', '--message', 'test');
+  return git(target, 'rev-parse', 'HEAD');
 }

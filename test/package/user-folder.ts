@@ -49,6 +49,12 @@ export class UserFolder {
     return program.out;
   }
 
+  /** The commit of the package that is installed in a project of this folder, or the word `undefined`. */
+  async readCommit(project: string): Promise<string> {
+    const loader = `./${project}/node_modules/scalebus/dist/chunks/loader.cjs`;
+    return (await this.type(`node -p "String(require('${loader}').buildCommit)"`)).trim();
+  }
+
   /** Ends what still runs here. */
   async stop(): Promise<void> {
     this.#holderPid = undefined;

@@ -2,21 +2,37 @@ import assert from 'node:assert/strict';
 import type { Metafile } from 'esbuild';
 import { nameChunks } from '../../scripts/package/name-chunks.js';
 
-function build(...chunks: string[]): (text: string) => string {
-  const outputs = chunks.map((name, at) => {
-    const inputs = { [`src/${at}.ts`]: { bytesInOutput: 1 } };
-    const output: Metafile['outputs'][string] = { bytes: 1, inputs, imports: [], exports: [] };
-    return [`dist/chunks/${name}`, output] as const;
-  });
-  return nameChunks({ inputs: {}, outputs: Object.fromEntries(outputs) });
+type Output = Metafile['outputs'][string];
+
+function outputOf(sizes: Readonly<Record<string, number>>, entryPoint?: string): Output {
+  const inputs = Object.fromEntries(Object.entries(sizes).map(([path, bytesInOutput]) => [path, { bytesInOutput }]));
+  return { bytes: 0, imports: [], exports: [], inputs, ...(entryPoint === undefined ? {} : { entryPoint }) };
 }
 
-describe('the names of the chunks', () => {
-  it('are the same in the same build, and all differ if one chunk has changed', () => {
-    const [unchanged, changed] = ['bus-AAAAAAAA.cjs', 'rpc-BBBBBBBB.cjs'];
-    const name = build(unchanged, changed)(unchanged);
-    assert.match(name, /^000-\w{8}\.cjs$/);
-    assert.equal(build(unchanged, changed)(unchanged), name);
-    assert.notEqual(build(unchanged, 'rpc-CCCCCCCC.cjs')(unchanged), name);
-  });
+describe('the names of chunks', () => {
+  const rename = nameChunks(
+    {
+      'dist/index.cjs': outputOf({}, 'src/index.ts'),
+      'dist/chunks/run-AAAAAAAA.cjs.map': outputOf({}),
+      'dist/chunks/run-AAAAAAAA.cjs': outputOf({ 'src/a.ts': 9, 'src/features/rules/run.ts': 1 }, 'src/features/rules/run.ts'),
+      'dist/chunks/chunk-BBBBBBBB.cjs': outputOf({ 'src/a/small.ts': 1, 'src/io/large.ts': 9 }),
+      'dist/chunks/large-CCCCCCCC.cjs': outputOf({}, 'src/io/large.ts'),
+      'dist/chunks/chunk-DDDDDDDD.cjs': outputOf({ 'src/node/node.ts': 1 }),
+      'dist/chunks/chunk-EEEEEEEE.cjs': outputOf({ '../../node_modules/@scope/cel/parser.js': 1 }),
+      'dist/chunks/chunk-FFFFFFFF.cjs': outputOf({}),
+      'dist/chunks/chunk-GGGGGGGG.cjs': outputOf({}),
+    },
+    ['src/node/node.ts'],
+  );
+
+  for (const [what, from, to] of [
+    ['the entry', 'run-AAAAAAAA', 'rules.run'],
+    ['the largest source of a shared chunk', 'chunk-BBBBBBBB', 'io.large'],
+    ['that a chunk only passes on names', 'large-CCCCCCCC', 'io.large.exports'],
+    ['that every program loads a chunk', 'chunk-DDDDDDDD', 'startup.node.node'],
+    ['a dependency without its place on this machine', 'chunk-EEEEEEEE', 'scope.cel.parser'],
+    ['two chunks without a source apart', 'chunk-GGGGGGGG', 'helpers-2'],
+  ]) {
+    it(`tell ${what}`, () => assert.equal(rename(`require("./${from}.cjs")`), `require("./${to}.cjs")`));
+  }
 });

@@ -1,0 +1,75 @@
+/** A handler throws in a program that has installed the package. Each frame of the stack must open the code that made the call. */
+import assert from 'node:assert/strict';
+import { readFileSync, realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { drawLabel } from '../integration/process-fixture.js';
+import { installedFolder, installTimeoutMs, type UserFolder } from './user-folder.js';
+
+const program = (load: string): string => `
+Error.stackTraceLimit = 50;
+async function main() {
+  const { call, createNode, defineService } = ${load};
+  const node = createNode({ label: '${drawLabel()}', port: 0, seeds: [] });
+  await node.start();
+  const shop = defineService('shop', { version: '1.0.0', methods: { order: call() } });
+  let thrown;
+  node.rpc.register(shop, { order() { throw (thrown = new Error('sold out')); } });
+  await node.rpc.client(shop).order(1).catch(() => console.log(thrown.stack));
+  await node.stop();
+}
+main();
+`;
+
+interface Frame {
+  /** The path inside the package. */
+  readonly path: string;
+  /** The lines of the file, up to that of the frame. */
+  readonly lines: readonly string[];
+  /** The line of the frame, from its column on. */
+  readonly rest: string;
+}
+
+describe('the stack of a handler that throws', function stacks() {
+  this.timeout(installTimeoutMs);
+  let folder: UserFolder;
+
+  before(async () => {
+    folder = await installedFolder();
+  });
+
+  async function readFrames(load: string, flags: string): Promise<Frame[]> {
+    folder.write('throws.cjs', program(load));
+    const stack = await folder.type(`node ${flags} throws.cjs`);
+    const installed = realpathSync(join(folder.path, 'node_modules/scalebus'));
+    const frames = Array.from(stack.matchAll(/node_modules\/scalebus\/(\S+):(\d+):(\d+)/g), ([, path = '', line, column]) => {
+      const lines = readFileSync(join(installed, path), 'utf8').split('\n').slice(0, Number(line));
+      return { path, lines, rest: lines.at(-1)?.slice(Number(column) - 1) ?? '' };
+    });
+    assert.ok(frames.length >= 3, stack);
+    return frames;
+  }
+
+  /** The name of the function that a frame calls. */
+  const findCallee = ({ rest }: Frame): string | undefined => /^(?:new |await )?(#?[a-z]+)\d*[(<.]/i.exec(rest)?.[1];
+
+  for (const [format, load] of [
+    ['import', "await import('scalebus')"],
+    ['require', "require('scalebus')"],
+  ] as const) {
+    it(`opens formatted JavaScript after ${format}, and with source maps the same calls in TypeScript`, async () => {
+      const plain = await readFrames(load, '');
+      for (const frame of plain) {
+        assert.match(frame.path, /^dist\/chunks\/[a-z][a-z\d.-]+\.cjs$/);
+        assert.match(frame.lines.at(-1) ?? '', /^ {2,}\S.{0,200}$/);
+        assert.ok(findCallee(frame) !== undefined, frame.rest);
+      }
+      const mapped = await readFrames(load, '--enable-source-maps');
+      assert.deepEqual(
+        mapped.map(({ path }) => `// ${path}`),
+        plain.map(({ lines }) => lines.findLast((line) => line.startsWith('// src/'))),
+      );
+      assert.deepEqual(mapped.map(findCallee), plain.map(findCallee));
+      for (const { path, lines } of mapped) assert.match(lines.join('\n'), /\/\*\* /, path);
+    });
+  }
+});
