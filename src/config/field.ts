@@ -129,7 +129,9 @@ type Flat<T> = { [Name in keyof T]: T[Name] };
 export type GivenShape<S extends Shape> = Flat<
   { readonly [Name in keyof S as IsNeeded<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
     readonly [Name in keyof S as IsNeeded<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
-  } & { readonly [Name in keyof S as Renamed<Name, Name, UnitName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined }
+  } & {
+    readonly [Name in keyof S as Renamed<Name, Name, UnitName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined;
+  }
 >;
 
 /** What reading these fields returns. A field without a value and without a default is left out. */

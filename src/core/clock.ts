@@ -10,6 +10,7 @@ export type CancelTimer = () => void;
 /** The only source of time. `io/nodejs/` has Node's clock, `testing/` a simulated one. */
 export interface Clock {
   now(): MonotonicMs;
+  /** The time of day, for display. It may jump. */
   wallMs(): WallMs;
   /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;

@@ -11,7 +11,9 @@ export type NodeState = 'idle' | 'starting' | 'running' | 'stopping' | 'stopped'
 
 /** A node without its features. Every `ClusterNode` is one. */
 export interface HostNode {
+  /** The name of the node, which is unique in the cluster. */
   readonly name: string;
+  /** Where the node is between its start and its stop. */
   readonly state: NodeState;
   /** The address that other nodes use for this node, as `host:port`. */
   readonly address: string;

@@ -18,6 +18,7 @@ export interface WebSocketLike {
 export interface BrowserOptions {
   /** An account of the cluster, or a user of the console. */
   readonly user?: string;
+  /** The password of `user`. */
   readonly password?: string;
   /** The function `authenticate` of the console gets it as `authorization: Bearer …`. A function is asked for each connection. */
   readonly token?: string | (() => string | Promise<string>);
@@ -33,6 +34,7 @@ export interface BrowserOptions {
 export interface BrowserCallOptions {
   /** @defaultValue 10000; a stream has no limit */
   readonly timeoutMs?: number;
+  /** Cancels the call or the stream. */
   readonly signal?: AbortSignal;
   /** Calls only this node. */
   readonly node?: string;
@@ -63,7 +65,10 @@ export interface BrowserClient {
   subscribe(
     patterns: string | readonly string[],
     handler: (event: BusEvent) => unknown,
-    options?: { readonly onGap?: (count: number | undefined) => void },
+    options?: {
+      /** Called when events were missed, with their number if it is known. */
+      readonly onGap?: (count: number | undefined) => void;
+    },
   ): BrowserSubscription;
   publish(topic: string, value: unknown, options?: EventOptions): Promise<Receipt>;
   /** Resolves with the first answer. */

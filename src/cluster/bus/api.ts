@@ -161,7 +161,12 @@ export interface SubscribeOptions {
   /** Whether to get events that other nodes publish. @defaultValue true */
   readonly broker?: boolean;
   /** Makes the subscription a member of a group: each event goes to one member in the whole cluster. */
-  readonly group?: { readonly name: string; readonly strategy: GroupStrategy };
+  readonly group?: {
+    /** Subscriptions with the same name share the events. */
+    readonly name: string;
+    /** Chooses the member that gets an event. */
+    readonly strategy: GroupStrategy;
+  };
   /**
    * Order of the handlers on one node: smaller numbers first. Handlers of one priority finish before the next priority
    * begins. @defaultValue 0
@@ -199,7 +204,9 @@ export interface SubscribeOptions {
  * before it.
  */
 export interface OnlyValues {
+  /** The name of the captured segment. */
   readonly capture: string;
+  /** Only events with one of these values in that segment are delivered. */
   readonly values: ReadonlySet<string>;
 }
 
@@ -220,7 +227,12 @@ export interface BusSubscription {
    * `deadline-exceeded`. A member without a link is waited for no longer than one second: it learns of the subscription
    * when its link is up.
    */
-  ready(options?: { readonly scope?: 'local' | 'cluster'; readonly timeoutMs?: number }): Promise<void>;
+  ready(options?: {
+    /** Who must know the subscription: this node, or every live peer. */
+    readonly scope?: 'local' | 'cluster';
+    /** Longest wait, in milliseconds. */
+    readonly timeoutMs?: number;
+  }): Promise<void>;
   /** Grows by one with each `update`. */
   readonly revision: number;
   /**
@@ -285,11 +297,13 @@ export interface SubscriptionTiming {
 export interface RequestOptions extends PublishOptions {
   /** How long to wait for an answer, in milliseconds. @defaultValue 10000 */
   readonly timeoutMs?: number;
+  /** Cancels the request. */
   readonly cancel?: CancelToken;
 }
 
 /** Options of `requestMany`. */
 export interface RequestManyOptions extends RequestOptions {
+  /** Ends the request after this many answers. @defaultValue no limit */
   readonly answersMax?: number;
   /** Ends the request when no answer came for this long, in milliseconds. @defaultValue no limit */
   readonly stallMs?: number;

@@ -39,7 +39,10 @@ export interface EventDefinition<Names extends string, In, Out> extends EventDes
   subscribe<Options, Result>(
     bus: { subscribe(pattern: string, handler: (event: BusEvent) => unknown, options?: Options): Result },
     handler: (event: DefinedEvent<Names, Out>) => unknown,
-    options?: NoInfer<Options> & { readonly where?: Readonly<Partial<Record<Names, string>>> },
+    options?: NoInfer<Options> & {
+      /** Only events whose topic has these values for its names. */
+      readonly where?: Readonly<Partial<Record<Names, string>>>;
+    },
   ): Result;
   /** Lists the event in the AsyncAPI document before a node first publishes it or subscribes to it. */
   declare(bus: object): void;
@@ -56,7 +59,10 @@ export interface EventDefinition<Names extends string, In, Out> extends EventDes
 export function defineEvent<Topic extends string, In, Out>(
   topic: Topic,
   schema: EventSchema<In, Out>,
-  options: { readonly description?: string } = {},
+  options: {
+    /** Describes the event in the AsyncAPI document. */
+    readonly description?: string;
+  } = {},
 ): EventDefinition<TopicNames<Topic>, In, Out> {
   checkOptionNames(options, new Set(['description']), 'defineEvent');
   if (parsePattern(topic).length !== 1 || !/^\/[^*]*$/.test(topic)) {

@@ -69,7 +69,13 @@ export interface EventBus extends BusApi {
    * Watches the events of a pattern, wherever they are published, as a cold Observable. `sample` is the share to show,
    * from 0 to 1. All matching events travel to this node; a slow observer loses events and slows nobody down.
    */
-  tap(pattern: string, options?: { readonly sample?: number }): Observable<BusEvent>;
+  tap(
+    pattern: string,
+    options?: {
+      /** The share of the events to show, from 0 to 1. @defaultValue 1 */
+      readonly sample?: number;
+    },
+  ): Observable<BusEvent>;
   /** All subscriptions of this node, with their counters. */
   subscriptions(): readonly SubscriptionInfo[];
   /** Counters of the lanes to and from each known node. When a node stalls, its `inFlight` grows. */

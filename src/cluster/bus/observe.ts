@@ -9,7 +9,12 @@ import type { BusEvent, BusSubscription, EventHandler, OnlyValues, SubscribeOpti
  */
 export interface BusObservable extends Observable<BusEvent> {
   /** Resolves when all current subscriptions are known; see `BusSubscription.ready`. */
-  ready(options?: { readonly scope?: 'local' | 'cluster'; readonly timeoutMs?: number }): Promise<void>;
+  ready(options?: {
+    /** Who must know the subscriptions: this node, or every live peer. */
+    readonly scope?: 'local' | 'cluster';
+    /** Longest wait, in milliseconds. */
+    readonly timeoutMs?: number;
+  }): Promise<void>;
   /** Replaces the patterns and the set of `only` for current and future observers; see `BusSubscription.update`. */
   update(patterns: string | readonly string[], only?: OnlyValues): void;
   /** Completes all observers. */

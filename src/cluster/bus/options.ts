@@ -5,10 +5,13 @@ import type { Codec } from '../../io/codec/api.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { BusHooks } from './hooks.js';
 
-/** `BusHooks` has the comments, because programs implement it. */
+/** `BusHooks` has the whole contract, because programs implement it. */
 const hookFields = fields({
+  /** Changes an event before it is published, or drops it by returning `undefined`. */
   onPublish: callback<NonNullable<BusHooks['onPublish']>>(),
+  /** Changes an event before a subscription of this node gets it, or drops it by returning `undefined`. */
   onDeliver: callback<NonNullable<BusHooks['onDeliver']>>(),
+  /** Says whether somebody may publish, subscribe, request or respond. */
   allow: callback<NonNullable<BusHooks['allow']>>(),
 });
 

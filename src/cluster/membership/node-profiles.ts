@@ -2,6 +2,7 @@ import { addressToText } from '../../core/address.js';
 
 /** Defaults for one kind of network. Every option of the same name replaces one of them. */
 export interface Profile {
+  /** The network that these defaults are for. */
   readonly kind: 'local' | 'lan' | 'wan';
   /** The address to listen on when `host` is missing. */
   readonly host: string;

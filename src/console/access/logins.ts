@@ -14,6 +14,7 @@ export type ConsoleLogin = (
 
 /** A user of one console. */
 export interface ConsoleAccount {
+  /** The password with which the user logs in. */
   readonly password: string;
   /** May publish, call services and change things. @defaultValue false */
   readonly mayChange?: boolean;

@@ -31,6 +31,7 @@ export interface BridgeSendOptions {
   readonly id?: string;
   /** @defaultValue the field `key` of the forward, or else the topic */
   readonly key?: string;
+  /** Names with texts that travel beside the value. */
   readonly headers?: Readonly<Record<string, string>>;
   /** @internal See `SentMessage.isKept`. */
   readonly isKept?: true;

@@ -15,7 +15,12 @@ export interface Devices extends SecretRotations {
   /** How many devices are in each state. */
   count(filter?: DeviceFilter): Promise<Readonly<Record<DeviceState, number>>>;
   /** The present states, then each change. It never gives a device the same state twice in a row. A slow reader gets only the newest states. */
-  watch(options?: DeviceFilter & { readonly signal?: AbortSignal }): AsyncIterable<DeviceStatus>;
+  watch(
+    options?: DeviceFilter & {
+      /** Ends the wait. */
+      readonly signal?: AbortSignal;
+    },
+  ): AsyncIterable<DeviceStatus>;
   /** Adds a device to the directory, or changes the given fields of its entry. */
   put(device: DeviceName, entry?: DeviceEntry): Promise<'added' | 'changed' | 'unchanged'>;
   /** Says what `put` would do, or rejects as it would. It changes nothing. */
@@ -23,7 +28,13 @@ export interface Devices extends SecretRotations {
   /** The entries of all devices that match, as `put` takes them, sorted by name. It has no secrets, and no devices without an entry. */
   export(filter?: DeviceExportFilter): AsyncIterable<ExportedDevice>;
   /** Forgets a device and disconnects it. With `history`, it also deletes all that `node.history` has of it. Returns false if it was not known. */
-  remove(device: DeviceName, options?: { readonly history?: boolean }): Promise<boolean>;
+  remove(
+    device: DeviceName,
+    options?: {
+      /** Also deletes all that `node.history` has of the device. */
+      readonly history?: boolean;
+    },
+  ): Promise<boolean>;
   /** Disconnects a device. Returns false if it was not online. */
   kick(device: DeviceName): Promise<boolean>;
   /** Sends a command; do not change its input until it has ended. If it fails, `details.reason` of the error is a `DeviceCommandFailure`. */
@@ -41,7 +52,14 @@ export interface Devices extends SecretRotations {
     options?: DeviceCommandOptions,
   ): AsyncIterable<DeviceCommandOutcome & { readonly device: string }>;
   /** Waits for the end of a kept command, on any node. Rejects like `command`. */
-  result(device: DeviceName, id: string, options?: { readonly signal?: AbortSignal }): Promise<DeviceCommandResult>;
+  result(
+    device: DeviceName,
+    id: string,
+    options?: {
+      /** Ends the wait. */
+      readonly signal?: AbortSignal;
+    },
+  ): Promise<DeviceCommandResult>;
   /** The last value of each property. */
   read(device: DeviceName): Promise<DeviceValues>;
   /** Earlier reports, oldest first. Rejects with `not-found` if nothing records them. */
@@ -130,11 +148,15 @@ export interface WantedValues {
 
 /** Selects devices. All given fields must match. */
 export interface DeviceFilter {
+  /** Only devices of this product. */
   readonly product?: string;
+  /** Only devices that have all these labels. */
   readonly labels?: Readonly<Record<string, string>>;
   /** Names, as `product/id`. */
   readonly devices?: readonly string[];
+  /** Only devices that have this parent. */
   readonly parent?: string;
+  /** Only devices whose wanted values are in this state. */
   readonly wanted?: WantedState;
 }
 
@@ -194,6 +216,7 @@ export interface DeviceCommandOptions {
   readonly keep?: Duration;
   /** The same in milliseconds. */
   readonly keepMs?: number;
+  /** Ends the wait for the command. */
   readonly signal?: AbortSignal;
 }
 

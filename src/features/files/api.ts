@@ -15,7 +15,13 @@ export interface Files {
   /** Returns false if there was no such file. */
   remove(name: string): Promise<boolean>;
   /** Makes a ticket and an address that open the present content of the file for a limited time, without a login. */
-  sign(name: string, options?: { readonly expiresIn?: Duration }): Promise<SignedFile>;
+  sign(
+    name: string,
+    options?: {
+      /** How long the ticket and the address are valid. */
+      readonly expiresIn?: Duration;
+    },
+  ): Promise<SignedFile>;
 }
 
 /** How a file is stored. */
@@ -31,15 +37,19 @@ export interface PutFileOptions {
   readonly resume?: boolean;
   /** Gets the number of bytes that the cluster has. */
   readonly onProgress?: (bytes: number) => void;
+  /** Stops the upload. */
   readonly signal?: AbortSignal;
 }
 
 /** Which bytes of a file are read. */
 export interface GetFileOptions {
+  /** The position of the first byte to read. @defaultValue 0 */
   readonly offset?: number;
+  /** The number of bytes to read. @defaultValue all up to the end */
   readonly length?: number;
   /** Fails with `conflict` if the file has another content. Give it with `offset` to go on with a download. */
   readonly sha256?: string;
+  /** Stops the download. */
   readonly signal?: AbortSignal;
 }
 

@@ -113,6 +113,7 @@ export interface ObjectCallOptions {
   readonly timeoutMs?: number;
   /** Sends the call again if the owner fails. The method may then run twice, but the state changes once. @defaultValue false */
   readonly repeat?: boolean;
+  /** Cancels the call. */
   readonly signal?: AbortSignal;
 }
 

@@ -16,9 +16,21 @@ export interface Rollouts {
   /** Like `pause`, but for good. */
   cancel(name: string): Promise<RolloutStatus>;
   /** Lets all failed devices, or one of them, wait for a new order. It does not end a pause or a halt. */
-  retry(name: string, options?: { readonly device?: string }): Promise<RolloutStatus>;
+  retry(
+    name: string,
+    options?: {
+      /** Only this device. @defaultValue all failed devices */
+      readonly device?: string;
+    },
+  ): Promise<RolloutStatus>;
   /** The status, and then each change, at most twice a second. It ends when the rollout is done, halted or cancelled. */
-  watch(name: string, options?: { readonly signal?: AbortSignal }): AsyncIterable<RolloutStatus>;
+  watch(
+    name: string,
+    options?: {
+      /** Ends the watch. */
+      readonly signal?: AbortSignal;
+    },
+  ): AsyncIterable<RolloutStatus>;
 }
 
 /** How far a rollout is. */

@@ -59,7 +59,13 @@ export interface RuleField {
   /** A text that may contain `{expressions}`. `escape` gets the result of each. */
   text(what: string, escape?: (text: string) => string): RuleValue<string>;
   /** A topic that may contain `{expressions}`. Each of them becomes one segment. A rule may not publish to itself. */
-  topic(what: string, options?: { readonly isPublished: boolean }): RuleValue<string>;
+  topic(
+    what: string,
+    options?: {
+      /** Whether the step publishes to the topic. */
+      readonly isPublished: boolean;
+    },
+  ): RuleValue<string>;
   /** A value made of maps, lists, numbers, true, false and null; each text in it is an expression. */
   value(): RuleValue;
   /** A whole number of at least 1. */

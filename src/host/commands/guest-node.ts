@@ -34,21 +34,29 @@ export interface NodeStats {
 
 /** Options of a guest's `publish` and `request`. */
 export interface GuestSendOptions {
+  /** In a group with the strategy `by-key`, events with the same key go to the same member. */
   readonly key?: string;
+  /** Names with texts that travel beside the value. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** The event is dropped if it is not delivered in this time, in milliseconds. */
   readonly ttlMs?: number;
+  /** For `request`: longest wait for an answer, in milliseconds. */
   readonly timeoutMs?: number;
 }
 
 /** Options of a guest's `subscribe`. */
 export interface GuestSubscribeOptions {
+  /** Makes the subscription a member of this group: each event goes to one member. */
   readonly group?: string;
+  /** Ends the subscription. */
   readonly signal?: AbortSignal;
 }
 
 /** Options of a guest's calls. */
 export interface GuestCallOptions {
+  /** Calls only this node. */
   readonly node?: string;
+  /** Longest wait for the answer, in milliseconds. */
   readonly timeoutMs?: number;
 }
 
@@ -68,7 +76,15 @@ export interface GuestNode {
   /** Says who gets an event on this topic, and why. */
   explain(topic: string): Promise<Explanation>;
   /** A share of the events that are published anywhere in the cluster. */
-  tap(pattern: string, options?: { readonly sample?: number; readonly signal?: AbortSignal }): AsyncIterable<BusEvent>;
+  tap(
+    pattern: string,
+    options?: {
+      /** The share of the events to show, from 0 to 1. @defaultValue 1 */
+      readonly sample?: number;
+      /** Ends the tap. */
+      readonly signal?: AbortSignal;
+    },
+  ): AsyncIterable<BusEvent>;
   /** The counters of the node. */
   stats(): Promise<NodeStats>;
   /** Closes the link. Idempotent. */

@@ -69,8 +69,11 @@ export interface LogOptions {
  * What a hold still needs is kept beyond `ageMs`, `bytes` and `records`, up to `bytesMax`.
  */
 export interface LogRetention {
+  /** Records that are older are deleted, in milliseconds. */
   readonly ageMs?: number;
+  /** Above this size, the oldest records are deleted. */
   readonly bytes?: number;
+  /** Above this number, the oldest records are deleted. */
   readonly records?: number;
   /** The most that the log may take on the disk, held records included. @defaultValue no limit but the disk */
   readonly bytesMax?: number;

@@ -23,6 +23,7 @@ export interface TlsSteps {
 
 /** Options of one dial. */
 export interface DialOptions {
+  /** Longest wait for the connection, in milliseconds. */
   readonly timeoutMs: number;
 }
 

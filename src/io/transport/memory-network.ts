@@ -10,6 +10,7 @@ import { bindError, dialError, targetToText } from './transport-errors.js';
 
 /** Options of a network in memory. */
 export interface MemoryNetworkOptions {
+  /** Measures the delays of the network. */
   readonly clock: Clock;
   /** Faults and delays. Without, everything arrives in the next turn. */
   readonly conditions?: NetworkConditions;

@@ -45,6 +45,7 @@ export interface Streams {
 
 /** Options of `publishAt`. */
 export interface LaterOptions {
+  /** Names with texts that travel beside the value. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -80,6 +81,7 @@ export interface AppendOptions {
    * have no record.
    */
   readonly expect?: number;
+  /** Names with texts that travel beside the value. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Events with the same key are consumed in order. @defaultValue the topic */
   readonly key?: string;
@@ -107,12 +109,15 @@ export interface ReadOptions {
   readonly untilNow?: boolean;
   /** Called where records are missing. Without it, each gap is a warning in the log. */
   readonly onGap?: (gap: StreamGap) => void;
+  /** Ends the reading. */
   readonly signal?: AbortSignal;
 }
 
 /** A recorded event. */
 export interface StreamEvent<T = unknown> extends BusEvent<T> {
+  /** The position of the record in its stream. */
   readonly sequence: number;
+  /** When the event was recorded, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly id?: string;
   readonly key?: string;

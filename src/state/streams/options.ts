@@ -86,7 +86,17 @@ export const streamFields = fields({
 export interface StreamSettings extends Given<typeof streamFields> {}
 
 /** Where reading begins. */
-export type StreamStart = 'start' | 'new' | { readonly sequence: number } | { readonly time: Date | number };
+export type StreamStart =
+  | 'start'
+  | 'new'
+  | {
+      /** Begins with the record at this position. */
+      readonly sequence: number;
+    }
+  | {
+      /** Begins with the first record at or after this time. */
+      readonly time: Date | number;
+    };
 
 /** The options of a consumer. */
 export const consumerFields = fields({

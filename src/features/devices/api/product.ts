@@ -1,13 +1,18 @@
 /** What a value may be. `time` is milliseconds since 1970 or ISO 8601 text. */
 export interface ValueModel {
+  /** The type of the value. `time` is milliseconds since 1970 or ISO 8601 text. */
   readonly type: 'number' | 'integer' | 'boolean' | 'text' | 'time' | 'object' | 'list' | 'any';
   /** A name for people. */
   readonly title?: string;
+  /** The unit of the value, for people to read. */
   readonly unit?: string;
+  /** The lowest number that is allowed. */
   readonly min?: number;
+  /** The highest number that is allowed. */
   readonly max?: number;
   /** Most characters of a text, or items of a list. */
   readonly lengthMax?: number;
+  /** The only values that are allowed. */
   readonly oneOf?: readonly (string | number | boolean)[];
   /** The known fields of an object. */
   readonly fields?: Readonly<Record<string, ValueModel>>;
@@ -21,21 +26,29 @@ export interface ValueModel {
 
 /** An event that devices of a product send. */
 export interface EventModel {
+  /** A name for people to read. */
   readonly title?: string;
+  /** What the event carries. */
   readonly data?: ValueModel;
 }
 
 /** A command that devices of a product understand. */
 export interface CommandModel {
+  /** A name for people to read. */
   readonly title?: string;
+  /** What the command takes. */
   readonly input?: ValueModel;
+  /** What the device answers. */
   readonly output?: ValueModel;
 }
 
 /** What the devices of a product send and understand. A part that is missing is not checked. */
 export interface ThingModel {
+  /** The values that a device reports, by name. */
   readonly properties?: Readonly<Record<string, ValueModel>>;
+  /** The events that a device sends, by name. */
   readonly events?: Readonly<Record<string, EventModel>>;
+  /** The commands that a device understands, by name. */
   readonly commands?: Readonly<Record<string, CommandModel>>;
 }
 
@@ -57,7 +70,9 @@ export interface ProductPolicy {
 
 /** A product as plain data. */
 export interface ProductModel extends ThingModel, ProductPolicy {
+  /** The first part of the name of each device, `product/id`. */
   readonly name: string;
+  /** A name for people to read. */
   readonly title?: string;
 }
 

@@ -10,7 +10,12 @@ export interface RuleServices {
     device: { readonly product: string; readonly id: string },
     name: string,
     input: unknown,
-    options: CommandDelivery & { readonly timeoutMs: number; readonly cancel: CancelToken },
+    options: CommandDelivery & {
+      /** Longest wait for the device, in milliseconds. */
+      readonly timeoutMs: number;
+      /** Ends the wait for the command. */
+      readonly cancel: CancelToken;
+    },
   ): Promise<CommandOutcome>;
   /** Resolves with the sequence number when the stream has the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
@@ -33,8 +38,11 @@ export interface RuleServices {
 
 /** The options of `node.devices.command` that a rule can give. */
 export interface CommandDelivery {
+  /** `sent` returns when the device has acknowledged the message. */
   readonly wait: 'replied' | 'sent';
+  /** `keep` sends the command when the device returns. */
   readonly ifOffline: 'fail' | 'keep';
+  /** How long a command is kept, in milliseconds. */
   readonly keepMs?: number;
 }
 
@@ -47,7 +55,14 @@ export interface CommandOutcome {
 /** The part of a shared map that steps use. */
 export interface RuleMap {
   get(key: string): Promise<unknown>;
-  set(key: string, value: unknown, options?: { readonly ttlMs?: number }): Promise<void>;
+  set(
+    key: string,
+    value: unknown,
+    options?: {
+      /** The key is deleted after this time, in milliseconds. */
+      readonly ttlMs?: number;
+    },
+  ): Promise<void>;
   delete(key: string): Promise<boolean>;
 }
 

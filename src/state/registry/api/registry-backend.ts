@@ -24,7 +24,9 @@ export interface RegistryListing {
 
 /** Holds if the key has this revision. Revision 0 means that the key does not exist. */
 export interface RegistryCondition {
+  /** The key to check. */
   readonly path: string;
+  /** The revision that the key must have. 0 means that it must not exist. */
   readonly revision: number;
 }
 
