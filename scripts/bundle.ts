@@ -55,7 +55,9 @@ const builtSchemas: Plugin = {
 const builtCommit: Plugin = {
   name: 'commit',
   setup: (bundler) =>
-    bundler.onLoad({ filter: /build-commit\.ts$/ }, () => ({ contents: 'export const buildCommit = $loader.buildCommit;' })),
+    bundler.onLoad({ filter: /build-commit\.ts$/ }, () => ({
+      contents: 'export const buildCommit = $loader.buildCommit;',
+    })),
 };
 
 /** esbuild writes nothing itself. Its paths, also those in the source maps, are those of the package. */
@@ -95,7 +97,10 @@ const { metafile, outputFiles } = await build({
 });
 
 const outputs = readOutputs(outputFiles, checkout).filter(({ path }) => !path.includes(cutPrefix));
-const buildHash = outputs.reduce((hash, { code }) => hash.update(code), createHash('sha256')).digest('hex').slice(0, 8);
+const buildHash = outputs
+  .reduce((hash, { code }) => hash.update(code), createHash('sha256'))
+  .digest('hex')
+  .slice(0, 8);
 const rename = nameChunks(metafile.outputs, core.files);
 for (const output of outputs) writeCommonJs(output);
 writeFileSync(join(outdir, 'chunks/loader.cjs'), createLoader(buildHash));

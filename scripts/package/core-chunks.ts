@@ -18,7 +18,10 @@ export const cutPrefix = 'core-cut-';
  * Each `import()` is an entry, which would cut the core into 50 files. If all other entries import the main one, it stays together.
  * Some more entries then cut it into a few even chunks: each imports the files of the one before, and the next ones.
  */
-export function planCoreChunks(draft: Metafile, checkout: string): { files: string[]; entries: string[]; plugin: Plugin } {
+export function planCoreChunks(
+  draft: Metafile,
+  checkout: string,
+): { files: string[]; entries: string[]; plugin: Plugin } {
   const core = listCore(draft);
   const cuts = new Map(findCuts(draft, core).map((end, at) => [`${cutPrefix}${at}`, core.slice(0, end)]));
   const entries = Object.values(draft.outputs).flatMap(({ entryPoint }) => entryPoint ?? []);

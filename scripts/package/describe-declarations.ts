@@ -12,7 +12,9 @@ export async function describeDeclarations(texts: ReadonlyMap<string, string>): 
     .filter(([, text]) => /\bconst [^]*\b(?:Field|Group)</.test(text))
     .map(([path, text]) => {
       const source = ts.createSourceFile(`${path}.d.ts`, text, ts.ScriptTarget.Latest, true);
-      const constants = source.statements.filter(ts.isVariableStatement).flatMap((one) => one.declarationList.declarations);
+      const constants = source.statements
+        .filter(ts.isVariableStatement)
+        .flatMap((one) => one.declarationList.declarations);
       return { path, source, constants, file: `src/${path}.ts` };
     });
   const names = new Map(files.map(({ file, constants }) => [file, constants.map(({ name }) => name.getText())]));
@@ -22,7 +24,10 @@ export async function describeDeclarations(texts: ReadonlyMap<string, string>): 
       const field = toField(modules[at]?.[`$${name.getText()}`]);
       return type === undefined || field === undefined ? [] : describe(type, field);
     });
-    const text = edits.reduceRight((rest, { start, end, text: added }) => rest.slice(0, start) + added + rest.slice(end), source.text);
+    const text = edits.reduceRight(
+      (rest, { start, end, text: added }) => rest.slice(0, start) + added + rest.slice(end),
+      source.text,
+    );
     return [path, text] as const;
   });
   return new Map([...texts, ...described]);
@@ -38,14 +43,17 @@ interface Edit {
 function toField(value: unknown): Field | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   if ('form' in value && 'traits' in value) return value as Field;
-  const isShape = Object.values(value).every((one: unknown) => typeof one === 'object' && one !== null && 'form' in one);
+  const isShape = Object.values(value).every(
+    (one: unknown) => typeof one === 'object' && one !== null && 'form' in one,
+  );
   return isShape ? { form: { kind: 'group', shape: value as Shape }, traits: {} } : undefined;
 }
 
 /** The edits for the type of a field, in the order of the text. */
 function describe(node: ts.Node, field: Field): Edit[] {
   if (ts.isTypeLiteralNode(node)) return describeMembers(node.members.filter(ts.isPropertySignature), field);
-  const [, tag, word] = (ts.isTypeReferenceNode(node) && /^Readonly<Record<"(\w+)", ("[^"]+")>>$/.exec(node.getText())) || [];
+  const [, tag, word] =
+    (ts.isTypeReferenceNode(node) && /^Readonly<Record<"(\w+)", ("[^"]+")>>$/.exec(node.getText())) || [];
   if (tag !== undefined) {
     const text = `{\n/** Says which kind this is. The other fields depend on it. */\nreadonly ${tag}: ${word};\n}`;
     return [{ start: node.getStart(), end: node.end, text }];
@@ -56,23 +64,35 @@ function describe(node: ts.Node, field: Field): Edit[] {
 }
 
 function describeMembers(members: readonly ts.PropertySignature[], field: Field): Edit[] {
-  const nameOf = ({ name }: ts.PropertySignature): string => name.getText().replaceAll(/['"]/g, '');
   // A field may take one of several groups. This type belongs to the one that has most of its names.
-  const countKnown = (group: ReadonlyMap<string, Field>): number => members.filter((one) => group.has(nameOf(one))).length;
-  const [group] = listShapes(field).map(byBothNames).toSorted((a, b) => countKnown(b) - countKnown(a) || a.size - b.size);
+  const countKnown = (group: ReadonlyMap<string, Field>): number =>
+    members.filter((one) => group.has(nameOf(one))).length;
+  const [group] = listShapes(field)
+    .map(byBothNames)
+    .toSorted((a, b) => countKnown(b) - countKnown(a) || a.size - b.size);
   return members.flatMap((member) => {
     const inner = group?.get(nameOf(member));
     if (inner === undefined || member.type === undefined) return [];
     const doc = inner.traits.doc ?? inner.traits.about;
     const start = member.getStart();
     const indent = member.getSourceFile().text.slice(member.pos, start);
-    const comment = doc === undefined || indent.includes('/**') ? [] : [{ start, end: start, text: `/** ${doc} */${indent}` }];
+    const comment =
+      doc === undefined || indent.includes('/**') ? [] : [{ start, end: start, text: `/** ${doc} */${indent}` }];
     return [...comment, ...describe(member.type, inner)];
   });
 }
 
+function nameOf({ name }: ts.PropertySignature): string {
+  return name.getText().replaceAll(/['"]/g, '');
+}
+
 function byBothNames(shape: Shape): Map<string, Field> {
-  return new Map(Object.entries(shape).flatMap(([name, field]) => [[name, field], [unitNameOf(shape, name, field) ?? name, field]]));
+  return new Map(
+    Object.entries(shape).flatMap(([name, field]) => [
+      [name, field],
+      [unitNameOf(shape, name, field) ?? name, field],
+    ]),
+  );
 }
 
 /** The groups that a field takes, also as the items of a list or a map. */

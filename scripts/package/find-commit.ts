@@ -10,8 +10,11 @@ const archivedCommit = '$Format:%H$';
  * `SCALEBUS_BUILD_COMMIT` is for a copy that is neither a checkout nor an archive, as in a Docker build.
  */
 export function findCommit(folder: string, env: NodeJS.ProcessEnv): string | undefined {
-  const toShort = (text = ''): string | undefined => /^[\da-f]{8}/.exec(text)?.[0];
   return toShort(env['SCALEBUS_BUILD_COMMIT']) ?? toShort(archivedCommit) ?? toShort(readHead(folder, env));
+}
+
+function toShort(commit = ''): string | undefined {
+  return /^[\da-f]{8}/.exec(commit)?.[0];
 }
 
 function readHead(folder: string, env: NodeJS.ProcessEnv): string | undefined {

@@ -145,7 +145,11 @@ function importAll(names: readonly string[]): string {
   return loads.length === 0 ? 'Promise.resolve()' : `Promise.all([${loads.join(', ')}])`;
 }
 
-function importToRequire({ importClause, moduleSpecifier }: ts.ImportDeclaration, conversion: Conversion, hasLines: boolean): string {
+function importToRequire(
+  { importClause, moduleSpecifier }: ts.ImportDeclaration,
+  conversion: Conversion,
+  hasLines: boolean,
+): string {
   assert.ok(ts.isStringLiteral(moduleSpecifier));
   const path = moduleSpecifier.text;
   const isKept = conversion.isModuleOnly(path);

@@ -31,7 +31,10 @@ describe('the tarball', function tarball() {
   it('has its code in ASCII, because one wider character doubles the memory that a file takes', () => {
     const chunks = files.filter((path) => /^dist\/chunks\/.*\.cjs$/.test(path));
     assert.ok(chunks.includes('dist/chunks/page.cjs'));
-    assert.deepEqual(chunks.filter((path) => /\P{ASCII}/u.test(read(path))), []);
+    assert.deepEqual(
+      chunks.filter((path) => /\P{ASCII}/u.test(read(path))),
+      [],
+    );
   });
 
   it('has a source map for all compiled code, and each source that a map names', () => {
@@ -43,7 +46,10 @@ describe('the tarball', function tarball() {
       return map.sources.map((source) => posix.join(path, '..', source));
     });
     assert.ok(sources.includes('src/node/create-node.ts'));
-    assert.deepEqual(sources.filter((path) => !files.includes(path)), []);
+    assert.deepEqual(
+      sources.filter((path) => !files.includes(path)),
+      [],
+    );
   });
 
   it('knows its commit', async () => {

@@ -25,8 +25,8 @@ interface Frame {
   readonly path: string;
   /** The lines of the file, up to that of the frame. */
   readonly lines: readonly string[];
-  /** The line of the frame, from its column on. */
-  readonly rest: string;
+  /** The name at the column of the frame. That is the function which it calls. */
+  readonly callee: string;
 }
 
 describe('the stack of a handler that throws', function stacks() {
@@ -41,16 +41,21 @@ describe('the stack of a handler that throws', function stacks() {
     folder.write('throws.cjs', program(load));
     const stack = await folder.type(`node ${flags} throws.cjs`);
     const installed = realpathSync(join(folder.path, 'node_modules/scalebus'));
-    const frames = Array.from(stack.matchAll(/node_modules\/scalebus\/(\S+):(\d+):(\d+)/g), ([, path = '', line, column]) => {
-      const lines = readFileSync(join(installed, path), 'utf8').split('\n').slice(0, Number(line));
-      return { path, lines, rest: lines.at(-1)?.slice(Number(column) - 1) ?? '' };
-    });
+    const frames = Array.from(
+      stack.matchAll(/node_modules\/scalebus\/(\S+):(\d+):(\d+)/g),
+      ([, path = '', line, column]) => {
+        const lines = readFileSync(join(installed, path), 'utf8').split('\n').slice(0, Number(line));
+        // For a private method, V8 gives the column after the name. esbuild may add a number to a name.
+        const word = new RegExp(`^.{0,${Number(column) - 1}}(?<![\\w#])(#?[a-z]+)\\d*\\(`, 'i').exec(
+          lines.at(-1) ?? '',
+        );
+        assert.ok(word !== null && word[0].length >= Number(column), `no call at ${path}:${line}:${column}`);
+        return { path, lines, callee: word[1] ?? '' };
+      },
+    );
     assert.ok(frames.length >= 3, stack);
     return frames;
   }
-
-  /** The name of the function that a frame calls. */
-  const findCallee = ({ rest }: Frame): string | undefined => /^(?:new |await )?(#?[a-z]+)\d*[(<.]/i.exec(rest)?.[1];
 
   for (const [format, load] of [
     ['import', "await import('scalebus')"],
@@ -61,14 +66,16 @@ describe('the stack of a handler that throws', function stacks() {
       for (const frame of plain) {
         assert.match(frame.path, /^dist\/chunks\/[a-z][a-z\d.-]+\.cjs$/);
         assert.match(frame.lines.at(-1) ?? '', /^ {2,}\S.{0,200}$/);
-        assert.ok(findCallee(frame) !== undefined, frame.rest);
       }
       const mapped = await readFrames(load, '--enable-source-maps');
       assert.deepEqual(
         mapped.map(({ path }) => `// ${path}`),
         plain.map(({ lines }) => lines.findLast((line) => line.startsWith('// src/'))),
       );
-      assert.deepEqual(mapped.map(findCallee), plain.map(findCallee));
+      assert.deepEqual(
+        mapped.map(({ callee }) => callee),
+        plain.map(({ callee }) => callee),
+      );
       for (const { path, lines } of mapped) assert.match(lines.join('\n'), /\/\*\* /, path);
     });
   }

@@ -40,7 +40,9 @@ describe('the commit of a build', function commits() {
     mkdirSync(unpacked);
     git('archive', '--output', 'unpacked/source.tar', 'HEAD');
     execFileSync('tar', ['-xf', 'source.tar'], { cwd: unpacked });
-    const archived: { readonly findCommit: typeof findCommit } = await import(pathToFileURL(join(unpacked, script)).href);
+    const archived: { readonly findCommit: typeof findCommit } = await import(
+      pathToFileURL(join(unpacked, script)).href
+    );
     assert.equal(archived.findCommit(unpacked, env), head);
   });
 });

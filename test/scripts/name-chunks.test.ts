@@ -14,10 +14,13 @@ describe('the names of chunks', () => {
     {
       'dist/index.cjs': outputOf({}, 'src/index.ts'),
       'dist/chunks/run-AAAAAAAA.cjs.map': outputOf({}),
-      'dist/chunks/run-AAAAAAAA.cjs': outputOf({ 'src/a.ts': 9, 'src/features/rules/run.ts': 1 }, 'src/features/rules/run.ts'),
+      'dist/chunks/run-AAAAAAAA.cjs': outputOf(
+        { 'src/a.ts': 9, 'src/features/rules/run.ts': 1 },
+        'src/features/rules/run.ts',
+      ),
       'dist/chunks/chunk-BBBBBBBB.cjs': outputOf({ 'src/a/small.ts': 1, 'src/io/large.ts': 9 }),
       'dist/chunks/large-CCCCCCCC.cjs': outputOf({}, 'src/io/large.ts'),
-      'dist/chunks/chunk-DDDDDDDD.cjs': outputOf({ 'src/node/node.ts': 1 }),
+      'dist/chunks/chunk-DDDDDDDD.cjs': outputOf({ 'src/node/node.ts': 2, 'src/cluster/rpc/call.ts': 1 }),
       'dist/chunks/chunk-EEEEEEEE.cjs': outputOf({ '../../node_modules/@scope/cel/parser.js': 1 }),
       'dist/chunks/chunk-FFFFFFFF.cjs': outputOf({}),
       'dist/chunks/chunk-GGGGGGGG.cjs': outputOf({}),
@@ -29,7 +32,7 @@ describe('the names of chunks', () => {
     ['the entry', 'run-AAAAAAAA', 'rules.run'],
     ['the largest source of a shared chunk', 'chunk-BBBBBBBB', 'io.large'],
     ['that a chunk only passes on names', 'large-CCCCCCCC', 'io.large.exports'],
-    ['that every program loads a chunk', 'chunk-DDDDDDDD', 'startup.node.node'],
+    ['that every program loads a chunk', 'chunk-DDDDDDDD', 'startup.node-rpc'],
     ['a dependency without its place on this machine', 'chunk-EEEEEEEE', 'scope.cel.parser'],
     ['two chunks without a source apart', 'chunk-GGGGGGGG', 'helpers-2'],
   ]) {
