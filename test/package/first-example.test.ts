@@ -54,7 +54,8 @@ describe('the first steps of the README, in an empty folder', function example()
     folder.write('plant/hello.mts', withLabel(block('hello.mts'), drawLabel()));
     await folder.type('cd plant && npm install tsx');
     await folder.isolate();
-    const hello = folder.start('cd plant && npx tsx hello.mts');
+    // npm's warnings about the settings of this machine are not output of the program.
+    const hello = folder.start('cd plant && npx --loglevel=error tsx hello.mts');
     assert.equal(await hello.exit(waitMs), 0, hello.errors);
     assert.match(hello.out, lineToPattern(block('hello.out')));
     assert.equal(hello.errors, '');
