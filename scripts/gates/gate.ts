@@ -49,12 +49,14 @@ export function chooseGates(stages: readonly Stage[], { names, part }: Choice): 
   const [, index = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(part)?.map(Number) ?? [];
   if (index < 1 || index > parts) throw new Error(`--part takes a share such as 1/4, not ${part}`);
   const all = stages.flatMap(({ gates }) => gates);
-  const isCalled = (gate: Gate, name: string): boolean => `${gate.name}/`.startsWith(`${name}/`);
   const unknown = names.find((name) => !all.some((gate) => isCalled(gate, name)));
   if (unknown !== undefined) throw new Error(`this run has no gate ${unknown}; --list prints its gates`);
+  const named = all.filter((gate) => names.length === 0 || names.some((name) => isCalled(gate, name)));
   // Neighbours in the list take about equally long, so dealing them out in turn gives even parts.
-  const chosen = all
-    .filter((gate) => names.length === 0 || names.some((name) => isCalled(gate, name)))
-    .filter((_, at) => at % parts === index - 1);
-  return stages.map((stage) => ({ ...stage, gates: stage.gates.filter((gate) => chosen.includes(gate)) }));
+  const chosen = new Set(named.filter((_, at) => at % parts === index - 1));
+  return stages.map((stage) => ({ ...stage, gates: stage.gates.filter((gate) => chosen.has(gate)) }));
+}
+
+function isCalled(gate: Gate, name: string): boolean {
+  return `${gate.name}/`.startsWith(`${name}/`);
 }

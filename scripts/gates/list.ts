@@ -62,18 +62,21 @@ export function listLongStages(): Stage[] {
 
 /** Most failures are found here. The quickest checks come first. */
 function listFirstStage(): Stage {
-  const check = (name: string, command: string): Gate => ({ name, command, needs: 'core', limitSeconds: 600 });
   const gates = [
     check('format', 'npm run format:check'),
     // Each thread of the compiler would infer the same types again.
     check('types', 'npm run types -- --singleThreaded && npm run types:web && npm run pure'),
-    check('lint', 'GOMAXPROCS=1 npm run lint -- --threads 1'),
+    check('lint', 'GOMAXPROCS=1 npm run lint -- --threads 1 --format unix'),
     wholeSet('docs', 'loopback'),
     check('unused', 'npm run unused'),
     // The gates of the next stage would each begin a build of their own.
     check('build', 'npm run build'),
   ];
   return { gates, failsFast: true };
+}
+
+function check(name: string, command: string): Gate {
+  return { name, command, needs: 'core', limitSeconds: 600 };
 }
 
 /** The command of the README, on the oldest Node.js that is supported. */
@@ -97,7 +100,6 @@ function faultTrial(cluster: string, fault: string): Gate {
 /** One gate for each top folder of the tests, and for each feature. A file takes too little time for a process of its own. */
 function listSlowGates(): Gate[] {
   const files = filesOfSet('slow');
-  const groupOf = (path: string): string => /^test\/((?:features\/)?[^/]+)\//.exec(path)?.[1] ?? dirname(path);
   return [...new Set(files.map(groupOf))].map((group) => {
     const own = files.filter((path) => groupOf(path) === group);
     // It may have only a quarter of a core, so each test gets four times as long.
@@ -106,20 +108,25 @@ function listSlowGates(): Gate[] {
   });
 }
 
+function groupOf(path: string): string {
+  return /^test\/((?:features\/)?[^/]+)\//.exec(path)?.[1] ?? dirname(path);
+}
+
 function listSeedGates(): Gate[] {
-  const seeds = (name: string, words: string): Gate => {
-    // As one file, the simulator starts at once, and calls between its modules are cheaper.
-    const file = `node_modules/.cache/scalebus-seeds-${name}.mjs`;
-    const bundle = `npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --log-level=error --outfile=${file}`;
-    const command = `${bundle} && ${['node', ...simulationFlags].join(' --')} ${file} ${words}`;
-    return { name: `seeds/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
-  };
   return [
     ...costlyScenarios.map((name) => seeds(name, `${name} --from ${search.seeds + 1} --seeds ${costlySeeds}`)),
     ...Array.from({ length: search.parts }, (_, at) =>
       seeds(`all-${at + 1}`, `--seeds ${search.seeds} --part ${at + 1}/${search.parts}`),
     ),
   ];
+}
+
+function seeds(name: string, words: string): Gate {
+  // As one file, the simulator starts at once, and calls between its modules are cheaper.
+  const file = `node_modules/.cache/scalebus-seeds-${name}.mjs`;
+  const bundle = `npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --log-level=error --outfile=${file}`;
+  const command = `${bundle} && ${['node', ...simulationFlags].join(' --')} ${file} ${words}`;
+  return { name: `seeds/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
 }
 
 function wholeSet(set: TestSet, needs: Need): Gate {

@@ -31,7 +31,7 @@ describe('the gates', () => {
       const named = [...own.join(' ').matchAll(/'([^' ]+)\/@\((.+?)\)'/g)].flatMap(([, parent, names = '']) =>
         names.split('|').map((name) => `${parent}/${name}`),
       );
-      const missing = isWhole ? [] : filesOfSet(set).filter((path) => !named.includes(path));
+      const missing = isWhole ? [] : filesOfSet(set).filter((path) => named.every((one) => one !== path));
       assert.deepEqual(missing, [], set);
     }
     assert.equal(new Set(namesOf(long)).size, commands.length);
