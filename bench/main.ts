@@ -1,6 +1,6 @@
 /** `npm run bench`: chooses benches, runs them, and ends with 1 when one of ours or of the limit broke. */
-import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
+import { moveToMainNode } from '../scripts/tests/main-node.js';
 import { runAll, runReport } from './all.js';
 import { benches } from './catalogue.js';
 import { entries } from './contenders.js';
@@ -13,6 +13,8 @@ import { type BenchOptions, headlineName, parseOptions } from './options.js';
 import { others } from './others.js';
 import { suites } from './suites.js';
 
+// All processes of a bench are started with the program of this one, and the lines name its version.
+moveToMainNode();
 const args = process.argv.slice(2);
 /** `npm run bench -- all` runs the benches of the page, one after the other. */
 const allName = 'all';
@@ -20,14 +22,7 @@ const reportName = 'report';
 const names = [allName, reportName, ...[...benches, ...others].map(({ name }) => name)];
 const own = others.find(({ name, ownArguments }) => ownArguments && name === args[0]);
 const parsed = parseOptions(own === undefined ? args : [own.name], names);
-const { NODE_24: node24 = '', ...otherVariables } = process.env;
-if (node24 !== '' && !process.version.startsWith('v24.')) {
-  // All processes of a bench are started with the program of this one, and the lines name its version.
-  const words = [...process.execArgv, ...process.argv.slice(1)];
-  const { status, error } = spawnSync(node24, words, { stdio: 'inherit', env: otherVariables });
-  if (error !== undefined) console.error(`NODE_24 must name the program of Node.js 24: ${error.message}`);
-  process.exitCode = status ?? 1;
-} else if (own !== undefined && parsed.kind === 'run') {
+if (own !== undefined && parsed.kind === 'run') {
   await compile();
   process.exitCode = await own.run(parsed.options, args.slice(1));
 } else if (parsed.kind === 'text') {

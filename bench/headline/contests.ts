@@ -9,6 +9,7 @@ import { type Place, startCluster } from '../copies/clusters.js';
 import { warmSeconds as copiesWarmSeconds } from '../copies/suite.js';
 import { toPlantCase } from '../goals.js';
 import { Crew } from '../harness/agents.js';
+import { pause } from '../harness/clock.js';
 import type { LoopResult } from '../harness/closed-loop.js';
 import { CpuMeter } from '../harness/cpu-meter.js';
 import { missing, serverOf } from '../harness/needs.js';
@@ -82,7 +83,7 @@ const startCalls: StartEntry = async (run, entry, defer) => {
   };
 };
 
-const inShortTurns = { ours: ['scalebus'], turnSeconds: 0.2, roundsPerBatch: 10, hasRestarts: true };
+const inShortTurns = { ours: ['scalebus'], hasRestarts: true };
 
 /** Calls between two processes. */
 export const calls: Contest = {
@@ -90,7 +91,10 @@ export const calls: Contest = {
   bench: 'rpc',
   subject: { payload: '100 B', concurrency: load.concurrency },
   figure: 'ops/s',
-  secondsMax: 260,
+  // A shared machine changes its speed several times in a second, and the turns of a round must meet the same speed.
+  turnSeconds: 0.04,
+  roundsPerBatch: 40,
+  secondsMax: 280,
   listEntrants: (run) =>
     listEntries(run, '100 B x64', ['scalebus', 'limit', 'moleculer', 'nats', 'nats-go', 'rsocket-java'], startCalls),
   addGoals: addRpcGoals,
@@ -112,12 +116,24 @@ const events: Contest = {
   bench: 'bus',
   subject: { payload: 'iot', concurrency: comparedCase.concurrency },
   figure: 'ops/s',
-  secondsMax: 180,
+  // A turn ends when its last event has arrived, which would weigh too much in a shorter one.
+  turnSeconds: 0.1,
+  roundsPerBatch: 20,
+  secondsMax: 240,
   listEntrants: (run) =>
     listEntries(
       run,
       comparedCase.name,
-      ['scalebus', 'limit', 'moleculer', 'nats', 'nats-msgpackr', 'nats-batched'],
+      [
+        'scalebus',
+        'scalebus-msgpackr',
+        'limit',
+        'moleculer',
+        'nats',
+        'nats-msgpackr',
+        'nats-batched',
+        'zeromq-batched',
+      ],
       startEvents,
     ),
   addGoals: addBusGoals,
@@ -160,13 +176,17 @@ const copies: Contest = {
 /** A goal divides persistent sessions by clean ones of the same run, so the page needs both. */
 const sessionCases = mqttCases.filter(([name]) => name === cleanCase || name === storedCase);
 
+/** Our broker leaves work to its next tick, and that work belongs to the turn. */
+const brokerTickMs = 100;
+
 const mqtt: Contest = {
   ...inShortTurns,
   bench: 'mqtt',
   subject: { payload: '', concurrency: 1 },
   figure: 'CPU us',
+  turnSeconds: 0.2,
   roundsPerBatch: 6,
-  secondsMax: 200,
+  secondsMax: 220,
   listEntrants: ({ options }) =>
     sessionCases.flatMap(([name, traffic]) =>
       ['scalebus', '3 nodes', 'mosquitto', 'aedes'].map((sideName): Entrant => ({
@@ -180,7 +200,11 @@ const mqtt: Contest = {
           return {
             listPids: () => side.pids,
             warmUp: () => warmUpMqtt(side, [traffic], options.warmSeconds),
-            takeTurn: async () => ({ ops: await side.clients.ask<number>('send', turn) }),
+            takeTurn: async () => {
+              const ops = await side.clients.ask<number>('send', turn);
+              await pause(brokerTickMs);
+              return { ops };
+            },
           };
         },
       })),

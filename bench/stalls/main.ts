@@ -1,6 +1,6 @@
 /**
  * The longest turn of the event loop, in CPU time, while one stranger or account sends the largest things that a node with a heap of 256 MB takes.
- * Names of groups choose some of them. A smoke run only checks the answers, for small inputs, and leaves out the groups of edges unless they are named.
+ * Names of groups choose some of them. A smoke run only checks the answers, for small inputs.
  * It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
 import assert from 'node:assert/strict';
@@ -78,7 +78,7 @@ const rows: (Row & { readonly group: string; readonly goal: string })[] = [];
 const goals: ProgramGoal[] = [];
 const failed: string[] = [];
 for (const [group, run] of Object.entries(groups)) {
-  if (names.length > 0 ? !names.includes(group) : isSmoke && trusted.includes(group)) continue;
+  if (names.length > 0 && !names.includes(group)) continue;
   const rig = new Rig(isSmoke, Object.hasOwn(withProgram, group));
   try {
     await run(rig, await rig.startNode());
