@@ -21,7 +21,7 @@ const command = new Command('npm run all --')
   .option('--long', 'every test, as npm run test:long')
   .option('--since <commit>', 'the tests with servers are those of what changed since this commit')
   .option('--part <K/N>', 'only the Kth of N parts, so that N machines can share the run', '1/1')
-  .option('--resume', 'leave out the gates that have passed since the last run without this flag')
+  .option('--resume', 'after the first stage, leave out the gates whose last run has passed')
   .option('--list', 'print the gates, and run nothing')
   .parse();
 const flags = command.opts<{ long?: true; since?: string; part: string; resume?: true; list?: true }>();
@@ -52,20 +52,20 @@ async function run(): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-gates-'));
   const commit = describeCheckout();
   const progress = new Progress(`.gates/${flags.long ? 'long' : 'ci'}.jsonl`);
-  // A try of single gates must not cost an interrupted run its progress.
-  if (!flags.resume && command.args.length === 0) progress.clear();
-  const earlier = flags.resume ? progress.read() : undefined;
+  const repeated = stages.filter(({ isPrecondition }) => isPrecondition === true || !flags.resume);
+  progress.forget(repeated.flatMap(({ gates }) => gates.map(({ name }) => name)));
+  const earlier = progress.read();
   console.log(`== ${commit} on Node.js ${process.versions.node}, ${machine.cores} cores`);
 
   const results: Counts[] = [];
   const failed: string[] = [];
   await runStages(stages, machine, async (gate) => {
-    const pass = earlier?.get(gate.name);
+    const pass = earlier.get(gate.name);
     if (pass !== undefined) console.log(`== ${gate.name} has passed at ${pass.commit}`);
     const counts = pass?.counts ?? (await runGate(gate, machine, folder));
     results.push(counts);
     if (counts.failed > 0) failed.push(gate.name);
-    else if (pass === undefined) progress.add({ gate: gate.name, commit, counts });
+    else if (pass === undefined && counts.passed > 0) progress.add({ gate: gate.name, commit, counts });
     return counts.failed === 0;
   });
 
@@ -73,7 +73,7 @@ async function run(): Promise<void> {
   const all = stages.flatMap(({ gates }) => gates).length;
   console.log(`== ${results.length} of ${all} gates took ${process.uptime().toFixed(0)} s`);
   if (failed.length === 0) rmSync(folder, { recursive: true });
-  else console.log(`== FAILED: ${failed.join(', ')}. With --resume, only what has not passed runs again`);
+  else console.log(`== FAILED: ${failed.join(', ')}. --resume leaves out the tests that have passed`);
   const skipped = sum('skipped') > 0 ? `, ${sum('skipped')} skipped` : '';
   // The exit also ends the gates that still run after a failure in the first stage.
   process.stdout.write(`${sum('passed')} passed, ${sum('failed')} failed${skipped}\n`, () =>

@@ -27,10 +27,4 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/debian
-      - run: echo "NODE_24=$(command -v node)" >>"$GITHUB_ENV"
-      # The tests move to NODE_24, and repeat `npm test` on the version that has started them.
-      - uses: actions/setup-node@v6
-        with:
-          node-version: '20.19'
-      - run: npm ci
-      - run: npm run test:long -- --part ${{ matrix.part }}/${{ strategy.job-total }}
+      - run: bash .ci/run --long --part ${{ matrix.part }}/${{ strategy.job-total }}

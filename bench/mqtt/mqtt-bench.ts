@@ -1,6 +1,6 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
 import { errorText, readField } from '../../src/core/errors.js';
-import { findObstacle, recordedRelease } from '../../test/compatibility/history.js';
+import { findObstacle, baselineRelease } from '../../test/compatibility/history.js';
 import { entries } from '../contenders.js';
 import { listNeeded } from '../goals.js';
 import type { Outcome } from '../harness/lines.js';
@@ -108,7 +108,7 @@ async function compareWithRelease(options: MqttRun): Promise<void> {
   const groups = cases
     .filter(([name]) => name.endsWith('in bursts') || name === cleanCase)
     .map(([name, traffic]): Case[] => [[`without tenants: ${name}`, traffic, [['scalebus', released, 1]]]]);
-  const why = findObstacle(recordedRelease);
+  const why = findObstacle(baselineRelease);
   if (why === undefined) return measureGroups(['scalebus', released], groups, options);
   for (const [name] of groups.flat()) addAbsent(options, 'skipped', name, [released, why]);
 }

@@ -1,7 +1,7 @@
 /** The processes of the contenders of the bench `mqtt`, and their turns. */
 import { join } from 'node:path';
 import { errorText } from '../../src/core/errors.js';
-import { recordedRelease } from '../../test/compatibility/history.js';
+import { baselineRelease } from '../../test/compatibility/history.js';
 import { buildRelease } from '../../test/compatibility/old-release.js';
 import { type Agent, Crew } from '../harness/agents.js';
 import { rootDir } from '../harness/paths.js';
@@ -93,7 +93,7 @@ async function addProcesses(crew: Crew, name: string): Promise<StartedSide> {
   for (let count = 0; count < (clusters[name] ?? 1); count += 1) {
     const port = await freePort();
     const args = ['-c', join(rootDir, 'bench/peers/mosquitto.conf'), '-p', String(port)];
-    const entry = name === released ? join(buildRelease(recordedRelease), 'dist/index.js') : undefined;
+    const entry = name === released ? join(buildRelease(baselineRelease), 'dist/index.js') : undefined;
     const role = name in clusters || name === released ? 'scalebus' : name;
     const spec =
       name === 'mosquitto'

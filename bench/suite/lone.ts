@@ -1,6 +1,6 @@
 /** A call or an event that has nobody to share a write with, beside the same in the last release. */
 import assert from 'node:assert/strict';
-import { recordedRelease } from '../../test/compatibility/history.js';
+import { baselineRelease } from '../../test/compatibility/history.js';
 import type { Entry } from '../contender.js';
 import { chooseEntries } from '../contenders.js';
 import { Crew } from '../harness/agents.js';
@@ -50,7 +50,7 @@ const prepareEvents: Prepare = async (run, entry, place) => {
 /** The bench `lone`. */
 export const loneBench: Bench = {
   name: 'lone',
-  summary: `one call or one event at a time between two nodes, beside the release ${recordedRelease}`,
+  summary: `one call or one event at a time between two nodes, beside the release ${baselineRelease}`,
   cases: 4,
   async run(run) {
     const more = chooseReleased(run);

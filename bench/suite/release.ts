@@ -1,5 +1,5 @@
 /** What a program that uses only calls and events pays for the features that came after the last release. */
-import { recordedRelease } from '../../test/compatibility/history.js';
+import { baselineRelease } from '../../test/compatibility/history.js';
 import type { Bench, Case } from '../harness/run.js';
 import { type BusCase, measureBus } from './bus.js';
 import { chooseReleased, released, withPackage } from './released.js';
@@ -26,7 +26,7 @@ const events: BusCase = {
 /** The bench `release`. */
 export const releaseBench: Bench = {
   name: 'release',
-  summary: `start to joined, memory at rest, calls and events, beside the release ${recordedRelease}`,
+  summary: `start to joined, memory at rest, calls and events, beside the release ${baselineRelease}`,
   cases: 4,
   async run(run) {
     const both = chooseReleased(run);

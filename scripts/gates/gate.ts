@@ -25,8 +25,8 @@ export interface Gate {
 export interface Stage {
   /** Among those that may start, the earlier one does. */
   readonly gates: readonly Gate[];
-  /** The first gate that fails ends the whole run. */
-  readonly failsFast?: boolean;
+  /** The first gate that fails ends the whole run. Later stages need its builds, so every part and every resumed run has it. */
+  readonly isPrecondition?: boolean;
 }
 
 /** How many tests of a gate had each result. A gate without tests counts as one. */
@@ -40,7 +40,7 @@ export interface Counts {
 export interface Choice {
   /** `servers` also chooses `servers/java`. Without names, all gates are chosen. */
   readonly names: readonly string[];
-  /** `2/4` is the second of four parts, which together have each gate once. */
+  /** `2/4` is the second of four parts, which share the gates that are no precondition. */
   readonly part: string;
 }
 
@@ -51,10 +51,12 @@ export function chooseGates(stages: readonly Stage[], { names, part }: Choice): 
   const all = stages.flatMap(({ gates }) => gates);
   const unknown = names.find((name) => !all.some((gate) => isCalled(gate, name)));
   if (unknown !== undefined) throw new Error(`this run has no gate ${unknown}; --list prints its gates`);
-  const named = all.filter((gate) => names.length === 0 || names.some((name) => isCalled(gate, name)));
+  const isNamed = (gate: Gate): boolean => names.length === 0 || names.some((name) => isCalled(gate, name));
   // Neighbours in the list take about equally long, so dealing them out in turn gives even parts.
-  const chosen = new Set(named.filter((_, at) => at % parts === index - 1));
-  return stages.map((stage) => ({ ...stage, gates: stage.gates.filter((gate) => chosen.has(gate)) }));
+  return stages.map((stage) => ({
+    ...stage,
+    gates: stage.gates.filter(isNamed).filter((_, at) => stage.isPrecondition === true || at % parts === index - 1),
+  }));
 }
 
 function isCalled(gate: Gate, name: string): boolean {

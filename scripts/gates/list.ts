@@ -13,6 +13,8 @@ import { quote } from './run-command.js';
 const hourSeconds = 3600;
 const reporter = ['--reporter', './scripts/tests/count-reporter.js'];
 
+const compileBench = "import { compile } from './bench/harness/compile.ts'; await compile();";
+
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
 
@@ -69,10 +71,10 @@ function listFirstStage(): Stage {
     check('lint', 'GOMAXPROCS=1 npm run lint -- --threads 1 --format unix'),
     wholeSet('docs', 'loopback'),
     check('unused', 'npm run unused'),
-    // The gates of the next stage would each begin a build of their own.
-    check('build', 'npm run build'),
+    // The gates of the next stage would each begin these builds, and those of the bench in the same folder.
+    check('build', `npm run build && node --import tsx --input-type=module --eval ${quote(compileBench)}`),
   ];
-  return { gates, failsFast: true };
+  return { gates, isPrecondition: true };
 }
 
 function check(name: string, command: string): Gate {

@@ -19,7 +19,7 @@ export class Progress {
     mkdirSync(dirname(path), { recursive: true });
   }
 
-  /** The passes since the last `clear`, by the name of their gate. */
+  /** The passes that are not forgotten, by the name of their gate. */
   read(): ReadonlyMap<string, Pass> {
     const lines = existsSync(this.#path) ? readFileSync(this.#path, 'utf8').split('\n').filter(Boolean) : [];
     return new Map(lines.map((line) => JSON.parse(line) as Pass).map((pass) => [pass.gate, pass]));
@@ -29,7 +29,10 @@ export class Progress {
     appendFileSync(this.#path, `${JSON.stringify(pass)}\n`);
   }
 
-  clear(): void {
+  /** Forgets the passes of gates that are about to run again, so that a failure does not leave an earlier pass behind. */
+  forget(gates: readonly string[]): void {
+    const kept = [...this.read().values()].filter(({ gate }) => !gates.includes(gate));
     rmSync(this.#path, { force: true });
+    for (const pass of kept) this.add(pass);
   }
 }

@@ -26,7 +26,8 @@ export async function runGate(gate: Gate, machine: Machine, folder: string): Pro
   const counts = existsSync(countsPath) ? (JSON.parse(readFileSync(countsPath, 'utf8')) as Counts) : undefined;
   const output = readFileSync(logPath, 'utf8').split('\n');
   if (code === 0 && (gate.counts !== true || (counts !== undefined && counts.passed + counts.skipped > 0))) {
-    console.log(`== ${name} ok${counts === undefined ? '' : `, ${counts.passed} tests`}, ${took}`);
+    const result = counts?.passed === 0 ? 'SKIPPED' : `ok${counts === undefined ? '' : `, ${counts.passed} tests`}`;
+    console.log(`== ${name} ${result}, ${took}`);
     for (const reason of new Set(output.flatMap((line) => /skipped: .*/.exec(line) ?? []))) console.log(`   ${reason}`);
     return counts ?? { passed: 1, failed: 0, skipped: 0 };
   }

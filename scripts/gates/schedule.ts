@@ -22,7 +22,7 @@ export function mayStart(gate: Gate, running: readonly Gate[], { cores, hasNames
 
 /**
  * Runs one stage after the other, and in a stage every gate as soon as it may start.
- * After a failure in a stage that fails fast, it resolves at once, and the caller must end the gates that still run.
+ * After a failure in a stage that is a precondition, it resolves at once, and the caller must end the gates that still run.
  *
  * @param run - Resolves with whether the gate has passed.
  */
@@ -31,7 +31,7 @@ export async function runStages(
   machine: Machine,
   run: (gate: Gate) => Promise<boolean>,
 ): Promise<void> {
-  for (const { gates, failsFast = false } of stages) {
+  for (const { gates, isPrecondition = false } of stages) {
     const waiting = new Set(gates);
     const running = new Map<Gate, Promise<readonly [Gate, boolean]>>();
     while (waiting.size + running.size > 0) {
@@ -44,7 +44,7 @@ export async function runStages(
         );
       }
       const [ended, hasPassed] = await Promise.race(running.values());
-      if (!hasPassed && failsFast) return;
+      if (!hasPassed && isPrecondition) return;
       running.delete(ended);
     }
   }

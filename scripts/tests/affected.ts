@@ -35,11 +35,16 @@ const subjectsOfServerTests: readonly (readonly [test: RegExp, paths: readonly s
   [/workflows/, ['.github/']],
 ];
 
+/** The versions of the clients, and the helpers and programs that these tests share. */
+const ofAllServerTests = /^package-lock\.json$|^test\/servers\/(?!.*\.test\.ts$)/;
+
 /** Whether a change calls for a test with other servers: it changed its subject, a file that it imports, or a page that it runs. */
 export function isServerTestAffected(path: string, text: string, changed: readonly string[]): boolean {
   const subjects = subjectsOfServerTests.flatMap(([test, paths]) => (test.test(path) ? paths : []));
   const isSubject = (one: string): boolean =>
-    subjects.some((subject) => one.startsWith(subject)) || (one.endsWith('.md') && text.includes(`'${one}'`));
+    ofAllServerTests.test(one) ||
+    subjects.some((subject) => one.startsWith(subject)) ||
+    (one.endsWith('.md') && text.includes(`'${one}'`));
   // Most tests import the list of public names, which says nothing about them.
   const others = changed.filter((one) => one !== 'src/index.ts');
   return changed.some(isSubject) || usesChanged(path, text, others);

@@ -1,19 +1,19 @@
 import { spawnSync } from 'node:child_process';
 
-/** On the main branch itself, nothing says where a push began. The commits of one sitting are the best guess. */
-const sittingSeconds = 4 * 60 * 60;
+/** On the main branch itself, nothing says where a push began. So the change is taken to be the commits of this time. */
+const changeSeconds = 4 * 60 * 60;
 
 /** The commit at which the current branch has left the main branch, which is `HEAD` on the main branch itself. */
 export function findBranchPoint(folder = '.'): string | undefined {
   return ['origin/main', 'main'].flatMap((name) => git(folder, 'merge-base', 'HEAD', name) ?? [])[0];
 }
 
-/** The commit before the change that CI checks: the branch point, or on the main branch the last commit before the latest sitting. */
+/** The commit before the change that CI checks: the branch point, or on the main branch the last commit that is four hours older than `HEAD`. */
 export function findBaseOfChange(folder = '.'): string | undefined {
   const [head, seconds] = git(folder, 'log', '--max-count=1', '--format=%H%n%ct') ?? [];
   const branchPoint = findBranchPoint(folder);
   if (head === undefined || (branchPoint !== undefined && branchPoint !== head)) return branchPoint;
-  const before = `--min-age=${Number(seconds) - sittingSeconds}`;
+  const before = `--min-age=${Number(seconds) - changeSeconds}`;
   return git(folder, 'rev-list', '--max-count=1', '--first-parent', before, 'HEAD')?.[0];
 }
 

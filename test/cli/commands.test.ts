@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { createProgram } from '../../src/cli/commands.js';
 import { ClusterError } from '../../src/core/errors.js';
 import { packageVersion } from '../../src/core/version.js';
@@ -11,6 +12,7 @@ describe('command line', () => {
     const { run, terminal } = makeCommandLine();
     assert.equal(await run('--version'), 0);
     assert.equal(terminal.lines.at(-1), packageVersion);
+    assert.ok(readFileSync('package.json', 'utf8').includes(`\n  "version": "${packageVersion}",`));
     assert.equal(await run('--help'), 0);
     const help = terminal.lines.join('\n');
     for (const command of commands) assert.match(help, new RegExp(`^ {2}${command} `, 'm'));

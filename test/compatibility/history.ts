@@ -25,7 +25,7 @@ export const releasesWithCopies: readonly Release[] = releases.slice(2);
 export const earlyRelease: Release = '23bcc59';
 
 /** The release with which the bench compares today. */
-export const recordedRelease: Release = '23bcc59';
+export const baselineRelease: Release = '23bcc59';
 
 /** Says why a release cannot be read here; `undefined` when it can. */
 export function findObstacle(release: Release): string | undefined {

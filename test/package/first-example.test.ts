@@ -24,18 +24,17 @@ describe('the first steps of the README, in an empty folder', function example()
     folder.remove();
   });
 
-  // An install from git fetches all tools of the build once more, so only CI runs it. It ends with a tarball too, and the steps after it are the same.
-  if (process.env['CI'] === 'true') {
-    it('work from the URL of a git repository, whose commit the package knows', async () => {
-      const commit = copyCheckout(join(folder.path, 'scalebus'));
-      await follow(block('install'));
-      assert.equal(await folder.readCommit('plant'), commit.slice(0, 8));
-    });
-  } else {
-    it('work from a tarball', async () => {
-      await follow(block('install').replace(/"git[^"]*"/, `.${await packInto(folder)}`));
-    });
-  }
+  it('work from a tarball', async () => {
+    await follow(block('install').replace(/"git[^"]*"/, `.${await packInto(folder)}`));
+  });
+
+  it('work from the URL of a git repository, whose commit the package knows', async function fromGit() {
+    // It installs all tools of the build once more.
+    if (process.env['CI'] !== 'true') this.skip();
+    const commit = copyCheckout(join(folder.path, 'scalebus'));
+    await follow(block('install'));
+    assert.equal(await folder.readCommit('plant'), commit.slice(0, 8));
+  });
 
   /** Installs, waits for the alarm and the data of its chart, and runs the program beside the platform. */
   async function follow(install: string): Promise<void> {

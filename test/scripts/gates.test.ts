@@ -39,7 +39,7 @@ describe('the gates', () => {
 
   it('of CI begin with the checks that run no node, and have the servers of the change', () => {
     const stages = listCiStages(['src/features/history/start.ts']);
-    assert.equal(stages[0]?.failsFast, true);
+    assert.equal(stages[0]?.isPrecondition, true);
     assert.deepEqual(namesOf(stages.slice(0, 1)), ['format', 'types', 'lint', 'docs', 'unused', 'build']);
     const later = namesOf(stages.slice(1));
     assert.ok(later.includes('compatibility/mixed-cluster'));
@@ -49,10 +49,12 @@ describe('the gates', () => {
     );
   });
 
-  it('are each in exactly one part', () => {
-    const parts = ['1/3', '2/3', '3/3'].map((part) => namesOf(chooseGates(long, { names: [], part })));
-    assert.deepEqual(parts.flat().toSorted(), namesOf(long).toSorted());
-    assert.ok(parts.every(({ length }) => Math.abs(length - namesOf(long).length / 3) < 1));
+  it('of the first stage are in every part, and each other one is in exactly one', () => {
+    const parts = ['1/3', '2/3', '3/3'].map((part) => chooseGates(long, { names: [], part }));
+    for (const part of parts) assert.deepEqual(part[0], long[0]);
+    const [shares, all] = [parts.map((part) => namesOf(part.slice(1))), namesOf(long.slice(1))];
+    assert.deepEqual(shares.flat().toSorted(), all.toSorted());
+    assert.ok(shares.every(({ length }) => Math.abs(length - all.length / 3) < 1));
   });
 
   it('are chosen by their name or its first words, and a wrong choice is refused', () => {
@@ -63,13 +65,14 @@ describe('the gates', () => {
     assert.throws(() => choose([], '4/3'), /--part takes/);
   });
 
-  it('that have passed are known to the next process, until a new run begins', () => {
+  it('that have passed are known to the next process, until they run again', () => {
     const path = join(folder, 'new/long.jsonl');
     const pass = { gate: 'lint', commit: '98126cf8', counts: { passed: 1, failed: 0, skipped: 0 } };
+    new Progress(path).add({ ...pass, gate: 'fast' });
     new Progress(path).add(pass);
+    assert.deepEqual([...new Progress(path).read().keys()], ['fast', 'lint']);
+    new Progress(path).forget(['fast']);
     assert.deepEqual(new Progress(path).read(), new Map([['lint', pass]]));
-    new Progress(path).clear();
-    assert.equal(new Progress(path).read().size, 0);
   });
 
   it('see the change of a branch, and on the main branch that of the last hours', () => {

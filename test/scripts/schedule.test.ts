@@ -41,9 +41,9 @@ describe('gates side by side', () => {
 describe('a gate that fails', () => {
   const named = (...names: string[]): Gate[] => names.map((name) => ({ ...gate('core'), name }));
 
-  it('ends the run at once in a stage that fails fast, while another gate still runs', async () => {
+  it('ends the run at once in a stage that is a precondition, while another gate still runs', async () => {
     const started: string[] = [];
-    const stages = [{ gates: named('format', 'types', 'lint'), failsFast: true }, { gates: named('fast') }];
+    const stages = [{ gates: named('format', 'types', 'lint'), isPrecondition: true }, { gates: named('fast') }];
     await runStages(stages, machine, ({ name }) => {
       started.push(name);
       return name === 'format' ? Promise.resolve(false) : new Promise(() => undefined);

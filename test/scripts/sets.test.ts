@@ -80,8 +80,12 @@ describe('the tests with servers of a change', () => {
   });
 
   it('include those that import a changed fixture, or run a changed page', () => {
-    assert.ok(chosenBy('test/servers/needs.ts').includes('test/servers/java.test.ts'));
+    assert.ok(chosenBy('test/integration/real-brokers.ts').includes('test/servers/mqtt-cluster.test.ts'));
     assert.ok(chosenBy('docs/guide/write-a-device.md').includes('test/servers/write-a-device-guide.test.ts'));
+  });
+
+  it('are all of them if a client or one of their programs has changed', () => {
+    for (const path of ['package-lock.json', 'test/servers/paho_device.py']) assert.deepEqual(chosenBy(path), files);
   });
 
   it('can be each of them, so that none lacks a subject', () => {

@@ -1,13 +1,12 @@
 name: Prepare Debian
-description: Gives a Debian container with a checkout the servers and tools that the tests need.
+description: Gives a Debian container with a checkout what `.ci/run` needs to install the servers of the tests.
 
 runs:
   using: composite
   steps:
+    # The checkout belongs to the user of the runner, and the container runs as root.
     - shell: bash
-      run: |
-        # The checkout belongs to the user of the runner, and the container runs as root.
-        git config --system --add safe.directory "$GITHUB_WORKSPACE"
-        apt-get update
-        grep -v '^#' test/servers/debian-packages.txt |
-          DEBIAN_FRONTEND=noninteractive xargs apt-get install --yes --no-install-recommends iproute2 e2fsprogs
+      run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
