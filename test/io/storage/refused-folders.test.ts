@@ -4,6 +4,8 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { errorText } from '../../../src/core/errors.js';
+import { skipBecause } from '../../servers/needs.js';
 import { makeFolder, openRealFolder } from './real-folder.js';
 
 const fixture = 'test/fixtures/data-format-1';
@@ -29,9 +31,15 @@ describe('a data folder that cannot be used', () => {
 
   it('says so when nothing may be written, and is as it was', async function readOnly() {
     if (process.platform === 'win32') this.skip();
+    const isRoot = process.getuid?.() === 0;
+    try {
+      if (isRoot) process.seteuid?.(0);
+    } catch (error) {
+      // A build of Node.js 20 with a newer libuv lets no process change its user.
+      skipBecause(this, errorText(error));
+    }
     const { path, remove } = makeFolder();
     cpSync(fixture, path, { recursive: true });
-    const isRoot = process.getuid?.() === 0;
     chmodSync(path, 0o555);
     // Root may write everywhere.
     if (isRoot) process.seteuid?.(65_534);
