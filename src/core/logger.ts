@@ -49,3 +49,12 @@ export function completeLogger(given: GivenLogger, onThrow: (error: unknown) => 
     debug: (text, fields) => write('debug', text, fields),
   };
 }
+
+/** Makes a logger of one function for all levels. */
+export function createLogger(write: (level: keyof Logger, text: string, fields: LogFields) => void): Logger {
+  const at =
+    (level: keyof Logger): Logger['error'] =>
+    (text, fields = {}) =>
+      write(level, text, fields);
+  return { error: at('error'), warn: at('warn'), info: at('info'), debug: at('debug') };
+}

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { addressToText } from '../core/address.js';
+import { adaptLogger } from '../io/nodejs/choose-logger.js';
 import { ClusterError } from '../core/errors.js';
 import type { WireVersions } from '../core/limits.js';
 import { completeLogger, silentLogger } from '../core/logger.js';
@@ -169,7 +170,7 @@ export class SimCluster {
       connections: machine.connections,
       deviceConnections: machine.connections,
       // Simulated nodes print nothing by themselves.
-      logger: new NodeLogger(completeLogger(given.logger || silentLogger, rethrow), name, machine.clock),
+      logger: new NodeLogger(completeLogger(adaptLogger(given.logger || silentLogger), rethrow), name, machine.clock),
       metrics: given.metrics ?? noMetrics,
       publicHost: () => name,
       processFacts: simulatedFacts(name),
@@ -185,7 +186,7 @@ export class SimCluster {
     return openDataFolder({
       files: new SimFiles(this.disk(name)),
       clock: this.network.machine(name).clock,
-      logger: completeLogger(logger || silentLogger, rethrow),
+      logger: completeLogger(adaptLogger(logger || silentLogger), rethrow),
       metrics: metrics ?? noMetrics,
       secrets: seededSecrets(random.fork('storage')),
       checksum: crc32,

@@ -1,4 +1,4 @@
-/** A handler throws in a program that has installed the package. Each frame of the stack must open the code that made the call. */
+/** A handler throws in a program that has installed the package. Each frame of the stack in the default log must open the code that made the call. */
 import assert from 'node:assert/strict';
 import { readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,9 +12,8 @@ async function main() {
   const node = createNode({ label: '${drawLabel()}', port: 0, seeds: [] });
   await node.start();
   const shop = defineService('shop', { version: '1.0.0', methods: { order: call() } });
-  let thrown;
-  node.rpc.register(shop, { order() { throw (thrown = new Error('sold out')); } });
-  await node.rpc.client(shop).order(1).catch(() => console.log(thrown.stack));
+  node.rpc.register(shop, { order() { throw new Error('sold out'); } });
+  await node.rpc.client(shop).order(1).catch((error) => console.log(error.code));
   await node.stop();
 }
 main();
@@ -39,7 +38,8 @@ describe('the stack of a handler that throws', function stacks() {
 
   async function readFrames(load: string, flags: string): Promise<Frame[]> {
     folder.write('throws.cjs', program(load));
-    const stack = await folder.type(`node ${flags} throws.cjs`);
+    const stack = await folder.type(`node ${flags} throws.cjs 2>&1`);
+    assert.match(stack, /service=shop {2}method=order.*\s+Error: sold out\s+at .*order .*throws\.cjs:\d+/);
     const installed = realpathSync(join(folder.path, 'node_modules/scalebus'));
     const frames = Array.from(
       stack.matchAll(/node_modules\/scalebus\/(\S+):(\d+):(\d+)/g),

@@ -1,6 +1,7 @@
 import type { Observable } from 'rxjs';
 import { filter as filterItems } from 'rxjs/internal/operators/filter';
 import { must } from '../../core/assert.js';
+import { thrownToFields } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../core/option-checks.js';
@@ -255,6 +256,7 @@ export class BusCore implements EventBus {
     if (this.#stopped) this.#refuseStopped();
     const { resolved, filter, order } = this.#admission.admit('respond', patterns, options);
     const responder = new Responder(handler, {
+      logger: this.#deps.logger,
       host: this.#host,
       late: this.#deps.late,
       options: resolved,
@@ -308,7 +310,10 @@ export class BusCore implements EventBus {
   /** Reports an error that no caller can catch. Never throws. */
   reportFault(fault: BusFault): void {
     this.#faults.tellEach(fault, (error) => {
-      this.#deps.logger?.error('a listener of faults has thrown', { node: this.#deps.self.name, error });
+      this.#deps.logger?.error('a listener of faults has thrown', {
+        node: this.#deps.self.name,
+        ...thrownToFields(error),
+      });
     });
   }
 

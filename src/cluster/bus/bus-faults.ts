@@ -1,5 +1,6 @@
 import type { EventBus } from './event-bus.js';
 import type { Logger } from '../../core/logger.js';
+import { thrownToFields } from '../../core/handler-bugs.js';
 import type { BusFaultKind } from './api.js';
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { busMetrics } from './bus-metrics.js';
@@ -11,7 +12,7 @@ export function logBusFaults(bus: Pick<EventBus, 'onFault'>, logger: Logger, met
     const counter = counters.get(kind) ?? busMetrics.faults.in(metrics, { kind });
     counters.set(kind, counter);
     counter.add();
-    logger.error(texts[kind], { topic, subscription, error });
+    logger.error(texts[kind], { topic, subscription, ...thrownToFields(error) });
   });
 }
 

@@ -1,6 +1,7 @@
 import { BusCore } from './bus-core.js';
 import type { EventBus } from './event-bus.js';
 import type { Clock } from '../../core/clock.js';
+import { limitStacks } from '../../core/handler-bugs.js';
 import type { Random } from '../../core/random.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
 import { logBusFaults } from './bus-faults.js';
@@ -42,7 +43,8 @@ export function createLocalBus(given: LocalBusOptions = {}): EventBus & { stop()
   // The process runs on while a request waits for its answer or deadline.
   const clock = options.clock ?? holdProcess(new NodeClock());
   // A bus on simulated time belongs to a test, which prints nothing unless asked.
-  const logger = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
+  const chosen = chooseLogger(options.logger ?? (options.clock === undefined ? undefined : false), name);
+  const logger = limitStacks(chosen, clock);
   // The bus ends with its process, so one epoch is enough.
   const bus = new BusCore({ clock, random, logger, self: { name, epoch: 1 } }, options);
   logBusFaults(bus, logger, noMetrics);

@@ -1,4 +1,6 @@
 import { CancelSource, type CancelToken } from '../../core/cancel.js';
+import { logHandlerBug } from '../../core/handler-bugs.js';
+import { type Logger, silentLogger } from '../../core/logger.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
 import { toLiveBytes } from '../../core/heap-bytes.js';
@@ -26,12 +28,14 @@ export class Responder {
   readonly #host: ResponderSetup['host'];
   readonly #handler: BusRespondHandler;
   readonly #late: LateHandlers | undefined;
+  readonly #logger: Logger;
   #idleWaiters: (() => void)[] = [];
 
   constructor(handler: BusRespondHandler, setup: ResponderSetup) {
     this.#host = setup.host;
     this.#handler = handler;
     this.#late = setup.late;
+    this.#logger = setup.logger ?? silentLogger;
     this.options = setup.options;
     this.order = setup.order;
     this.filter = setup.filter;
@@ -85,9 +89,11 @@ export class Responder {
   async #run(event: SharedEvent, run: AnswerRun): Promise<void> {
     let release: (() => void) | undefined;
     run.onAbandoned = () => void (release = this.#late?.add(run, this.#toWork(event)));
+    let isDecoded = false;
     try {
       const decode = this.options.decode;
       const value = decode === undefined ? event.value : decode(event.value);
+      isDecoded = true;
       const own = new OwnEvent(event, value, this.filter.patterns);
       const handle = (): unknown => this.#handler(own, new AnswerContext(run.cancelled));
       const { tracing } = this.#host;
@@ -99,6 +105,7 @@ export class Responder {
       this.handled += 1;
     } catch (error) {
       this.failed += 1;
+      if (isDecoded) logHandlerBug(this.#logger, { topic: event.topic, responder: this.id }, error);
       run.end(toRemote(error));
     } finally {
       run.onAbandoned = undefined;
@@ -122,6 +129,7 @@ const [smallCountMax, smallBytes] = [256, 4096];
 export interface ResponderSetup {
   readonly host: { readonly clock: Clock; readonly tracing?: Tracing | undefined };
   readonly late?: LateHandlers | undefined;
+  readonly logger?: Logger | undefined;
   readonly options: ResolvedSubscribeOptions;
   readonly order: number;
   readonly filter: SubscriptionFilter;

@@ -1,5 +1,6 @@
 import { Observable } from 'rxjs/internal/Observable';
 import type { Clock } from '../../core/clock.js';
+import { logHandlerBug, thrownToFields } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { LiveList } from '../../core/collections/live-list.js';
@@ -123,9 +124,10 @@ export class NodeRpc implements RpcManager, Startable {
         logger.error('the handler of a one-way method has thrown; its caller does not learn it', {
           service,
           method,
-          error,
+          ...thrownToFields(error),
         });
       },
+      threw: ({ service, name: method }, error) => logHandlerBug(logger, { service, method }, error),
     };
     const { foreignCodecs, accounts } = deps;
     const values = new LinkValues(codec, deps.readHeapLimit);
@@ -286,7 +288,7 @@ export class NodeRpc implements RpcManager, Startable {
       try {
         listener(event);
       } catch (error) {
-        this.#deps.logger.error('a listener for instances of services has thrown', { error });
+        this.#deps.logger.error('a listener for instances of services has thrown', thrownToFields(error));
       }
     });
   }

@@ -1,4 +1,5 @@
 import { onAbort, unlessAborted } from '../../core/abort-listener.js';
+import { thrownToFields } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
 import { utf8Length } from '../../core/text.js';
 import { endsInTime, sleep } from '../../core/time/waiting.js';
@@ -96,7 +97,7 @@ export class JobAttempt {
   async #retry(thrown: unknown): Promise<readonly RegistryWrite[]> {
     const { logger, clock, settings } = this.#job;
     this.#count('retried');
-    logger.warn('a job has failed, and runs again', this.#describe(thrown));
+    logger.warn('a job has failed, and runs again', { ...this.#describe(thrown), ...thrownToFields(thrown) });
     await Promise.allSettled([
       unlessAborted(sleep(clock, retryDelayMs(settings.retry, this.#record.failures)), this.#abort.signal),
     ]);
@@ -104,7 +105,7 @@ export class JobAttempt {
   }
 
   #fail(error: unknown): readonly RegistryWrite[] {
-    this.#job.logger.error('a job has failed', this.#describe(error));
+    this.#job.logger.error('a job has failed', { ...this.#describe(error), ...thrownToFields(error) });
     const { message } = error instanceof Error ? error : ClusterError.from(error, 'handler-failed');
     return this.#end({ state: 'failed', error: message.slice(0, 1000) });
   }

@@ -1,4 +1,5 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { logHandlerBug } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
@@ -44,6 +45,7 @@ export class HostedType implements TypeContext {
   loadedCount = 0;
   readonly #placement: Placement;
   readonly #log: LimitedLog;
+  readonly #logger: Logger;
   readonly #idleMs: number;
   readonly #methods = new Map<string, ObjectMethod>();
   readonly #createState: (key: string) => Uint8Array;
@@ -64,6 +66,7 @@ export class HostedType implements TypeContext {
     this.methodMsMax = methodMsMax;
     this.#idleMs = idleMs;
     this.#placement = placement;
+    this.#logger = logger;
     this.#log = new LimitedLog(logger, clock);
     this.#createState = stateFactory(state, wire);
     this.#addMethods(methods, false);
@@ -92,11 +95,20 @@ export class HostedType implements TypeContext {
   load(key: string): ObjectRecord {
     const record = this.role.read(key);
     if (record !== undefined) return this.wire.readRecord(record);
-    return { state: this.wire.readValue(this.#createState(key)), reminders: nonePlanned };
+    try {
+      return { state: this.wire.readValue(this.#createState(key)), reminders: nonePlanned };
+    } catch (error) {
+      this.reportBug('state', key, error);
+      throw error;
+    }
   }
 
   report(text: string, key: string, error: unknown): void {
     this.#log.warn(text, { type: this.name, key, error });
+  }
+
+  reportBug(method: string, key: string, error: unknown): void {
+    logHandlerBug(this.#logger, { type: this.name, key, method }, error);
   }
 
   #addMethods(methods: object, isRead: boolean): void {

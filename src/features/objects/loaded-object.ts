@@ -134,6 +134,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       run.isRead = method.isRead;
       output = method.run(run, input);
     } catch (error) {
+      this.type.reportBug(name, this.key, error);
       return this.#undo(run, error);
     }
     return isThenable(output) ? this.#await(run, name, output) : this.#commit(run, output);
@@ -173,7 +174,13 @@ export class LoadedObject implements RunOwner, ObjectRecord {
         end(() => {
           throw new ClusterError('link-lost', `${this.#title} got another owner while ${name} ran`);
         });
-      output.then((value) => end(() => this.#commit(run, value)), fail);
+      output.then(
+        (value) => end(() => this.#commit(run, value)),
+        (error: unknown) => {
+          this.type.reportBug(name, this.key, error);
+          fail(error);
+        },
+      );
     });
   }
 

@@ -23,6 +23,7 @@ export function mergeObject(parts: MergeParts, key: string, sides: readonly Reco
   try {
     if (parts.merge !== undefined) return mergeRecords(type, parts.merge, sides);
   } catch (error) {
+    type.reportBug('merge', key, error);
     failure = error;
   }
   const losers = others.filter(({ value }) => !sameBytes(value, newest.value));

@@ -31,4 +31,6 @@ export interface TypeContext {
   load(key: string): ObjectRecord;
   /** Reports an error that no caller gets. */
   report(text: string, key: string, error: unknown): void;
+  /** Logs the stack of what a function of the program threw, if that is a bug. */
+  reportBug(method: string, key: string, error: unknown): void;
 }

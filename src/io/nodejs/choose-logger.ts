@@ -1,21 +1,68 @@
 import { code, either, withMethods } from '../../config/kinds.js';
-import { completeLogger, type GivenLogger, type Logger, silentLogger } from '../../core/logger.js';
-import { RepeatLimitLogger, noticeToLine } from './repeat-limit-logger.js';
+import { errorText, isError, readField } from '../../core/errors.js';
+import {
+  completeLogger,
+  createLogger,
+  type GivenLogger,
+  type LogFields,
+  type Logger,
+  silentLogger,
+} from '../../core/logger.js';
+import { RepeatLimitLogger, noticeToLine, noticeToText } from './repeat-limit-logger.js';
 import { NodeClock } from './node-clock.js';
 
+/** A logger like that of NestJS: it has `log` in place of `info`, and takes no fields. */
+export interface TextLogger extends Omit<GivenLogger, 'info'> {
+  log(text: string): void;
+}
+
 /** The logger for the option `logger`: the given one, no output for `false`, and standard error without the option. */
-export function chooseLogger(given: GivenLogger | false | undefined, name: string): Logger {
+export function chooseLogger(given: GivenLogger | TextLogger | false | undefined, name: string): Logger {
   if (given === false) return silentLogger;
   const printer = new RepeatLimitLogger(new NodeClock(), (notice) => {
     process.stderr.write(`scalebus ${name}: ${noticeToLine(notice)}\n`);
   });
   if (given === undefined) return printer;
-  return completeLogger(given, (error) => printer.error('the logger of this program threw: correct it', { error }));
+  return completeLogger(adaptLogger(given), (error) =>
+    printer.error('the logger of this program threw: correct it', { error }),
+  );
+}
+
+/** Calls the loggers of pino and NestJS in the way that they expect. Every other logger takes a text and then fields. */
+export function adaptLogger(given: GivenLogger | TextLogger): GivenLogger {
+  if (!('info' in given)) {
+    return createLogger((level, text, fields) => {
+      const line = noticeToText({ text, fields, repeats: 0 });
+      if (level === 'info') given.log(line);
+      else if (given[level] === undefined) given.error(line);
+      else given[level](line);
+    });
+  }
+  if (!isPino(given)) return given;
+  const pino: FieldsFirstLogger = given;
+  return createLogger((level, text, fields) => {
+    // pino writes the message of an error only for the field `err`.
+    const plain = Object.entries(fields).map(
+      ([name, value]) =>
+        [name, isError(value) ? { message: errorText(value), code: readField(value, 'code') } : value] as const,
+    );
+    pino[level](Object.fromEntries(plain), text);
+  });
+}
+
+type FieldsFirstLogger = Record<keyof Logger, (fields: LogFields, text: string) => void>;
+
+function isPino(given: object): given is FieldsFirstLogger {
+  return typeof readField(given, 'bindings') === 'function' && readField(given, 'levels') !== undefined;
 }
 
 /** The option `logger`. */
 export const loggerField = either(
-  [code<false>('false', (value) => value === false), withMethods<GivenLogger>('a logger', ['error', 'info', 'debug'])],
+  [
+    code<false>('false', (value) => value === false),
+    withMethods<GivenLogger>('a logger', ['error', 'info', 'debug']),
+    withMethods<TextLogger>('a logger of NestJS', ['error', 'log', 'debug']),
+  ],
   {
     expected: 'a logger: error, warn, info and debug; or false',
   },

@@ -1,5 +1,5 @@
 import { after, type Clock } from '../../core/clock.js';
-import { errorText, isError, readField } from '../../core/errors.js';
+import { errorText, isError } from '../../core/errors.js';
 import { cutForLog, escapeControls } from '../../core/log-text.js';
 import type { LogFields, Logger } from '../../core/logger.js';
 
@@ -60,8 +60,10 @@ export class RepeatLimitLogger implements Logger {
       this.#series.set(key, series);
       this.#wait(key);
     }
-    series.last = notice;
-    if (isNew(series, notice)) this.#print(notice);
+    const { handlerStack, ...fields } = notice.fields;
+    series.last = { ...notice, fields };
+    // `StackLimit` has let this stack pass, so it may be another bug with the same text.
+    if (isNew(series, series.last) || handlerStack !== undefined) this.#print(notice);
     else series.repeats += 1;
   }
 
@@ -99,19 +101,25 @@ function isNew(series: Series, notice: Notice): boolean {
   return true;
 }
 
-/** A notice as one line of text. The printer says which node it is from. */
-export function noticeToLine({ level, text, fields, repeats }: Notice): string {
+/** A notice as one line of text, with the stack of a handler indented below it. The printer says which node it is from. */
+export function noticeToLine({ level, ...notice }: Notice): string {
+  return `${level === 'warn' ? 'warning' : level}  ${noticeToText(notice)}`;
+}
+
+/** The same without the level, for a logger that writes its own. */
+export function noticeToText({ text, fields: { handlerStack, ...fields }, repeats }: Omit<Notice, 'level'>): string {
   const shown = Object.entries(fields)
     .filter(([name, value]) => value !== undefined && name !== 'nodeName')
     .map(([name, value]) => `${name}=${cutForLog(fieldToText(value))}`);
   const more = repeats === 0 ? [] : [`(${repeats} more like this in the last minute)`];
-  return escapeControls([level === 'warn' ? 'warning' : level, text, ...shown, ...more].join('  '));
+  const stack = typeof handlerStack === 'string' ? handlerStack.split('\n') : [];
+  return [[text, ...shown, ...more].join('  '), ...stack].map((line) => escapeControls(line)).join('\n  ');
 }
 
 /** Never throws, whatever a program has thrown or logged. */
 export function fieldToText(value: unknown): string {
   if (typeof value === 'string') return value;
-  if (isError(value)) return [errorText(value), ...placeOf(value)].join(' ');
+  if (isError(value)) return errorText(value);
   try {
     return toJson(value) ?? String(value);
   } catch {
@@ -123,12 +131,4 @@ export function fieldToText(value: unknown): string {
 /** `undefined` for a function or symbol, which the declared type of `stringify` leaves out. */
 function toJson(value: unknown): string | undefined {
   return JSON.stringify(value);
-}
-
-/** Where a handler of the program threw, as in `at server.mts:4:12`. Other errors name their cause in their message. */
-function placeOf(error: Error): readonly string[] {
-  const stack = readField(readField(error, 'cause'), 'stack');
-  if (readField(error, 'code') !== 'handler-failed' || typeof stack !== 'string') return [];
-  const place = stack.split('\n').find((line) => /^\s+at /.test(line));
-  return place === undefined ? [] : [place.trim()];
 }

@@ -1,11 +1,12 @@
 import { isTelemetryTopic } from '../../cluster/bus/followers.js';
 import type { Clock } from '../../core/clock.js';
+import { StackLimit } from '../../core/handler-bugs.js';
 import type { LogFields, Logger } from '../../core/logger.js';
 import { fieldToText } from '../../io/nodejs/repeat-limit-logger.js';
 import type { FollowFeed } from '../../host/follow-feed.js';
 import { findDevice, type NodeTracing } from './node-tracing.js';
 
-/** Adds node, trace and device to each line, and also publishes it while somebody follows the log. */
+/** Adds node, trace and device to each line, limits the stacks of handlers, and publishes the line while somebody follows the log. */
 export class NodeLogger implements Logger {
   tracing: NodeTracing | undefined;
   feed: FollowFeed | undefined;
@@ -16,21 +17,25 @@ export class NodeLogger implements Logger {
   readonly #inner: Logger;
   readonly #node: string;
   readonly #clock: Clock;
+  readonly #stacks: StackLimit;
 
   constructor(inner: Logger, node: string, clock: Clock) {
     this.#inner = inner;
     this.#node = node;
     this.#clock = clock;
+    this.#stacks = new StackLimit(clock);
   }
 
-  #write(level: keyof Logger, text: string, given: LogFields | undefined): void {
-    const topic = typeof given?.['topic'] === 'string' ? given['topic'] : '';
+  #write(level: keyof Logger, text: string, all: LogFields = {}): void {
+    const given = this.#stacks.take(text, all);
+    if (given === undefined) return;
+    const topic = typeof given['topic'] === 'string' ? given['topic'] : '';
     // Many lines have a field `node` for the other node that they are about.
     const fields = {
       // The given fields come first, and win.
       ...given,
       nodeName: this.#node,
-      ...this.tracing?.logFields(given?.['error']),
+      ...this.tracing?.logFields(given['error']),
       ...findDevice(topic),
       ...given,
     };
@@ -39,7 +44,10 @@ export class NodeLogger implements Logger {
     if (this.feed === undefined || isTelemetryTopic(topic)) return;
     this.feed.send(`/logging/${level}/${this.#node}`, () => {
       const head = { level, text: toPlain(text), timeMs: this.#clock.wallMs() };
-      const present = Object.entries<unknown>(fields).filter(([name, value]) => value !== undefined && !(name in head));
+      // A follower may be on another node, or a client.
+      const present = Object.entries<unknown>(fields).filter(
+        ([name, value]) => value !== undefined && !(name in head) && name !== 'handlerStack',
+      );
       return { ...head, ...Object.fromEntries(present.slice(0, 32).map(([name, value]) => [name, toPlain(value)])) };
     });
   }

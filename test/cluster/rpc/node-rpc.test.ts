@@ -366,7 +366,7 @@ describe('the calls of a node', () => {
     await simulator.settle(rpc.client(notes).add('x'), 1000);
     await simulator.runAsync(10);
     const text = 'the handler of a one-way method has thrown; its caller does not learn it';
-    assert.deepEqual(lines, [[text, { service: 'notes', method: 'add', error }]]);
+    assert.deepEqual(lines, [[text, { service: 'notes', method: 'add', error, handlerStack: error.stack }]]);
   });
 
   it('warns once of values that only calls inside the node can carry', async () => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
+import { thrownToFields } from '../../../src/core/handler-bugs.js';
 import { type Notice, RepeatLimitLogger, noticeToLine } from '../../../src/io/nodejs/repeat-limit-logger.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -63,10 +64,10 @@ describe('the logger of a node without a logger of its program', () => {
     const { logger, lines } = make();
     const thrown = new TypeError('no such field');
     thrown.stack = 'TypeError: no such field\n    at handler (/app/server.ts:4:12)\n    at more';
-    logger.error('a handler threw', { error: ClusterError.from(thrown, 'handler-failed') });
+    logger.error('a handler threw', thrownToFields(ClusterError.from(thrown, 'handler-failed')));
     logger.error('refused', { error: new ClusterError('unauthorized', 'another key') });
     assert.deepEqual(lines, [
-      'error  a handler threw  error=[handler-failed] no such field at handler (/app/server.ts:4:12)',
+      'error  a handler threw  error=[handler-failed] no such field\n  TypeError: no such field\n      at handler (/app/server.ts:4:12)\n      at more',
       'error  refused  error=[unauthorized] another key',
     ]);
   });

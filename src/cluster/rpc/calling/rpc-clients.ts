@@ -1,4 +1,5 @@
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { thrownToFields } from '../../../core/handler-bugs.js';
 import { ClusterError } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 import type { Logger } from '../../../core/logger.js';
@@ -178,7 +179,7 @@ export class RpcClients implements PoolContext {
       logger.info('some methods of a client here are not served by an instance', fields);
     }
     this.incompatible.tellEach({ instance, why }, (error) => {
-      logger.error('a listener for incompatible instances has thrown', { error });
+      logger.error('a listener for incompatible instances has thrown', thrownToFields(error));
     });
   }
 

@@ -4,6 +4,7 @@ import { ClusterError, notRun } from '../../../core/errors.js';
 import { releaseSource } from '../../../core/release-source.js';
 import type { WheelEntry } from '../../../core/time/timer-wheel.js';
 import type { ActiveCall } from './call-line.js';
+import { nameCall } from './caller-stack.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
 import { LocalAttempt } from './local-attempt.js';
 import { findSizeFault } from '../payload-size.js';
@@ -122,6 +123,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   failed(failure: FailedAttempt): void {
+    if (failure.error.node !== undefined) nameCall(failure.error, this.#parts.method);
     if (this.#ended) return;
     this.#attemptFailed(failure);
   }

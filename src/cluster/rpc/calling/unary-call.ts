@@ -12,6 +12,7 @@ import {
   type StreamRequest,
   type StreamSink,
 } from '../../link/api.js';
+import { rejectAtCaller } from './caller-stack.js';
 import { CallLine, type LinedCall } from './call-line.js';
 import type { CallPlan, ClientMethod } from './calling-context.js';
 import { cancelledError } from './calling-context.js';
@@ -292,9 +293,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   }
 
   /** A waiting call has only the `resolve` function of its promise: one object less for the garbage collector to copy. */
-  #reject(cause: ClusterError): void {
+  #reject(cause: ClusterError, needsCaller: boolean): void {
     this.#method.shared.counters.failed.add();
-    this.#resolve(Promise.reject(cause));
+    this.#resolve(needsCaller ? rejectAtCaller(cause, this.#method) : Promise.reject(cause));
   }
 
   /** One attempt failed. Starts another one or ends the call. */
@@ -311,7 +312,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#settle();
       // A refusal speaks only for the last attempt.
-      this.#reject(notExecuted ? (past?.mayHaveRun ?? error) : error);
+      const told = notExecuted ? (past?.mayHaveRun ?? error) : error;
+      // A refusal by this node is mostly made inside the caller's own call, and has its line already.
+      this.#reject(told, !notExecuted || told.node !== undefined);
       return;
     }
     shared.counters.retries.add();
@@ -335,7 +338,8 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     this.#leaveTarget(peerFailed);
     this.#settle();
     current?.cancel(error);
-    this.#reject(error);
+    // Only the error of a deadline belongs to this call alone.
+    this.#reject(error, error.code === 'deadline-exceeded');
   }
 
   #mayHaveRun(): boolean {

@@ -59,6 +59,8 @@ export interface ServingContext {
   ended(): void;
   /** A handler failed and the caller will not learn it. */
   unheard(method: ServedMethod, error: unknown): void;
+  /** Any other handler threw, perhaps after its call had ended. */
+  threw(method: ServedMethod, error: unknown): void;
 }
 
 /**
@@ -244,8 +246,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   fail(error: unknown): void {
     this.#onHandled();
-    if (this.#ended) return;
     const { kind, failed } = this.#method;
+    if (this.#entered && (kind !== 'one-way' || this.#ended)) this.#shared.threw(this.#method, error);
+    if (this.#ended) return;
     failed.add();
     if (kind === 'one-way') this.#shared.unheard(this.#method, error);
     const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');

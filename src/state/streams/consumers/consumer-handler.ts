@@ -1,4 +1,5 @@
 import type { ClusterError } from '../../../core/errors.js';
+import { thrownToFields } from '../../../core/handler-bugs.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { findAccountValueHeapMax } from '../../../core/limits.js';
 import type { Logger } from '../../../core/logger.js';
@@ -70,10 +71,10 @@ export class ConsumerHandler implements SessionUser {
       const heapBytes = isLight ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
       const result = this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed);
-      if (isThenable(result)) void this.#await(sequence, result, heapBytes);
+      if (isThenable(result)) void this.#await(sequence, attempt, result, heapBytes);
       else this.#settle({ kind: 'done', sequence });
     } catch (error) {
-      this.#fail(sequence, error);
+      this.#fail(sequence, attempt, error);
     }
   }
 
@@ -95,7 +96,7 @@ export class ConsumerHandler implements SessionUser {
     try {
       await this.#onError?.(error);
     } catch (thrown) {
-      this.#logger.error('onError of a consumer failed', { ...this.#fields, error: thrown });
+      this.#logger.error('onError of a consumer failed', { ...this.#fields, ...thrownToFields(thrown) });
     }
   }
 
@@ -111,20 +112,26 @@ export class ConsumerHandler implements SessionUser {
     return span === undefined ? this.#handle(event) : span.run(() => this.#handle(event));
   }
 
-  async #await(sequence: number, result: PromiseLike<unknown>, heapBytes: number): Promise<void> {
+  async #await(sequence: number, attempt: number, result: PromiseLike<unknown>, heapBytes: number): Promise<void> {
     this.#heapBytes += heapBytes;
     try {
       await result;
       this.#settle({ kind: 'done', sequence });
     } catch (error) {
-      this.#fail(sequence, error);
+      this.#fail(sequence, attempt, error);
     }
     this.#heapBytes -= heapBytes;
     if (heapBytes > 0) this.#session.resume();
   }
 
-  #fail(sequence: number, error: unknown): void {
-    this.#logger.warn('a handler of a stream failed; the event comes again', { ...this.#fields, sequence, error });
+  #fail(sequence: number, attempt: number, error: unknown): void {
+    // Only the home knows whether this attempt is the last one.
+    this.#logger.warn('a handler of a stream failed; the event is repeated if it has attempts left', {
+      ...this.#fields,
+      sequence,
+      attempt,
+      ...thrownToFields(error),
+    });
     this.#settle({ kind: 'later', sequence });
   }
 

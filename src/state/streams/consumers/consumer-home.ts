@@ -336,11 +336,18 @@ export class ConsumerHome {
   async #bury(sequence: number, attempt: number, reason: string): Promise<void> {
     const record = this.#reader.records.get(sequence);
     if (record === undefined || !this.#isRunning()) return;
+    const { logger, clock, stream } = this.#parts;
     try {
       await this.#parts.bury(recordsToBatch(record, record), { attempt, reason });
+      logger.warn('an event went to the dead-letter stream: correct the cause, and replay it', {
+        stream,
+        consumer: this.name,
+        sequence,
+        attempts: attempt,
+        reason,
+      });
       if (this.#isRunning()) await this.settle([{ kind: 'done', sequence }]);
     } catch (error) {
-      const { logger, clock, stream } = this.#parts;
       logger.error('an event could not go to the dead-letter stream; it is tried again', {
         stream,
         consumer: this.name,

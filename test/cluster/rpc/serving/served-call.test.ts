@@ -134,6 +134,7 @@ function newHouse(inputWindow: number): ConstructorParameters<typeof ServedCall>
     dropped: () => undefined,
     ended: () => undefined,
     unheard: () => undefined,
+    threw: () => undefined,
   };
 }
 

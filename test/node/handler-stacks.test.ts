@@ -1,0 +1,191 @@
+import assert from 'node:assert/strict';
+import { terminalLogger } from '../../src/cli/terminal-logger.js';
+import {
+  call,
+  ClusterError,
+  type ClusterNode,
+  createLocalBus,
+  defineObject,
+  defineService,
+  JsonLogger,
+} from '../../src/index.js';
+import type { NodeOptions } from '../../src/index.js';
+import { oneWay, stream } from '../../src/cluster/rpc/contract.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { KeptTerminal } from '../cli/cli-fixture.js';
+
+const shop = defineService('shop', {
+  version: '1.0.0',
+  methods: { order: call<number, unknown>(), note: oneWay<number>(), list: stream<number, unknown>() },
+});
+
+async function parseOrder(): Promise<unknown> {
+  await Promise.resolve();
+  return JSON.parse('{');
+}
+
+function otherBug(): never {
+  throw new TypeError('no lines\n    at forged (\u001B[2J)');
+}
+
+const cart = defineObject('cart', {
+  state: { due: 0 },
+  methods: {
+    fail: parseOrder,
+    remind: (object) => object.setReminder('fail', { after: '1s' }),
+    time: (object) => object.setTimer('fail', { after: '1s' }),
+  },
+});
+
+describe('the stack of a handler that throws', () => {
+  let cluster: SimCluster;
+  let node: ClusterNode;
+  let terminal: KeptTerminal;
+  const count = (text: string): number => terminal.notes.join('\n').split(text).length - 1;
+  const order = (input = 1): Promise<unknown> => cluster.settle(node.rpc.client(shop).order(input).catch(String));
+  const pass = (ms: number): Promise<unknown> => cluster.simulator.runUntil(() => false, ms);
+
+  async function start(logger?: NodeOptions['logger']): Promise<void> {
+    terminal = new KeptTerminal();
+    cluster = new SimCluster(1, ['a', 'b']);
+    const options = { data: 'data', registry: true, logger: logger ?? terminalLogger(terminal, false) };
+    await cluster.settle(cluster.start('a', options));
+    node = cluster.node('a');
+  }
+
+  function serve(handler: (input: number) => Promise<unknown>): void {
+    node.rpc.register(shop, {
+      order: handler,
+      note: handler,
+      async *list(input) {
+        yield await handler(input);
+      },
+    });
+  }
+
+  async function callCart(method: 'fail' | 'remind' | 'time'): Promise<void> {
+    await node.objects.define(cart);
+    await node.objects.get(cart, 'x')[method]();
+  }
+
+  const kinds: Record<string, () => unknown> = {
+    'a call': () => node.rpc.client(shop).order(1),
+    'a one-way call': () => node.rpc.client(shop).note(1),
+    'a streaming call': () => node.rpc.client(shop).list(1).drain(1, String),
+    'an event': () => [node.bus.subscribe('/e', parseOrder), node.bus.publish('/e', 1)],
+    'a request': () => {
+      node.bus.respond('/q', parseOrder);
+      return node.bus.request('/q', 1);
+    },
+    'a job': async () => {
+      await node.jobs.define('sum', {}, parseOrder);
+      await node.jobs.start('sum', { id: '1' });
+    },
+    'an object': () => callCart('fail'),
+    'a reminder': () => callCart('remind'),
+    'a timer': () => callCart('time'),
+  };
+  for (const [kind, cause] of Object.entries(kinds)) {
+    it(`is logged once for ${kind}`, async () => {
+      await start();
+      serve(parseOrder);
+      await cluster.settle(Promise.allSettled([cause()]));
+      await pass(10_000);
+      assert.equal(count('parseOrder ('), 1, terminal.notes.join('\n'));
+    });
+  }
+
+  it('is logged once for a consumer, and the log tells of the dead letter', async () => {
+    await start();
+    const orders = await cluster.settle(node.streams.define('orders'));
+    await cluster.settle(orders.append(1));
+    orders.consumer('billing', { retry: { attempts: 2 } }).handle(parseOrder);
+    await pass(10_000);
+    assert.equal(count('parseOrder ('), 1);
+    assert.equal(count('the event comes again'), 0);
+    assert.match(terminal.notes.at(-1) ?? '', /went to the dead-letter stream.*consumer=billing.*attempts=2/);
+  });
+
+  it('is logged once a minute in a storm, which hides no other bug', async () => {
+    await start();
+    serve((input) => (input === 0 ? otherBug() : parseOrder()));
+    node.bus.subscribe('/e', ({ value }) => (value === 0 ? otherBug() : parseOrder()));
+    for (let input = 50; input >= 0; input -= 1) {
+      node.bus.publish('/e', input);
+      await order(input);
+    }
+    assert.deepEqual([count('parseOrder ('), count('otherBug (')], [2, 2]);
+    assert.deepEqual([count('\n    at forged'), count('\u001B')], [0, 0]);
+    await pass(61_000);
+    await order();
+    assert.equal(count('parseOrder ('), 3);
+  });
+
+  it('is limited in a bus without a node too', () => {
+    terminal = new KeptTerminal();
+    const bus = createLocalBus({ logger: terminalLogger(terminal, false) });
+    bus.subscribe('/e', otherBug);
+    for (let index = 0; index < 9; index += 1) bus.publish('/e', index);
+    bus.stop();
+    assert.equal(count('otherBug ('), 1);
+  });
+
+  it('is not logged for an error that is the answer', async () => {
+    await start();
+    const answers = [
+      new ClusterError('conflict', 'sold out', { cause: new Error('none left') }),
+      new DOMException('cancelled', 'AbortError'),
+      Object.assign(new Error('refused by a schema'), { issues: [] }),
+    ];
+    serve((input) => Promise.reject(answers[input]));
+    for (const input of answers.keys()) await order(input);
+    assert.equal(count('threw'), 0);
+  });
+
+  it('reaches neither a caller nor a follower of the log, and the caller gets its own line', async () => {
+    await start();
+    serve(parseOrder);
+    await cluster.startAll();
+    const [other, lines] = [cluster.node('b'), new Array<unknown>()];
+    other.bus.subscribe('/logging/error/a', ({ value }) => void lines.push(value));
+    await pass(3000);
+    async function checkOut(from: ClusterNode): Promise<void> {
+      await from.rpc.client(shop).order(1);
+    }
+    for (const from of [other, node]) {
+      const error = await cluster.settle(checkOut(from).catch((thrown: unknown) => thrown));
+      assert.ok(error instanceof ClusterError && error.cause instanceof Error);
+      assert.match(error.stack ?? '', /\(at a\)\n +at shop\.order .*\n +at async checkOut /);
+      assert.doesNotMatch(`${error.stack}${error.cause.stack}`, /parseOrder/);
+    }
+    await pass(1000);
+    assert.equal(lines.length, 1);
+    assert.doesNotMatch(JSON.stringify(lines), /parseOrder|JSON\.parse/);
+  });
+
+  const each = (write: (...given: unknown[]) => void) => ({ error: write, warn: write, debug: write });
+  const loggers: Record<string, (write: (line: string) => void) => NodeOptions['logger']> = {
+    JsonLogger: (write) => new JsonLogger({ write }),
+    'the terminal with --json': (write) => terminalLogger(Object.assign(new KeptTerminal(), { note: write }), true),
+    'a logger like pino': (write) => ({
+      ...each((fields) => write(JSON.stringify(fields))),
+      info: String,
+      bindings: () => ({}),
+      levels: {},
+    }),
+    'a logger like winston': (write) => ({ ...each((_, fields) => write(JSON.stringify(fields))), info: String }),
+    'a logger like that of NestJS': (write) => ({ ...each((text) => write(String(text))), log: String }),
+  };
+  for (const [name, create] of Object.entries(loggers)) {
+    it(`arrives with its fields in ${name}`, async () => {
+      const lines: string[] = [];
+      await start(create((line) => lines.push(line)));
+      serve(parseOrder);
+      await order();
+      await order();
+      const found = lines.filter((line) => line.includes('parseOrder'));
+      assert.equal(found.length, 1);
+      assert.match(found[0] ?? '', /service\W+shop.*SyntaxError/s);
+    });
+  }
+});
