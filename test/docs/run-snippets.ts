@@ -53,7 +53,8 @@ export async function runExample({ snippets, outputs }: Example, folder: UserFol
     await program.exit();
   }
   // A node may report the faults that an example shows.
-  const errors = running.flatMap((program) => program.errors.split('\n'));
+  // The stack of a handler is indented below its log line, and belongs to it.
+  const errors = running.flatMap((program) => program.errors.split(/\n(?! {2})/));
   assert.deepEqual(
     errors.filter((line) => line !== '' && !/^scalebus \S+: (?:error|warning) /.test(line)),
     [],

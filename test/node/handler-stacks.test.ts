@@ -16,7 +16,7 @@ import { KeptTerminal } from '../cli/cli-fixture.js';
 
 const shop = defineService('shop', {
   version: '1.0.0',
-  methods: { order: call<number, unknown>(), note: oneWay<number>(), list: stream<number, unknown>() },
+  methods: { order: call<number, unknown>(), note: oneWay<number>(), list: stream<number>() },
 });
 
 async function parseOrder(): Promise<unknown> {

@@ -13,7 +13,7 @@ export function nameCall(error: ClusterError, { service, name }: ClientMethod, f
  * Rejects with `error`, whose stack then names the call and the functions that await it. V8 finds those by following the promises that
  * wait for this one, so a call that succeeds records nothing.
  */
-export async function rejectAtCaller(error: ClusterError, method: ClientMethod): Promise<never> {
+export async function rejectAtCaller(method: ClientMethod, error: ClusterError): Promise<never> {
   // The promise of the call begins to wait for this one between these two microtasks.
   await Promise.resolve();
   await Promise.resolve();

@@ -295,7 +295,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   /** A waiting call has only the `resolve` function of its promise: one object less for the garbage collector to copy. */
   #reject(cause: ClusterError, needsCaller: boolean): void {
     this.#method.shared.counters.failed.add();
-    this.#resolve(needsCaller ? rejectAtCaller(cause, this.#method) : Promise.reject(cause));
+    this.#resolve(needsCaller ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
   }
 
   /** One attempt failed. Starts another one or ends the call. */
