@@ -25,12 +25,20 @@ export interface Conversion {
 /**
  * What the converted files share at run time. Jest refuses `import()`, so there a package is required. That call is hidden from
  * bundlers, which would otherwise take both formats of the package.
- * Chunks keep their names from one release to the next. So each tells its build, and a process never runs a mix of two.
+ * Most chunks keep their names from one release to the next. So each tells its build, and a process never runs a mix of two.
+ * A chunk that the other release does not have gives the same error. A missing package of the user keeps its own.
  */
 export const createLoader = (build: string): string => `"use strict";
+const replaced = (options) =>
+  Object.assign(new Error("The package scalebus was replaced while this process ran. Restart the process.", options), {
+    code: "ERR_PACKAGE_REPLACED",
+  });
 exports.forBuild = (build) => {
   if (build === "${build}") return exports;
-  throw new Error("The package scalebus was replaced while this process ran. Restart the process.");
+  throw replaced();
+};
+exports.explainMissing = (chunk) => (cause) => {
+  throw cause?.code === "MODULE_NOT_FOUND" && String(cause.message).includes("'" + chunk + "'") ? replaced({ cause }) : cause;
 };
 const imported = new Map();
 // A program that was bundled as an ES module has no __filename.
@@ -137,7 +145,8 @@ function importPackage(name: string): string {
 
 function loadLater(path: string, conversion: Conversion): string {
   if (!path.startsWith('.')) return importPackage(path);
-  return `${importAll(conversion.findAwaited(path))}.then(() => require("${path}"))`;
+  // The call stays in the chunk and names its file, so that bundlers find it.
+  return `${importAll(conversion.findAwaited(path))}.then(() => require("${path}")).catch($loader.explainMissing("${path}"))`;
 }
 
 function importAll(names: readonly string[]): string {

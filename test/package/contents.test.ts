@@ -1,6 +1,6 @@
 /** What the tarball has. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { findCommit } from '../../scripts/package/find-commit.js';
 import { rootFolder } from '../integration/process-fixture.js';
@@ -61,9 +61,32 @@ describe('the tarball', function tarball() {
     const other = join(installed, 'dist/chunks/other.cjs');
     folder.write('node_modules/scalebus/dist/chunks/other.cjs', read(chunk).replace(/forBuild\("\w+/, '$&0'));
     try {
-      await assert.rejects(folder.type(`node '${other}'`), /was replaced while this process ran/);
+      await assert.rejects(
+        folder.type(`node '${other}'`),
+        /was replaced while this process ran[^]*ERR_PACKAGE_REPLACED/,
+      );
     } finally {
       rmSync(other);
+    }
+  });
+
+  it('gives the same error for a chunk that the new package does not have', async () => {
+    const chunk = join(installed, 'dist/chunks/objects.start.cjs');
+    folder.write(
+      'replaced.mjs',
+      `import { createNode } from 'scalebus';
+const node = createNode({ port: 0, seeds: [], logger: false });
+await node.start();
+await node.objects.define('o', { state: {}, methods: {} }).catch((error) => console.log(error.code, error.message));
+await node.stop();`,
+    );
+    await folder.isolate();
+    renameSync(chunk, `${chunk}.away`);
+    try {
+      assert.match(await folder.type('node replaced.mjs'), /^ERR_PACKAGE_REPLACED .* Restart the process/);
+    } finally {
+      renameSync(`${chunk}.away`, chunk);
+      await folder.stop();
     }
   });
 
