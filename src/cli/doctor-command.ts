@@ -8,7 +8,9 @@ import { createNodeEnvironment, createOptionSources } from '../node/node-environ
 import { failure, type Finding } from '../features/operations/finding.js';
 import { checkDataFolder, judgeMachine, readMachineFacts } from '../features/operations/machine-checks.js';
 import { checkPort, checkSeeds, type NetworkDeps } from '../features/operations/network-checks.js';
-import { describeVersion } from '../features/operations/version-checks.js';
+import { compareVersions, describeVersion, versionsCheck } from '../features/operations/version-checks.js';
+import type { ServiceInstance } from '../cluster/rpc/api.js';
+import { nodeServiceName } from '../host/node-version.js';
 import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
 import { type Flags, readVariable } from '../config/settings.js';
@@ -81,7 +83,13 @@ async function* checkCluster(
 /** What the node of the console finds on its machine and in its cluster. */
 async function askConsole(login: Login, terminal: Terminal): Promise<readonly Finding[]> {
   try {
-    const findings = await openClient(login, terminal).ask<readonly Finding[]>('doctor', undefined, 10_000);
+    const client = openClient(login, terminal);
+    const findings = await client.ask<Finding[]>('doctor', undefined, 10_000);
+    // A node of 0.1.0 does not compare versions, but it passes on the tags that tell them.
+    if (!findings.some(({ check }) => check === versionsCheck)) {
+      const instances = await client.ask<readonly ServiceInstance[]>('services', undefined, 10_000);
+      findings.push(compareVersions(instances.filter(({ service }) => service.name === nodeServiceName)));
+    }
     return findings.map((finding) => Object.assign(finding, { check: `${finding.check} at ${login.url}` }));
   } catch (error) {
     return [

@@ -1,9 +1,9 @@
 import type { Clock, MonotonicMs } from '../core/clock.js';
 import { errorText, withoutCode } from '../core/errors.js';
+import { withoutUndefined } from '../core/option-checks.js';
 import { endsInTime } from '../core/time/waiting.js';
 import type { NodeSummary, SummaryQuery } from '../node/summary/api.js';
-import { type NodeVersion, readVersion } from '../host/node-version.js';
-import { servedContract } from '../node/guests/guest-contract.js';
+import { nodeServiceName, type NodeVersion, withVersions } from '../host/node-version.js';
 import { ask } from '../host/operations/ask-nodes.js';
 import { nodeWires, type SummaryStats } from '../node/operations.js';
 import type { ConsoleNode } from './console-node.js';
@@ -91,13 +91,13 @@ export class ClusterSample {
     const questions = new Map(members.map(({ name }) => [name, this.#askIfDue(name, seen)]));
     this.#questions = questions;
     await endsInTime(this.#clock, waitMs, Promise.all([...questions.values()].flatMap(({ running }) => running ?? [])));
-    const versions = new Map(this.#node.rpc.instances(servedContract.name).map((one) => [one.node, readVersion(one)]));
+    const instances = this.#node.rpc.instances(nodeServiceName);
     const atMs = this.#clock.wallMs();
     return {
       by: this.#node.name,
       atMs,
-      nodes: members.map(({ name, address, status }) =>
-        Object.assign({ name, address, status }, versions.get(name), questions.get(name)?.result),
+      nodes: withVersions<SampledNode>(members, instances).map(({ name, address, status, version, commit }) =>
+        Object.assign({ name, address, status }, withoutUndefined({ version, commit }), questions.get(name)?.result),
       ),
       gone: this.#gone.filter((one) => !seen.has(one.name) && atMs - one.atMs < goneMs),
     };

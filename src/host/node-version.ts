@@ -1,7 +1,6 @@
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { buildCommit } from '../core/build-commit.js';
 import { packageVersion } from '../core/version.js';
-import type { MemberView } from './commands/guest-node.js';
 
 /** The build of scalebus that a node runs. */
 export interface NodeVersion {
@@ -13,6 +12,9 @@ export interface NodeVersion {
 
 /** What an instance of a service says about its node. */
 export type VersionSource = Pick<ServiceInstance, 'node' | 'epoch' | 'tags'>;
+
+/** The service that the nodes of every release have. Its instances have the tags of their nodes. */
+export const nodeServiceName = 'scalebus.node';
 
 /** The tag with the version of a node. Earlier releases pass on tags that begin with `host.`, and otherwise ignore them. */
 export const versionTag = 'host.scalebus';
@@ -37,15 +39,16 @@ export function readVersion({ tags }: Pick<VersionSource, 'tags'>): NodeVersion 
 /**
  * Adds its version to each member. A member to which the answering node has no link stays without one.
  *
- * @param instances - Those of a service that every node has.
+ * @param instances - Those of `nodeServiceName`.
  */
-export function withVersions(
-  members: readonly MemberView[],
+export function withVersions<Member extends Partial<NodeVersion> & { readonly name: string; readonly epoch?: number }>(
+  members: readonly Member[],
   instances: readonly VersionSource[],
-): readonly MemberView[] {
+): readonly Member[] {
   const byNode = new Map(instances.map((one) => [one.node, one]));
   return members.map((member) => {
     const instance = byNode.get(member.name);
-    return instance?.epoch === member.epoch ? { ...member, ...readVersion(instance) } : member;
+    const isSameRun = instance !== undefined && instance.epoch === member.epoch;
+    return { ...member, ...(isSameRun && readVersion(instance)) };
   });
 }

@@ -14,11 +14,12 @@ for (const release of releases) {
   describe(`the versions in a cluster of ${release} and today`, function versions() {
     this.timeout(180_000);
     const nodes: ClusterNode[] = [];
+    let old: Product;
     let today: Product;
 
     before(async function start() {
       needRelease(this, release);
-      const old = await loadPackage(buildRelease(release));
+      old = await loadPackage(buildRelease(release));
       today = await loadSources(todayFolder);
       for (const [name, { createNode }] of Object.entries({ old, today })) {
         const node = createNode({ name, port: 0, seeds: nodes.map(({ address }) => address), logger: quiet });
@@ -56,6 +57,25 @@ for (const release of releases) {
       );
       assert.match(out, /warning.*versions in the cluster/);
     });
+
+    // The console of 2ec91f2 has no logins for commands, and no route for doctor.
+    for (const [at, name] of release === '2ec91f2' ? [] : ['old', 'today'].entries()) {
+      it(`give one warning of doctor at the console of ${name}`, async () => {
+        const { createConsole } = name === 'old' ? old : today;
+        const server = createConsole(nodes[at] ?? assert.fail(name), { listen: '127.0.0.1:0' });
+        await server.start();
+        process.env['SCALEBUS_NODE'] = server.url;
+        try {
+          const { out } = await today.run('doctor');
+          const lines = out.split('\n').filter((line) => line.includes('versions in the cluster'));
+          assert.equal(lines.length, 1, out);
+          assert.match(lines.join(), new RegExp(`warning.*: 0.1.0 on old; ${packageVersion} on today$`));
+        } finally {
+          delete process.env['SCALEBUS_NODE'];
+          await server.stop();
+        }
+      });
+    }
 
     it('do not change the table of the old command', async () => {
       for (const { address } of nodes) {

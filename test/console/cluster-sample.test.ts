@@ -71,6 +71,18 @@ describe('the overview of the console', () => {
     assert.ok(JSON.stringify(sample).length < 20_000);
   });
 
+  it('does not give a restarted member the version of its earlier run', async () => {
+    const node = cluster.node('a');
+    const { name, bus, rpc, state, startup } = node;
+    const members = node.members().map((one) => Object.assign({}, one, one.name === 'b' && { epoch: one.epoch + 1 }));
+    const sample = new ClusterSample({ name, bus, rpc, state, startup, members: () => members }, cluster.simulator);
+    const { nodes } = await cluster.settle(sample.read());
+    assert.deepEqual(
+      nodes.filter(({ version }) => version !== undefined).map((one) => one.name),
+      ['a', 'c'],
+    );
+  });
+
   it('names the members about which two nodes disagree', async () => {
     const { name, bus, rpc, state, startup } = cluster.node('a');
     const members = Object.entries({ a: 'alive', b: 'suspect', d: 'alive' }).map(([one, status]) => ({

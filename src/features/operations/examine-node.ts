@@ -1,9 +1,10 @@
 import type { HostNode } from '../../host/host-node.js';
+import { nodeServiceName } from '../../host/node-version.js';
 import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
 import { judgeMachine, readMachineFacts } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
-import { compareVersions, describeVersion, everyNodeService } from './version-checks.js';
+import { compareVersions, describeVersion } from './version-checks.js';
 import { type Concern, concernsOf } from '../../host/concerns.js';
 
 /** One wrong clock differs from all others, so a few comparisons find it. */
@@ -26,7 +27,7 @@ export async function examineNode(
   return [
     describeVersion(),
     ...judgeMachine(await readMachineFacts()),
-    compareVersions(rpc.instances(everyNodeService)),
+    compareVersions(rpc.instances(nodeServiceName)),
     ...(await Promise.all(clocks)),
     warnUnless(
       unsettled.length === 0,

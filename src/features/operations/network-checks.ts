@@ -4,10 +4,11 @@ import { type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { NodeEnvironment } from '../../host/environment.js';
+import { nodeServiceName } from '../../host/node-version.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
 import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
 import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
-import { compareVersions, everyNodeService } from './version-checks.js';
+import { compareVersions } from './version-checks.js';
 import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import { mergeWeakPoints } from '../../host/concerns.js';
 
@@ -87,7 +88,7 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
       `node ${name} accepts this machine`,
       'its release cannot check clock and UDP: upgrade it',
     );
-    const versions = compareVersions(await guest.instances(everyNodeService));
+    const versions = compareVersions(await guest.instances(nodeServiceName));
     return isNew
       ? [
           reached,

@@ -1,8 +1,8 @@
 import { ownVersion, readVersion, type VersionSource, versionToText } from '../../host/node-version.js';
 import { type Finding, warnUnless } from './finding.js';
 
-/** The service that the nodes of every release have. */
-export const everyNodeService = 'scalebus.node';
+/** The name of the finding of `compareVersions`. */
+export const versionsCheck = 'versions in the cluster';
 
 const namesShown = 5;
 
@@ -15,7 +15,7 @@ export function describeVersion(): Finding {
   };
 }
 
-/** Warns if the nodes of a cluster run several versions, or several commits of one. It takes the instances of `everyNodeService`. */
+/** Warns if the nodes of a cluster run several versions, or several commits of one. It takes the instances of `nodeServiceName`. */
 export function compareVersions(instances: readonly Pick<VersionSource, 'node' | 'tags'>[]): Finding {
   const groups = new Map<string, string[]>();
   for (const instance of instances) {
@@ -26,7 +26,7 @@ export function compareVersions(instances: readonly Pick<VersionSource, 'node' |
   const parts = [...groups].map(([version, names]) => `${version} on ${namesToText(names.toSorted())}`).toSorted();
   return warnUnless(
     groups.size <= 1,
-    'versions in the cluster',
+    versionsCheck,
     parts.join('; '),
     'they work together, but finish the upgrade before you use a new feature',
   );
