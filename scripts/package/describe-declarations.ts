@@ -1,10 +1,12 @@
 /**
  * Gives the options in declaration files their doc comments back. The compiler writes out an inferred type in full, and drops each comment
  * that comes from another file or through a mapped type. An editor would then show no text for most nested options.
+ * Each comment also gets the default that the option declares, as the manual shows it.
  */
 import ts from 'typescript';
 import { type Field, formOf, type Shape, unitNameOf } from '../../src/config/field.js';
 import { loadDescribed } from '../described-fields.js';
+import { describeField } from '../option-tables.js';
 
 /** Takes and returns the text of each file by its path below `src`, without extension. */
 export async function describeDeclarations(texts: ReadonlyMap<string, string>): Promise<Map<string, string>> {
@@ -73,13 +75,23 @@ function describeMembers(members: readonly ts.PropertySignature[], field: Field)
   return members.flatMap((member) => {
     const inner = group?.get(nameOf(member));
     if (inner === undefined || member.type === undefined) return [];
-    const doc = inner.traits.doc ?? inner.traits.about;
-    const start = member.getStart();
-    const indent = member.getSourceFile().text.slice(member.pos, start);
-    const comment =
-      doc === undefined || indent.includes('/**') ? [] : [{ start, end: start, text: `/** ${doc} */${indent}` }];
-    return [...comment, ...describe(member.type, inner)];
+    return [...writeComment(member, inner), ...describe(member.type, inner)];
   });
+}
+
+/** Adds what the comment of an option lacks: all of it, or its default. */
+function writeComment(member: ts.PropertySignature, field: Field): Edit[] {
+  const start = member.getStart();
+  const before = member.getSourceFile().text.slice(member.pos, start);
+  const hasComment = before.includes('/**');
+  const doc = hasComment ? before : (field.traits.doc ?? field.traits.about ?? '');
+  const { fallback } = describeField(field);
+  const needsTag = fallback !== '' && field.traits.required !== true && !doc.includes('@defaultValue');
+  // A pattern of topics may have the characters that end a comment.
+  const tag = needsTag ? `@defaultValue ${fallback.replaceAll('*/', '*\\/')} ` : '';
+  if (!hasComment) return doc + tag === '' ? [] : [{ start, end: start, text: `/** ${doc} ${tag}*/${before}` }];
+  const end = member.pos + before.lastIndexOf('*/');
+  return [{ start: end, end, text: tag }];
 }
 
 function nameOf({ name }: ts.PropertySignature): string {

@@ -18,10 +18,10 @@ export function openEditor(file: string): ts.LanguageService {
 }
 
 /** The name of a parameter or of a type that holds options. */
-const optionsName = /(?:options|settings|config)$/i;
+const optionsName = /(?:options|settings|config|definition)$/i;
 
 /**
- * The hover text of each option of the modules that a file imports, by the path of the option.
+ * The description of each option of the modules that a file imports, by the path of the option. A tag is no description.
  * It follows exports, their members and their results to each parameter with options, and then goes through all nested fields.
  */
 export function describeOptions(editor: ts.LanguageService, file: string): Map<string, string> {
@@ -51,12 +51,8 @@ export function describeOptions(editor: ts.LanguageService, file: string): Map<s
       for (const item of [type.getNumberIndexType(), type.getStringIndexType()]) if (item) visitOptions(item, path);
       for (const field of fieldsOf(type)) {
         const name = `${path}${path.includes(':') ? '.' : ': '}${field.name}`;
-        const parts = [
-          ...field.getDocumentationComment(checker),
-          ...field.getJsDocTags(checker).flatMap(({ text = [] }) => text),
-        ];
         // Several groups of a union may have a field of one name.
-        if (texts.get(name) !== '') texts.set(name, ts.displayPartsToString(parts));
+        if (texts.get(name) !== '') texts.set(name, ts.displayPartsToString(field.getDocumentationComment(checker)));
         visitOptions(checker.getTypeOfSymbol(field), name);
       }
     }

@@ -1,8 +1,17 @@
 /** What an editor shows for the options of the installed package. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { describeField, listRows } from '../../scripts/option-tables.js';
+import { nodeFields } from '../../src/node/options/node-fields.js';
 import { describeOptions, openEditor } from './editor.js';
 import { installedFolder, installTimeoutMs } from './user-folder.js';
+
+/** The options of a node that declare a default, each with the text that the manual shows for it. */
+const defaults = listRows(nodeFields, '')
+  .map(({ name, field }) => ({ name, text: describeField(field).fallback }))
+  .filter(({ text }) => text.startsWith('`'));
+const callWith = (name: string): string =>
+  `scalebus.createNode(${name.split('.').reduceRight((inner, key) => `{ ${key}: ${inner} }`, 'any')});`;
 
 const program = `import * as scalebus from 'scalebus';
 import * as testing from 'scalebus/testing';
@@ -11,6 +20,10 @@ import * as nestjs from 'scalebus/nestjs';
 import * as microservices from 'scalebus/nestjs/microservices';
 scalebus.createNode({ drainMs: 5000 });
 scalebus.createNode({ drain: '5s', rpc: { timeout: '1s' } });
+scalebus.defineService('s', { version: '1.0.0', methods: {} });
+(await scalebus.createNode().streams.define('s')).consumer('c', { ackWait: '1s' });
+declare const any: any;
+${defaults.map(({ name }) => callWith(name)).join('\n')}
 `;
 
 describe('the hover texts of options', function hover() {
@@ -26,18 +39,35 @@ describe('the hover texts of options', function hover() {
   });
   after(() => editor.dispose());
 
+  const textAt = (word: string): string =>
+    editor
+      .getQuickInfoAtPosition(file, program.indexOf(word))
+      ?.documentation?.map(({ text }) => text)
+      .join('') ?? '';
+  const defaultsAt = (position: number): readonly string[] =>
+    (editor.getQuickInfoAtPosition(file, position)?.tags ?? [])
+      .filter(({ name }) => name === 'defaultValue')
+      .map(({ text = [] }) => text.map((part) => part.text).join(''));
+
   it('are the same under both names of a time, also in a group', () => {
-    const textAt = (word: string): string =>
-      editor
-        .getQuickInfoAtPosition(file, program.indexOf(word))
-        ?.documentation?.map(({ text }) => text)
-        .join('') ?? '';
     assert.match(textAt('drainMs:'), /\w+ \w+/);
     assert.equal(textAt('drain:'), textAt('drainMs:'));
     assert.match(textAt('timeout:'), /\w+ \w+/);
   });
 
-  it('are there for every option', () => {
+  it('have the default that the manual has', () => {
+    assert.deepEqual(defaultsAt(program.indexOf('drain:')), ['`5s`']);
+    assert.deepEqual(defaultsAt(program.indexOf('ackWait:')), ['`30s`']);
+    const lacking = defaults.filter(({ name }) => {
+      const call = callWith(name);
+      return defaultsAt(program.indexOf(call) + call.indexOf(': any') - 1).length !== 1;
+    });
+    assert.ok(defaults.length > 30, `only ${defaults.length} defaults were found`);
+    assert.deepEqual(lacking, []);
+  });
+
+  it('describe every option', () => {
+    assert.match(textAt('methods:'), /\w+ \w+/);
     // These fields and their texts are those of NestJS, which this folder does not have.
     const ofNestjs = /^ScalebusAsyncOptions: (?:imports|inject|useFactory)$/;
     const options = [...describeOptions(editor, file)].filter(([path]) => !ofNestjs.test(path));

@@ -32,7 +32,7 @@ export interface BrowserOptions {
 
 /** Options of a call or a stream. */
 export interface BrowserCallOptions {
-  /** @defaultValue 10000; a stream has no limit */
+  /** Milliseconds until the call fails with `deadline-exceeded`. @defaultValue 10000; a stream has no limit */
   readonly timeoutMs?: number;
   /** Cancels the call or the stream. */
   readonly signal?: AbortSignal;

@@ -35,7 +35,7 @@ export const clusterBusFields = fields({
    * publisher and subscriber both learn of it.
    */
   windowEventsMax: count({ usual: 16_384, least: 64, most: 1_048_576 }),
-  /** Most bytes of these events. A larger value survives longer interruptions and needs more memory for each peer. */
+  /** Most bytes of the events for one peer that are not acknowledged. A larger value survives longer interruptions and needs more memory for each peer. */
   windowBytesMax: size({ usual: '8MiB', least: '64KiB', most: '1GiB' }),
   /** Most events that wait for one `block` subscription of a peer. Beyond it, `publish` drops and `publishFrom` waits. */
   ownLaneEventsMax: count({ usual: 1024, most: 1_048_576 }),

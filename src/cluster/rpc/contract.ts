@@ -10,7 +10,7 @@ export interface MethodOptions<In, Out> {
   readonly idempotent?: boolean;
   /** Checks the input on the serving side. A schema of zod, valibot, arktype or another Standard Schema library. @defaultValue no check */
   readonly input?: StandardSchemaV1<unknown, In>;
-  /** Checks the output on the serving side, in the same way. @defaultValue no check */
+  /** Checks the output on the serving side, with a schema of a Standard Schema library. @defaultValue no check */
   readonly output?: StandardSchemaV1<unknown, Out>;
   /** Input and output are `Uint8Array`s, which are sent without a codec. @defaultValue false */
   readonly raw?: boolean;
@@ -98,6 +98,7 @@ const methodOptionNames: ReadonlySet<string> = new Set<keyof AnyMethod['options'
 export interface ContractParts<Methods extends ContractMethods> {
   /** Semantic version, such as `1.0.0`. Callers can use instances of the same major version. */
   readonly version: string;
+  /** The methods by name. `call()`, `stream()`, `channel()` or `oneWay()` makes each of them. */
   readonly methods: Methods;
 }
 

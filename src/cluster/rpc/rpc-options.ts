@@ -17,7 +17,7 @@ const retryFields = fields({
   attempts: number(fromOne),
   /** Delay before the first retry. It doubles with each further one. @defaultValue 20ms */
   backoffMs: duration(pause),
-  /** Longest delay. @defaultValue 1s */
+  /** Longest delay before a retry. @defaultValue 1s */
   backoffMaxMs: duration(pause),
   /** Most retries as a percentage of calls, so that retries cannot make an overload much worse. @defaultValue 20 */
   budgetPercent: number(fromZero),

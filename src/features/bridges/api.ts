@@ -29,7 +29,7 @@ export interface Bridges {
 export interface BridgeSendOptions {
   /** The id that the receiver sees. @defaultValue a new one */
   readonly id?: string;
-  /** @defaultValue the field `key` of the forward, or else the topic */
+  /** Messages with the same key keep their order. @defaultValue the field `key` of the forward, or else the topic */
   readonly key?: string;
   /** Names with texts that travel beside the value. */
   readonly headers?: Readonly<Record<string, string>>;

@@ -53,7 +53,7 @@ export const brokerLimits = fields({
   whenFull: choice(['drop-oldest', 'drop-newest'], { usual: 'drop-oldest' }),
   /** Retained messages that this node owns. 0 and -1 mean no limit. */
   retainedMax: orNoLimit(count({ usual: 1_000_000, least: -1 })),
-  /** The size of these messages, with their topics. 0 and -1 mean no limit. */
+  /** The size of the retained messages that this node owns, with their topics. 0 and -1 mean no limit. */
   retainedBytesMax: orNoLimit(size({ usual: '256MiB', least: -1 })),
   /** With `false`, a client that sends a retained message is disconnected, and one with a retained will is refused. */
   retainAvailable: boolean({ usual: true }),
@@ -67,7 +67,7 @@ export const brokerLimits = fields({
   delayed: boolean({ usual: true }),
   /** Delayed messages that this node owns. Further ones are refused. 0 and -1 mean no limit. */
   delayedMax: orNoLimit(count({ usual: 100_000, least: -1 })),
-  /** The size of these messages. 0 and -1 mean no limit. */
+  /** The size of the delayed messages that this node owns. 0 and -1 mean no limit. */
   delayedBytesMax: orNoLimit(size({ usual: '64MiB', least: -1 })),
   /** Logs a line for each client that connects or disconnects, at the level `info`. */
   logConnections: boolean({ usual: false }),

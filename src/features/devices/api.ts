@@ -206,7 +206,7 @@ export interface DevicePutTrial {
 export interface DeviceCommandOptions {
   /** Longest wait for the device, from when the command is sent. @defaultValue 10s */
   readonly timeout?: Duration;
-  /** The same in milliseconds. */
+  /** `timeout` in milliseconds. */
   readonly timeoutMs?: number;
   /** `sent` returns when the device has acknowledged the message. @defaultValue 'replied' */
   readonly wait?: 'replied' | 'sent';
@@ -214,7 +214,7 @@ export interface DeviceCommandOptions {
   readonly ifOffline?: 'fail' | 'keep';
   /** How long a command is kept; up to 30 days. @defaultValue 1h */
   readonly keep?: Duration;
-  /** The same in milliseconds. */
+  /** `keep` in milliseconds. */
   readonly keepMs?: number;
   /** Ends the wait for the command. */
   readonly signal?: AbortSignal;
@@ -260,9 +260,9 @@ export interface DeviceValues {
 
 /** Which reports to read. A time is a date, milliseconds since 1970, an ISO text, or a duration before now such as `2h`. */
 export interface DeviceHistoryOptions {
-  /** @defaultValue one hour before `to` */
+  /** The start of the range of time. @defaultValue one hour before `to` */
   readonly from?: Date | number | string;
-  /** Not included. @defaultValue now */
+  /** The end of the range of time, which is not included. @defaultValue now */
   readonly to?: Date | number | string;
   /** One point for each period, such as `5m`: the mean of numbers, and the last of other values. */
   readonly every?: number | string;

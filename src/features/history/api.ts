@@ -63,9 +63,9 @@ export type HistoryTime = Date | number | string;
 
 /** Devices and a range of time. */
 export interface HistoryRange extends DeviceFilter {
-  /** @defaultValue one hour before `to` */
+  /** The start of the range of time. @defaultValue one hour before `to` */
   readonly from?: HistoryTime;
-  /** Not included. @defaultValue now */
+  /** The end of the range of time, which is not included. @defaultValue now */
   readonly to?: HistoryTime;
   /** The time zone of days, weeks and months, and of dates that name none, such as `Europe/Berlin`. @defaultValue 'UTC' */
   readonly zone?: string;
@@ -84,7 +84,7 @@ export interface HistorySelection extends HistoryRange {
 export interface HistoryQuery extends HistorySelection {
   /** A fixed length such as `5m`, or a period of the calendar. Weeks begin on Monday. @defaultValue one period for the whole range */
   readonly every?: Duration | 'day' | 'week' | 'month';
-  /** @defaultValue ['mean'] */
+  /** What is computed for each period. @defaultValue ['mean'] */
   readonly aggregates?: readonly HistoryAggregate[];
   /** One series for each `device`, for `all` together, or for each value of a label, as in `label:site`. @defaultValue 'device' */
   readonly by?: 'device' | 'all' | `label:${string}`;
@@ -107,9 +107,9 @@ export interface HistoryWrittenPoint extends Omit<HistoryPoint, 'properties'> {
 
 /** Selects entries. */
 export interface HistoryEntryQuery extends HistoryRange {
-  /** @defaultValue all */
+  /** Only entries of these kinds. @defaultValue all */
   readonly kinds?: readonly HistoryEntryKind[];
-  /** @defaultValue all */
+  /** Only entries with this name. @defaultValue all */
   readonly name?: string;
 }
 

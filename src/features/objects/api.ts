@@ -29,7 +29,7 @@ export interface ObjectType<State = unknown, Methods = unknown, Reads = unknown>
 export interface ObjectDefinition<State, Methods, Reads> {
   /** The state of a new object, or a function that returns it. */
   readonly state: State | ((key: string) => State);
-  /** They may change the object. The caller gets the result when the change is confirmed. If a method throws, its changes are undone. */
+  /** The methods by name, which may change the object. The caller gets the result when the change is confirmed. If a method throws, its changes are undone. */
   readonly methods: Methods & ObjectMethods<State>;
   /** Methods that change nothing. They are faster, and store no new object. */
   readonly reads?: Reads & ObjectReads<State>;

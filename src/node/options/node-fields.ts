@@ -53,7 +53,7 @@ const staticNode = fields(
   {
     /** The name of the node. */
     name: having(nodeName, { required: true }),
-    /** Its address as `host:port`. */
+    /** The address of the node as `host:port`. */
     address: address({ required: true }),
   },
   { forgives: 'unknown' },
@@ -274,7 +274,7 @@ export const nodeFields = fields({
    * gives several times more calls. The process then uses up to one core, so do not set it where all cores are busy. @defaultValue `0us`
    */
   awakeMax: textThat('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
-  /** The same as a number of microseconds. @defaultValue `0` */
+  /** `awakeMax` as a number of microseconds. @defaultValue `0` */
   awakeMaxUs: count({ least: 0, most: awakeUsMax }),
   /** Time that `stop()` gives running calls and handlers to finish. It must be shorter than the time after which your process manager kills. */
   drainMs: duration({ usual: '5s', least: 0, most: '10m' }),

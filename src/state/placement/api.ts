@@ -32,11 +32,11 @@ export interface Placement {
 
 /** What a module registers: how it handles calls, and what its records need. */
 export interface PlacementRole {
-  /** The same on every node; 1 to 128 bytes of UTF-8. */
+  /** The name of the role, the same on every node; 1 to 128 bytes of UTF-8. */
   readonly name: string;
   /** The newest format of records that this node reads; a whole number from 1. See `PlacedRole.format`. @defaultValue 1 */
   readonly format?: number;
-  /** A power of two up to 16,384, the same on every node and for ever. @defaultValue 4096 */
+  /** The number of slots: a power of two up to 16,384, the same on every node and for ever. @defaultValue 4096 */
   readonly slots?: number;
   /**
    * Nodes that hold each record, the owner included. With 3, a change waits for all holders that answer, and for two at least. Each owner

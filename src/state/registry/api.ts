@@ -61,7 +61,7 @@ export interface LockOptions {
   readonly signal?: AbortSignal;
   /** Ends the wait with `deadline-exceeded`. `'0s'` tries once. @defaultValue no limit: the wait also outlasts a lost connection */
   readonly wait?: Duration;
-  /** The same in milliseconds. */
+  /** `wait` in milliseconds. */
   readonly waitMs?: number;
 }
 

@@ -72,7 +72,7 @@ export interface EventStream {
 
 /** Options of `append`. */
 export interface AppendOptions {
-  /** @defaultValue `/stream/` and the stream's name */
+  /** The topic of the record, which readers see and can select by. @defaultValue `/stream/` and the stream's name */
   readonly topic?: string;
   /** Names the record. If the stream stored this id before, it stores nothing, and the receipt is that of the first time. */
   readonly id?: string;
@@ -99,7 +99,7 @@ export interface AppendReceipt {
 
 /** Options of `read`. */
 export interface ReadOptions {
-  /** @defaultValue 'start' */
+  /** Where reading begins. @defaultValue 'start' */
   readonly from?: StreamStart;
   /** In place of `from`: goes on behind this event. If a merge or a restore has given its sequence to another record, a gap `merged` comes first. */
   readonly after?: Pick<StreamEvent, 'sequence' | 'timeMs'>;

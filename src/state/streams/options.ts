@@ -39,7 +39,7 @@ export const sourceFields = fields({
 
 /** Limits of a stream. */
 export const retentionFields = fields({
-  /** Older records are deleted. */
+  /** Records that are older than this are deleted. */
   ageMs: duration(),
   /** The size of all records. */
   bytes: size(),

@@ -33,7 +33,7 @@ export interface DecodeContext<State> {
 
 /** What a frame says about one device. All given fields apply; a device alone is a sign of life. */
 export interface FrameMessage {
-  /** @defaultValue the device that has logged in */
+  /** The device that the frame is about. @defaultValue the device that has logged in */
   readonly device?: string | number;
   readonly product?: string;
   /** The parent that carries the message: its id, or `true` for the device that has logged in. */

@@ -191,9 +191,11 @@ export interface TransportMessage {
 
 /** How a stream of bytes is cut into frames. It has exactly one of the first four fields. */
 export interface Framing {
+  /** Each frame has this number of bytes. */
   readonly size?: number;
   /** Ends each frame, and is not part of it. Frames to the device get it too. Empty frames are skipped. */
   readonly delimiter?: string | Uint8Array | readonly number[];
+  /** The field in each frame that says how long the frame is. */
   readonly length?: LengthField;
   /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
   readonly measure?: (bytes: Uint8Array) => number | undefined;
@@ -211,7 +213,7 @@ export interface LengthField {
   readonly bytes?: number;
   /** The size of a field that is decimal text. */
   readonly digits?: number;
-  /** @defaultValue false */
+  /** The lowest byte of the field comes first. @defaultValue false */
   readonly littleEndian?: boolean;
   /** Positive for a checksum that the length leaves out; negative if the length counts the header. @defaultValue 0 */
   readonly adds?: number;

@@ -15,7 +15,7 @@ export interface RotationOptions {
   readonly secret?: string | undefined;
   /** How long the old secret counts, up to 365 days. @defaultValue 1d */
   readonly overlap?: Duration | undefined;
-  /** The same in milliseconds. */
+  /** `overlap` in milliseconds. */
   readonly overlapMs?: number | undefined;
 }
 

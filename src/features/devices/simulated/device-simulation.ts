@@ -42,7 +42,8 @@ export interface DeviceSimulation {
   find(id: string): SimulatedDevice | undefined;
   /** Resolves when all devices are online. Rejects with `deadline-exceeded` and the last problem, or with the error that has stopped the devices. */
   online(options?: {
-    /** @defaultValue one minute more than `rate` needs */ readonly timeoutMs?: number;
+    /** Longest wait, in milliseconds. @defaultValue one minute more than `rate` needs */
+    readonly timeoutMs?: number;
   }): Promise<void>;
   /** Resolves after `stop`. Rejects if the devices stop by themselves: the process has no more files or ports, or your code has thrown. */
   ended(): Promise<void>;

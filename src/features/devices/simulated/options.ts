@@ -49,7 +49,7 @@ export const simulationFlags = fields({
     'share of devices that fail, such as 0.2',
     number({ least: 0, most: 1, usual: 0 }),
   ),
-  /** What these devices fail at. */
+  /** What the devices of `failing` fail at. */
   fails: flag(
     '--fails <WHAT>',
     'what they fail at: update, write or command; by default all; can be repeated',
