@@ -7,6 +7,7 @@ import type { ServiceInstance } from '../../cluster/rpc/api.js';
 import type { AuditEntry } from '../../host/audit-log.js';
 import type { NodeSchemas } from './node-schemas.js';
 import type { MemberView, NodeStats } from '../../host/commands/guest-node.js';
+import { nodeServiceName } from '../../host/node-version.js';
 
 /** An event or request of a guest. */
 export interface GuestMessage {
@@ -52,7 +53,7 @@ export interface ExplainQuery {
 export type GuestMethods = typeof guestContract.methods;
 
 /** The built-in service of every node; see docs/decisions/0005-guests.md. */
-export const guestContract = defineService('scalebus.node', {
+export const guestContract = defineService(nodeServiceName, {
   version: '1.0.0',
   methods: {
     host: call<void, MemberView>({ idempotent: true }),

@@ -302,7 +302,8 @@ export const nodeFields = fields({
   /** Compiles an encoder for each common shape of event. `false` saves memory, costs speed and helps to find a fault. */
   compiledShapes: boolean({ usual: true }),
   /**
-   * Gets everything that the node reports: `new JsonLogger()`, or any object with `error`, `warn`, `info` and `debug`. `false` discards it.
+   * Gets everything that the node reports: `new JsonLogger()`, a logger of pino, winston or NestJS, or any object with `error`, `warn`,
+   * `info` and `debug`. `false` discards it.
    * @defaultValue prints faults that a person must know on standard error, a few lines of one kind a minute
    */
   logger: loggerField,
