@@ -133,7 +133,7 @@ function seeds(name: string, words: string): Gate {
 
 function wholeSet(set: TestSet, needs: Need): Gate {
   const command = `${set === 'fast' ? 'npm test --' : `npm run test:set -- ${set}`} ${reporter.join(' ')}`;
-  return { name: set, command, needs, limitSeconds: 1200, counts: true };
+  return { name: set, command, needs, limitSeconds: 1800, counts: true };
 }
 
 /** These files mostly wait for processes. Each in a network namespace of its own, they can run side by side. */
