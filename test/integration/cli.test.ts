@@ -155,7 +155,7 @@ describe('the command line, as processes', function commandLine() {
       const called = await guest(address, 'call', 'greeting', 'hello', '"world"');
       assert.deepEqual(called.out, ['"hello world, this is loaded"'], called.errors);
       const members = await guest(at.gateway, 'members');
-      assert.match(members.out.join('\n'), /^loaded +\S+ +alive zone=a$/m);
+      assert.match(members.out.join('\n'), /^loaded +\S+ +alive +\d+\.\d+\.\d+ zone=a$/m);
       const services = await guest(at.gateway, 'services');
       assert.deepEqual(services.out, ['greeting@1.0.0 at loaded (default): hello']);
       loaded.kill('SIGINT');

@@ -10,7 +10,7 @@ describe('a node without a logger', function suite() {
   });
   afterEach(() => programs.stop());
 
-  it('prints a handler that throws once on standard error, and nothing with logger: false', async () => {
+  it('prints a handler that throws once on standard error, with its stack, and nothing with logger: false', async () => {
     const program = programs.run(
       'throwing',
       `import { createNode } from 'scalebus';
@@ -24,7 +24,8 @@ describe('a node without a logger', function suite() {
     );
     assert.deepEqual([await program.exit(), program.out], [0, '']);
     const lines = program.errors.split('\n').filter((line) => line.includes('no such sensor'));
-    assert.equal(lines.length, 1);
-    assert.match(lines.join(), /^scalebus loud: error .+ catch the error in the handler .+topic=\/t/);
+    assert.equal(lines.length, 2);
+    assert.match(program.errors, /^ +Error: no such sensor\n +at .*throwing/m);
+    assert.match(lines[0] ?? '', /^scalebus loud: error .+ catch the error in the handler .+topic=\/t/);
   });
 });
