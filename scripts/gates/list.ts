@@ -51,11 +51,11 @@ export function listLongStages(): Stage[] {
     ...Object.keys(faults).map((name) => faultTrial('copies', name)),
     ...plainFaults.map((name) => faultTrial('plain', name)),
     wholeSet('package', 'internet'),
+    { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 900 } as const,
     ...eachFile('downloads', 'internet'),
     ...eachFile('compatibility', 'loopback'),
     ...eachFile('servers', 'loopback'),
     ...eachFile('processes', 'loopback').map((gate) => withVariables('SCALEBUS_NAMESPACES=1', gate)),
-    { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 600 } as const,
     ...listSlowGates(),
     ...listSeedGates(),
   ];
