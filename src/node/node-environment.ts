@@ -37,14 +37,15 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
   const logger = new NodeLogger(chooseLogger(given.logger, options.name), options.name, clock);
   const metrics = chooseMetrics(given.metrics, logger);
   const unread = createUnreadBytes(new LimitedLog(logger, clock), metrics);
+  const resolver = new NodeResolver();
   return {
     clock,
     callClock: holdProcess(clock),
     random: createNodeRandom(),
     secrets: new NodeSecrets(),
     cipher: new NodeCipher(),
-    resolver: new NodeResolver(),
-    datagrams: new UdpDatagrams({ clock, metrics, logger }),
+    resolver,
+    datagrams: new UdpDatagrams({ clock, metrics, logger, resolver }),
     connections: createConnections({ clock, metrics, logger }, options),
     logger,
     metrics,

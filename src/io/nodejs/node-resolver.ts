@@ -6,7 +6,7 @@ import type { HostResolver } from '../transport/host-resolver.js';
 import type { Address } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 
-/** Looks up seeds with the operating system's name service, its environment and its files. Caches nothing. */
+/** Looks up seeds and host names with the operating system's name service, its environment and its files. Caches nothing. */
 export class NodeResolver implements HostResolver {
   readonly #environment: Readonly<Record<string, string | undefined>>;
 

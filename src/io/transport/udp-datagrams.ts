@@ -7,6 +7,8 @@ import { FaultLog } from '../../core/fault-log.js';
 import { datagramBytesMax } from '../../core/limits.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from './datagrams.js';
+import type { HostResolver } from './host-resolver.js';
+import { NameCache, type NameCacheDeps } from './name-cache.js';
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import { bindError, findSystemCode } from './transport-errors.js';
@@ -25,24 +27,23 @@ export interface UdpDatagramsOptions {
   readonly logger?: Logger;
   /** The text of that warning. @defaultValue one about gossip */
   readonly sendFailedText?: string;
-  /** Limits the rate of these warnings. */
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Clock;
+  /** Looks up the host names that datagrams are sent to. @defaultValue none, so that such datagrams are dropped */
+  readonly resolver?: Pick<HostResolver, 'resolveHost'>;
 }
 
 /**
- * Datagrams over UDP, IPv4 and IPv6; a socket bound to `::` takes both. Hosts are IP addresses or `localhost`; the caller looks up other
- * names. A datagram that cannot be sent is counted and dropped.
+ * Datagrams over UDP, IPv4 and IPv6; a socket bound to `::` takes both. It binds to an IP address or `localhost`, and sends to host
+ * names too. A datagram that cannot be sent is counted and dropped.
  */
 export class UdpDatagrams implements Datagrams {
-  readonly #failures: SendFailures;
+  readonly #deps: SocketDeps;
 
   constructor(options: UdpDatagramsOptions) {
+    const { clock, resolver, logger = silentLogger } = options;
     const counter = transportMetrics.sendFailed.in(options.metrics ?? noMetrics);
-    this.#failures = {
-      counter,
-      text: options.sendFailedText ?? sendFailedText,
-      faults: new FaultLog(options.clock, options.logger ?? silentLogger),
-    };
+    const failures = { counter, text: options.sendFailedText ?? sendFailedText, faults: new FaultLog(clock, logger) };
+    this.#deps = { clock, logger, resolver, failures };
   }
 
   bind(local: Address): Promise<DatagramSocket> {
@@ -63,7 +64,7 @@ export class UdpDatagrams implements Datagrams {
       const bound = (): void => {
         socket.off('error', fail);
         growReceiveBuffer(socket, systemBufferBytes);
-        resolve(new UdpSocket(socket, { host: local.host, port: socket.address().port }, this.#failures));
+        resolve(new UdpSocket(socket, { host: local.host, port: socket.address().port }, this.#deps));
       };
       // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.
       try {
@@ -81,21 +82,31 @@ interface SendFailures {
   readonly faults: FaultLog;
 }
 
+interface SocketDeps extends Pick<NameCacheDeps, 'clock' | 'logger'> {
+  readonly resolver: NameCacheDeps['resolver'] | undefined;
+  readonly failures: SendFailures;
+}
+
 class UdpSocket implements DatagramSocket {
   readonly local: Address;
   readonly #socket: Socket;
   readonly #failures: SendFailures;
+  readonly #clock: Clock;
+  readonly #names: NameCache | undefined;
   readonly #isIPv6: boolean;
   readonly #targets = new Map<string, Target | undefined>();
   readonly #origins = new Map<string, Origin>();
   #handle: DatagramHandler | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(socket: Socket, local: Address, failures: SendFailures) {
+  constructor(socket: Socket, local: Address, { clock, logger, resolver, failures }: SocketDeps) {
     this.#socket = socket;
     this.local = local;
     this.#failures = failures;
     this.#isIPv6 = local.host.includes(':');
+    this.#clock = clock;
+    const canReach = (host: string): boolean => (isIPv4(host) ? !this.#isIPv6 || local.host === '::' : this.#isIPv6);
+    this.#names = resolver && new NameCache({ clock, logger, resolver, canReach });
     socket.on('error', (cause) => this.#onFailed(cause));
     socket.on('message', this.#onMessage);
   }
@@ -109,7 +120,39 @@ class UdpSocket implements DatagramSocket {
       return;
     }
     // A copy, because Node keeps the bytes while the system's buffer is full.
-    this.#socket.send(Buffer.from(bytes), target.port, target.host, this.#onSent);
+    const copy = Buffer.from(bytes);
+    if (target.names === undefined) this.#socket.send(copy, target.port, target.host, this.#onSent);
+    else this.#sendToName(target.names, target, copy);
+  }
+
+  /** Never delays a datagram to a name that has an address. If a look-up then finds a new one, the datagram goes there too. */
+  #sendToName(names: NameCache, { host: name, port }: Target, bytes: Buffer): void {
+    const sendTo = (hosts: readonly string[]): void => {
+      for (const host of this.#choose(hosts, port)) this.#socket.send(bytes, port, host, this.#onSent);
+    };
+    const known = names.find(name);
+    sendTo(known);
+    const isWaiting = names.wait(name, (found) => {
+      if (found.length === 0) this.#failures.counter.add();
+      sendTo(found.filter((host) => !known.includes(host)));
+    });
+    if (known.length === 0 && !isWaiting) this.#failures.counter.add();
+  }
+
+  /** UDP does not tell which address of a name works. So all are used, unless one was heard from lately. */
+  #choose(addresses: readonly string[], port: number): readonly string[] {
+    const hosts = addresses.map((address) => this.#toOwnFamily(address));
+    if (hosts.length < 2) return hosts;
+    const since = this.#clock.now() - heardMs;
+    const heard = hosts.find((host) => {
+      const origin = this.#origins.get(host);
+      return origin?.port === port && origin.heardAt > since;
+    });
+    return heard === undefined ? hosts : [heard];
+  }
+
+  #toOwnFamily(host: string): string {
+    return this.#isIPv6 && isIPv4(host) ? `${mappedPrefix}${host}` : host;
   }
 
   listen(handle: DatagramHandler): void {
@@ -118,6 +161,7 @@ class UdpSocket implements DatagramSocket {
 
   close(): Promise<void> {
     this.#handle = undefined;
+    this.#names?.close();
     this.#closing ??= new Promise((resolve) => {
       this.#socket.close(() => resolve());
     });
@@ -144,12 +188,16 @@ class UdpSocket implements DatagramSocket {
   /** Returns the same string object for the same sender, so that a Map with it as key does not hash it again for each datagram. */
   #originText(from: RemoteInfo): string {
     const known = this.#origins.get(from.address);
-    if (known !== undefined && known.port === from.port) return known.text;
+    const heardAt = this.#clock.now();
+    if (known !== undefined && known.port === from.port) {
+      known.heardAt = heardAt;
+      return known.text;
+    }
     const host = from.address.startsWith(mappedPrefix) ? from.address.slice(mappedPrefix.length) : from.address;
     const text = host.includes(':') ? `[${host}]:${from.port}` : `${host}:${from.port}`;
     // Sender addresses can be forged, so their number has no limit. Clearing the table is simple and cheap.
     if (this.#origins.size >= addressesMax) this.#origins.clear();
-    this.#origins.set(from.address, { port: from.port, text });
+    this.#origins.set(from.address, { port: from.port, text, heardAt });
     return text;
   }
 
@@ -167,7 +215,8 @@ class UdpSocket implements DatagramSocket {
     if (address === undefined || address.port === 0) return undefined;
     const { port } = address;
     const host = address.host === 'localhost' ? '127.0.0.1' : address.host;
-    if (isIPv4(host)) return { host: this.#isIPv6 ? `${mappedPrefix}${host}` : host, port };
+    if (isIPv4(host)) return { host: this.#toOwnFamily(host), port };
+    if (!host.includes(':')) return this.#names && { host, port, names: this.#names };
     return isIPv6(host) && this.#isIPv6 ? { host, port } : undefined;
   }
 }
@@ -178,13 +227,19 @@ const sendFailedText =
 interface Target {
   readonly host: string;
   readonly port: number;
+  /** Set if `host` is a name. */
+  readonly names?: NameCache;
 }
 
 /** The last port of an address, and the text of both. */
 interface Origin {
   readonly port: number;
   readonly text: string;
+  heardAt: number;
 }
+
+/** How long a datagram from an address shows that this address works. */
+const heardMs = 2000;
 
 /** Most addresses whose parsed or printed form is kept. */
 const addressesMax = 4096;

@@ -1,0 +1,156 @@
+import { after, type CancelTimer, type Clock, setSharedTimer } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { HostResolver } from './host-resolver.js';
+import { findSystemCode } from './transport-errors.js';
+
+/** The system's name service does not tell how long an answer holds, and a container gets a new address at any time. */
+const freshMs = 2000;
+/** Pause after a look-up that failed. The name of a container appears about when the container starts. */
+const retryMs = 500;
+/** Longest wait of a datagram. A look-up cannot be cancelled, so a later answer is still taken. */
+const deadlineMs = 2000;
+const warnAfterMs = 10_000;
+/** Look-ups share a few threads, and those for new connections must not wait behind those for a whole cluster. */
+const runningMax = 4;
+const namesMax = 4096;
+const waitersMax = 8;
+const addressesMax = 4;
+
+/** What the cache of one socket needs. */
+export interface NameCacheDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly resolver: Pick<HostResolver, 'resolveHost'>;
+  readonly canReach: (address: string) => boolean;
+}
+
+/** Gets the addresses that are known when a look-up has ended or is overdue. */
+type Waiter = (addresses: readonly string[]) => void;
+
+interface Entry {
+  readonly name: string;
+  addresses: readonly string[];
+  staleAt: number;
+  /** Set while a look-up waits or runs. */
+  cancelDeadline: CancelTimer | undefined;
+  /** Set until that look-up is overdue. */
+  waiters: Waiter[] | undefined;
+  failingSince: number | undefined;
+  hasWarned: boolean;
+}
+
+/**
+ * The addresses of the host names that a socket sends to. A name is looked up only while it is used, and once at a time. It keeps its last
+ * addresses while look-ups fail, so that an outage of DNS does not split a cluster.
+ */
+export class NameCache {
+  readonly #deps: NameCacheDeps;
+  readonly #entries = new Map<string, Entry>();
+  readonly #queue: Entry[] = [];
+  #running = 0;
+  #isClosed = false;
+
+  constructor(deps: NameCacheDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns the addresses that are known now, and starts a look-up if they are old. */
+  find(name: string): readonly string[] {
+    const entry = this.#entries.get(name) ?? this.#add(name);
+    if (entry === undefined) return [];
+    if (this.#deps.clock.now() >= entry.staleAt) {
+      if (entry.cancelDeadline === undefined) this.#request(entry);
+      else if (entry.waiters === undefined) this.#failed(entry, 'no answer');
+    }
+    return entry.addresses;
+  }
+
+  /** Calls `waiter` once, after the look-up that `find` has started. Returns false if there is none, or if too many wait. */
+  wait(name: string, waiter: Waiter): boolean {
+    const waiters = this.#entries.get(name)?.waiters;
+    if (waiters === undefined || waiters.length >= waitersMax) return false;
+    waiters.push(waiter);
+    return true;
+  }
+
+  /** Calls no waiter after this. */
+  close(): void {
+    this.#isClosed = true;
+    for (const entry of this.#entries.values()) entry.cancelDeadline?.();
+    this.#entries.clear();
+    this.#queue.length = 0;
+  }
+
+  #add(name: string): Entry | undefined {
+    if (this.#entries.size >= namesMax) {
+      const idle = [...this.#entries.values()].find((entry) => entry.cancelDeadline === undefined);
+      if (idle === undefined) return undefined;
+      this.#entries.delete(idle.name);
+    }
+    const entry: Entry = {
+      name,
+      addresses: [],
+      staleAt: -Infinity,
+      cancelDeadline: undefined,
+      waiters: undefined,
+      failingSince: undefined,
+      hasWarned: false,
+    };
+    this.#entries.set(name, entry);
+    return entry;
+  }
+
+  #request(entry: Entry): void {
+    const { clock } = this.#deps;
+    entry.waiters = [];
+    entry.cancelDeadline = setSharedTimer(clock, after(clock.now(), deadlineMs), () => {
+      this.#failed(entry, 'no answer');
+      release(entry);
+    });
+    if (this.#running < runningMax) void this.#lookUp(entry);
+    else this.#queue.push(entry);
+  }
+
+  /** Never rejects. */
+  async #lookUp(entry: Entry): Promise<void> {
+    const { clock, resolver, canReach } = this.#deps;
+    let found: readonly string[] = [];
+    let reason = 'no address of the IP version that this node listens on';
+    this.#running += 1;
+    try {
+      found = [...new Set(await resolver.resolveHost(entry.name))].filter(canReach).slice(0, addressesMax);
+    } catch (cause) {
+      reason = findSystemCode(cause) ?? String(cause);
+    }
+    this.#running -= 1;
+    if (this.#isClosed) return;
+    entry.cancelDeadline?.();
+    entry.cancelDeadline = undefined;
+    entry.staleAt = clock.now() + (found.length > 0 ? freshMs : retryMs);
+    if (found.length > 0) {
+      entry.addresses = found;
+      entry.failingSince = undefined;
+      entry.hasWarned = false;
+    } else this.#failed(entry, reason);
+    release(entry);
+    const next = this.#queue.shift();
+    if (next !== undefined) void this.#lookUp(next);
+  }
+
+  #failed(entry: Entry, reason: string): void {
+    const now = this.#deps.clock.now();
+    entry.failingSince ??= now;
+    if (entry.hasWarned || now - entry.failingSince < warnAfterMs) return;
+    entry.hasWarned = true;
+    this.#deps.logger.warn(unresolvedText, { host: entry.name, reason });
+  }
+}
+
+const unresolvedText =
+  'the host name of a node does not resolve, so gossip may not reach it: if that node runs, check its option advertise and the DNS of this machine';
+
+function release(entry: Entry): void {
+  const waiters = entry.waiters ?? [];
+  entry.waiters = undefined;
+  for (const waiter of waiters) waiter(entry.addresses);
+}
