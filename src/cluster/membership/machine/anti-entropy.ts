@@ -37,7 +37,7 @@ export class AntiEntropy {
   #waitMs: number;
   #eagerAt = Number.POSITIVE_INFINITY;
   #eagerUntil: MonotonicMs;
-  #asked: string | undefined;
+  #asked: SyncPeer | undefined;
   /** Nodes that answered this node's join and have not sent their members yet. */
   readonly #welcomers = new Map<string, SyncPeer>();
   #firstTries = 0;
@@ -140,7 +140,7 @@ export class AntiEntropy {
     else if (this.#isAnswered) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
     this.#nextPullAt = after(now, this.#waitMs);
     this.#askedAt = now;
-    this.#asked = peer.address;
+    this.#asked = peer;
     this.#isAnswered = false;
     this.#hashBefore = table.hash;
     // About four members per leaf. All leaves and the header must fit into one datagram.
@@ -188,7 +188,8 @@ export class AntiEntropy {
   /** Takes the end of an answer, or a hint that the tables differ. */
   ended(now: MonotonicMs, peer: SyncPeer, end: SyncEndMessage, out: SwimEffects): void {
     const { table } = this.#parts;
-    const isAnswer = this.#asked === peer.address;
+    // A member that was asked by its host name answers from an IP address.
+    const isAnswer = this.#asked?.address === peer.address || (peer.slot >= 0 && this.#asked?.slot === peer.slot);
     if (isAnswer) this.#asked = undefined;
     if (isAnswer && this.#welcomers.size > 0 && !this.#welcomers.delete(peer.address)) this.#welcomers.clear();
     else this.#welcomers.delete(peer.address);

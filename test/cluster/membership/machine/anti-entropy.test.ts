@@ -17,6 +17,17 @@ describe('anti-entropy', () => {
     assert.equal(bench.partsOf('sync').length, 1);
   });
 
+  it('asks for the rest when a member that it asked by a host name answers from an IP address', () => {
+    const bench = Bench.up(names);
+    while (bench.partsOf('sync').length === 0 && bench.nowMs < 2000) bench.run(10);
+    const name = bench.partsOf('sync').at(-1)?.to.replace(':1', '');
+    assert.ok(name !== undefined);
+    bench.clear();
+    const answer = bench.packet(name, [record('late'), { kind: 'sync-end', count: 23, hash: 1, truncated: true }]);
+    bench.machine.receive(bench.now, '192.0.2.1:1', answer, bench.out);
+    assert.equal(bench.partsOf('sync').length, 1);
+  });
+
   it('is not held up by ends that overtake their answers', () => {
     const bench = settled();
     const asked = talk(bench, 20_000, () => larger, { news: true });
