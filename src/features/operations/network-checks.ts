@@ -14,7 +14,7 @@ import { mergeWeakPoints } from '../../host/concerns.js';
 
 /** What the checks need of a guest of a node. */
 export interface CheckingGuest extends OperationsCaller {
-  readonly host: { readonly name: string };
+  readonly host: { readonly name: string; readonly address: string };
   instances(service: string): Promise<readonly Pick<ServiceInstance, 'node' | 'service' | 'tags'>[]>;
   stop(): Promise<void>;
 }
@@ -93,7 +93,7 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
       ? [
           reached,
           await checkClock(deps.clock, guest, { node: guest.host.name, timeoutMs: 10_000 }),
-          await checkUdp(deps, guest, address),
+          ...(await checkGossip(deps, guest, address)),
           versions,
           ...(await checkKeeping(guest)),
         ]
@@ -147,13 +147,29 @@ export async function checkClock(clock: Clock, caller: OperationsCaller, target:
   );
 }
 
+/** A node joins by the address of a seed, but then gossips with the address that this seed advertises. */
+async function checkGossip(deps: NetworkDeps, guest: CheckingGuest, seed: string): Promise<readonly Finding[]> {
+  const { name, address } = guest.host;
+  const joining = await checkUdp(deps, guest, { address: seed, host: anyHost(seed) });
+  if (joining.result !== 'ok' || address === seed) return [joining];
+  const { check, result, text } = await checkUdp(deps, guest, { address, host: anyHost(seed, address) });
+  // Only a warning: this machine may reach the cluster through a forwarded port, and run no node.
+  const advice = `node ${name} advertises this address: make sure that each machine with a node resolves and reaches it`;
+  return [joining, warnUnless(result === 'ok', check, text, advice)];
+}
+
+/** The host of a socket that reaches all of these addresses. */
+function anyHost(...addresses: readonly string[]): string {
+  return addresses.some((address) => address.startsWith('[')) ? '::' : '0.0.0.0';
+}
+
 async function checkUdp(
   { clock, datagrams, secrets }: NetworkDeps,
   guest: CheckingGuest,
-  address: string,
+  { address, host }: { readonly address: string; readonly host: string },
 ): Promise<Finding> {
   const check = `UDP to ${address}`;
-  const socket = await datagrams.bind({ host: address.startsWith('[') ? '::' : '0.0.0.0', port: 0 });
+  const socket = await datagrams.bind({ host, port: 0 });
   try {
     for (let attempt = 0; attempt < 3; attempt += 1) {
       const token = secrets.randomBytes(16);

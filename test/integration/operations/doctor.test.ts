@@ -7,6 +7,7 @@ import { judgeMachine } from '../../../src/features/operations/machine-checks.js
 import { checkSeeds } from '../../../src/features/operations/network-checks.js';
 import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import type { Datagrams } from '../../../src/io/transport/datagrams.js';
+import { UdpDatagrams } from '../../../src/io/transport/udp-datagrams.js';
 
 describe('the doctor', () => {
   it('warns of each weak point of a machine, and of nothing else', () => {
@@ -23,6 +24,31 @@ describe('the doctor', () => {
     );
     assert.deepEqual(warnings, [[], ['open files'], ['waiting connections'], ['CPU limit'], ['event loop'], ['clock']]);
   });
+
+  for (const [addresses, result] of [
+    [['127.0.0.1'], 'ok'],
+    [[], 'warning'],
+  ] as const) {
+    it(`tries UDP to the name that a seed advertises: ${result} with ${addresses.length} addresses`, async () => {
+      const node = createNode({ port: 0, seeds: [] });
+      await node.start();
+      const advertised = node.address.replace('127.0.0.1', 'seed.test');
+      const environment = createNodeEnvironment({ logger: false }, resolveNodeOptions({}, createOptionSources()));
+      const resolver = { resolveHost: () => Promise.resolve(addresses) };
+      const datagrams = new UdpDatagrams({ clock: environment.clock, resolver });
+      const connect = async (address: string) => {
+        const guest = await connectGuest({ addresses: [address], timeoutMs: 30_000 });
+        return Object.assign(guest, { host: { ...guest.host, address: advertised } });
+      };
+      const findings = await checkSeeds({ ...environment, datagrams, connect }, [node.address]);
+      const expected = [`UDP to ${node.address} ok`, `UDP to ${advertised} ${result}`];
+      await node.stop();
+      assert.deepEqual(
+        findings.filter(({ check }) => check.startsWith('UDP')).map((one) => `${one.check} ${one.result}`),
+        expected,
+      );
+    });
+  }
 
   it('finds a wrong clock, and a firewall that drops UDP', async () => {
     const node = createNode({ port: 0, seeds: [] });
