@@ -1,6 +1,7 @@
 import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { TopicPattern } from '../../core/topic.js';
 import type { Random } from '../../core/random.js';
+import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie, type TopicMatch } from './machine/topic-trie.js';
 import { noHeaders, type SharedEvent } from './event.js';
@@ -65,7 +66,7 @@ export class LocalDelivery {
    * them holds `done` until it is finished.
    */
   deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
-    if (this.#delivering) return this.#deliverLater({ recipients, chosen, event, done });
+    if (this.#delivering) return this.#deliverLater({ recipients, chosen, event, done, context: captureContext() });
     this.#delivering = true;
     try {
       const taken = deliverNow(recipients, chosen, event, done);
@@ -78,7 +79,7 @@ export class LocalDelivery {
 
   #deliverRest(): void {
     for (let next = this.#later.shift(); next !== undefined; next = this.#later.shift()) {
-      deliverNow(next.recipients, next.chosen, next.event, next.done);
+      next.context.runInAsyncScope(deliverNow, undefined, next.recipients, next.chosen, next.event, next.done);
       next.done?.settle(true);
     }
   }
@@ -94,6 +95,7 @@ export class LocalDelivery {
 const laterMax = 1_000_000;
 
 interface Later {
+  readonly context: AsyncContext;
   readonly recipients: Recipients;
   readonly chosen: readonly Subscriber[];
   readonly event: SharedEvent;

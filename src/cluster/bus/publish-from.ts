@@ -11,6 +11,7 @@ import {
   optionError,
 } from '../../core/option-checks.js';
 import { BoundedQueue } from '../../core/collections/bounded-queue.js';
+import { captureContext } from '../../io/nodejs/async-context.js';
 import type { OverflowPolicy, PublishOptions, Receipt } from './api.js';
 import type { CreditSource } from '../rpc/credit-source.js';
 import { readCredit } from './credit-reader.js';
@@ -185,6 +186,7 @@ class PushedSource {
   readonly #queue: BoundedQueue<unknown>;
   #subscription: { unsubscribe(): void } | undefined;
   #dropped = 0;
+  readonly #context = captureContext();
   #isWaiting = false;
   #isComplete = false;
   #hasFailed = false;
@@ -214,7 +216,7 @@ class PushedSource {
     this.#guard(() => {
       if (target.hasSubscribers()) this.follow(source);
       // After the turn, so that no event comes before `subscribe` has returned.
-      else target.whenSubscribed(() => target.clock.afterTurn(() => this.followLater(source)));
+      else target.whenSubscribed(() => target.clock.afterTurn(() => this.#resume(() => this.followLater(source))));
     });
   }
 
@@ -222,6 +224,11 @@ class PushedSource {
     this.#guard(() => {
       throw new ClusterError('stopped', reason);
     });
+  }
+
+  /** A subscriber ends the wait, and its context must not pass on to the events. */
+  #resume(run: () => void): void {
+    this.#context.runInAsyncScope(() => this.#guard(run));
   }
 
   #guard(run: () => void): void {
@@ -256,7 +263,7 @@ class PushedSource {
   #wait(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
-    this.#deps.target.whenRoom(() => this.#guard(() => this.#drain()));
+    this.#deps.target.whenRoom(() => this.#resume(() => this.#drain()));
   }
 
   #drain(): void {

@@ -2,6 +2,7 @@ import { after, type Clock } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Random } from '../../core/random.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
 import { type Bypassed, type ChooseBypassed, leaveOut } from './bypass.js';
@@ -283,7 +284,8 @@ export class Publisher {
     // The barrier of the first attempt may already be open.
     const done = wide.watch?.done === undefined ? undefined : new Barrier();
     const event = new SharedEvent(wide.topic, value, this.#metadataOf(wide.options));
-    const isLocal = this.#delivery.deliver(again.recipients, election.chosen, event, done) > 0;
+    // The failure of the first member has led here, in a context that is not the publisher's.
+    const isLocal = runOutside(() => this.#delivery.deliver(again.recipients, election.chosen, event, done)) > 0;
     return { sent, isLocal, done };
   }
 

@@ -1,6 +1,7 @@
 import type { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { MonotonicMs } from '../../core/clock.js';
 import type { ClusterError } from '../../core/errors.js';
+import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import type { BusEvent } from './api.js';
 import type { SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
@@ -48,6 +49,8 @@ export interface Sharing {
 /** An event in the queue of a subscription. */
 export interface Waiting {
   readonly event: BusEvent;
+  /** Of the publisher. A waiting event is started by the end of another, whose context it must not get. */
+  readonly context: AsyncContext;
   readonly expiresAt: SharedEvent['expiresAt'];
   readonly revision: number;
   /** When it arrived; only for a subscription that is measured. */

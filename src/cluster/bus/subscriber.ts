@@ -12,6 +12,7 @@ import type {
 } from './api.js';
 import type { Counter } from '../../io/metrics/api.js';
 import type { Tracing } from '../../io/metrics/tracing.js';
+import { captureContext } from '../../io/nodejs/async-context.js';
 import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
@@ -159,6 +160,7 @@ export class Subscriber implements SubscriptionStats {
     return this.#enqueue(
       {
         event: own,
+        context: captureContext(),
         expiresAt: event.expiresAt,
         revision: this.revision,
         arrivedAt: state?.meter?.stamp(),
@@ -361,7 +363,7 @@ export class Subscriber implements SubscriptionStats {
       if (next.arrivedAt !== undefined) state.meter?.waited(next.arrivedAt);
       state.running += 1;
       try {
-        this.#run(next.event, next.done);
+        next.context.runInAsyncScope(() => this.#run(next.event, next.done));
       } finally {
         state.running -= 1;
       }

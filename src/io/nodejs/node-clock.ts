@@ -1,4 +1,3 @@
-import { AsyncResource } from 'node:async_hooks';
 import {
   type CancelTimer,
   type Clock,
@@ -7,9 +6,7 @@ import {
   toWallMs,
   type WallMs,
 } from '../../core/clock.js';
-
-/** The context in which this module was loaded. No node runs then, so it belongs to no call. */
-const outside = new AsyncResource('scalebus');
+import { runOutside } from './async-context.js';
 
 /**
  * The clock of this machine. Its timers do not keep the process alive. The end of a turn is the check phase of Node's event loop, after the
@@ -32,7 +29,7 @@ export class NodeClock implements Clock {
   }
 
   setSharedTimer(at: MonotonicMs, fire: () => void): CancelTimer {
-    return outside.runInAsyncScope(() => this.setTimer(at, fire));
+    return runOutside(() => this.setTimer(at, fire));
   }
 
   afterTurn(run: () => void): void {

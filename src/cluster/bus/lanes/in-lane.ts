@@ -18,6 +18,7 @@ import {
 import { ackDelayMs, ackEventsMax, type MissingRange, type ReceiveWindow } from '../machine/receive-window.js';
 import { topicNumbersMax } from '../machine/topic-numbers.js';
 import type { LaneDecoder } from '../../../io/codec/api.js';
+import { runOutside } from '../../../io/nodejs/async-context.js';
 import type { Stream, StreamSink } from '../../link/api.js';
 import { Barrier } from '../barrier.js';
 import type { HandledReports } from './handled-reports.js';
@@ -133,7 +134,8 @@ export class InLane {
         if (!this.#isOpen) return;
         this.#unackedBytes += payload.dataLength;
         if (payload.dataLength < longValueBytes && this.#held.isEmpty) {
-          this.#endFrame(readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records));
+          // A connection keeps the context of whoever opened it, which handlers must not get.
+          this.#endFrame(runOutside(() => readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records)));
           onFrame();
           return;
         }
@@ -191,8 +193,8 @@ export class InLane {
     for (const [kind, start, end] of records) {
       if (end - start >= longValueBytes && (kind === recordKind.event || kind === recordKind.won)) {
         this.#decoded = yield* this.#decodeAhead(kind, bytes, new ByteReader(bytes, start, end), end);
-        this.#event(kind, bytes, new ByteReader(bytes, start, end), end);
-      } else if (!this.#record(kind, bytes, start, end)) return false;
+        runOutside(() => this.#event(kind, bytes, new ByteReader(bytes, start, end), end));
+      } else if (!runOutside(() => this.#record(kind, bytes, start, end))) return false;
     }
     return isSound;
   }
