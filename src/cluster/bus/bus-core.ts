@@ -3,6 +3,7 @@ import { filter as filterItems } from 'rxjs/internal/operators/filter';
 import { must } from '../../core/assert.js';
 import { thrownToFields } from '../../core/handler-bugs.js';
 import { ClusterError } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../core/option-checks.js';
 import { TimerWheel } from '../../core/time/timer-wheel.js';
@@ -120,6 +121,7 @@ export class BusCore implements EventBus {
       clock: deps.clock,
       tracing: undefined,
       dropped: createDroppedCounter(deps.metrics),
+      log: deps.logger && new LimitedLog(deps.logger, deps.clock),
       onFault: (fault) => this.reportFault(fault),
       onOverflow: (full, error) => {
         this.#close(full);

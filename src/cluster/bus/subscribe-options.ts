@@ -40,6 +40,8 @@ export interface ResolvedSubscribeOptions {
   readonly measureEvery: number;
   readonly onGap: ((gap: Gap) => void) | undefined;
   readonly onDropped: ((count: number) => void) | undefined;
+  /** The program has neither chosen to drop events nor listens to drops, so only the log can tell of them. */
+  readonly warnsOfDrops: boolean;
   /** See `hasTopic`. */
   readonly has?: (topic: string) => boolean;
   /** See `awaitedHandler`. */
@@ -141,6 +143,7 @@ function resolve(options: SubscribeOptions & InternalOptions): ResolvedSubscribe
     measureEvery,
     onGap: options.onGap,
     onDropped: options.onDropped,
+    warnsOfDrops: options.onDropped === undefined && (options.overflow === undefined || overflow === 'block'),
     ...resolveInternal(options),
   };
 }

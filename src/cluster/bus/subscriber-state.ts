@@ -36,6 +36,8 @@ export class SubscriberState {
   sharing: Sharing | undefined;
   /** Drops not yet reported to `onDropped`. */
   droppedUntold = 0;
+  /** When the log was last told of a full queue. */
+  warnedAt: MonotonicMs | undefined;
   roomWaiters: (() => void)[] | undefined;
   idleWaiters: (() => void)[] | undefined;
 }

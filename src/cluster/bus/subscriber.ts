@@ -1,6 +1,7 @@
 import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
 import type {
   BusEvent,
   BusFault,
@@ -30,6 +31,7 @@ export interface SubscriberHost {
   onFault(fault: BusFault): void;
   /** Counts events that were dropped because a queue was full or the subscription ended. */
   readonly dropped?: Counter | undefined;
+  readonly log?: Pick<Logger, 'warn'> | undefined;
   /** The queue is full and the policy is `error`: the subscription must end. */
   onOverflow(subscriber: Subscriber, error: ClusterError): void;
 }
@@ -323,9 +325,9 @@ export class Subscriber implements SubscriptionStats {
     if (overflow === 'block' ? !isPromised && !this.hasRoom : queue.size >= queueMax) {
       if (overflow === 'drop-oldest' || overflow === 'latest') {
         const oldest = queue.shift();
-        if (oldest !== undefined) this.#drop(oldest);
+        if (oldest !== undefined) this.#dropForRoom(oldest);
       } else {
-        this.#drop(waiting);
+        this.#dropForRoom(waiting);
         if (overflow === 'error') this.#overflow();
         return false;
       }
@@ -378,6 +380,17 @@ export class Subscriber implements SubscriptionStats {
   #drop(waiting: Waiting): void {
     this.#countDropped();
     waiting.done?.drop();
+  }
+
+  #dropForRoom(waiting: Waiting): void {
+    this.#drop(waiting);
+    if (!this.options.warnsOfDrops) return;
+    const { state } = this;
+    const now = this.#host.clock.now();
+    if (state.warnedAt !== undefined && now - state.warnedAt < warnEveryMs) return;
+    state.warnedAt = now;
+    const fields = { topic: waiting.event.topic, subscription: this.id, dropped: state.dropped };
+    this.#host.log?.warn(dropWarning, fields);
   }
 
   #countDropped(): void {
@@ -434,6 +447,11 @@ export interface SubscriberSetup {
   readonly onEnd?: SubscriberState['onEnd'];
   readonly meter?: HandlerMeter | undefined;
 }
+
+const warnEveryMs = 60_000;
+
+const dropWarning =
+  'a subscription is full and drops events: make its handler faster, raise queueMax, use publishFrom with overflow block, or set overflow to drop-oldest to accept the loss';
 
 /** Most extra places for lanes: one batch each for a thousand peers. */
 const laneRoomMax = 65_536;

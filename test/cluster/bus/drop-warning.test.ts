@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import type { SubscribeOptions } from '../../../src/cluster/bus/api.js';
+import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
+import { createLogger, type LogFields } from '../../../src/core/logger.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+describe('the warning of a full subscription', () => {
+  let simulator: Simulator;
+  let bus: ReturnType<typeof createLocalBus>;
+  let warnings: (readonly [string, LogFields])[];
+
+  beforeEach(() => {
+    simulator = new Simulator({ seed: 1 });
+    warnings = [];
+    const logger = createLogger((level, text, fields) => void (level === 'warn' && warnings.push([text, fields])));
+    bus = createLocalBus({ clock: simulator, random: simulator.random, logger });
+  });
+
+  afterEach(() => bus.stop());
+
+  for (const options of [{}, { overflow: 'block' }] as const) {
+    it(`names topic and remedy at the first drop, and then once a minute, with ${JSON.stringify(options)}`, async () => {
+      subscribeStuck({ id: 'mailer', ...options });
+      publish(2);
+      assert.equal(warnings.length, 0);
+      publish(100);
+      await simulator.runAsync(60_000);
+      publish(100);
+      assert.deepEqual(
+        warnings.map(([, fields]) => fields),
+        [1, 101].map((dropped) => ({ topic: '/order/7', subscription: 'mailer', dropped })),
+      );
+      assert.match(warnings[0]?.[0] ?? '', /drops events: .*queueMax/);
+    });
+  }
+
+  it('does not come when the program has chosen to drop, or listens to drops', () => {
+    const policies = ['drop-oldest', 'drop-newest', 'latest'] as const;
+    const chosen = [...policies.map((overflow) => ({ overflow })), { onDropped: () => undefined }];
+    const subscriptions = chosen.map((options) => subscribeStuck(options));
+    publish(3);
+    assert.deepEqual([subscriptions.map(({ stats }) => stats.dropped), warnings], [[1, 1, 1, 1], []]);
+  });
+
+  it('does not come for the events that wait when a subscription stops', () => {
+    const subscription = subscribeStuck({});
+    publish(2);
+    subscription.stop();
+    assert.deepEqual([subscription.stats.dropped, warnings], [1, []]);
+  });
+
+  it('is limited for many subscriptions together', () => {
+    for (let count = 0; count < 100; count += 1) subscribeStuck({});
+    publish(3);
+    assert.equal(warnings.length, 20);
+  });
+
+  function subscribeStuck(options: SubscribeOptions): ReturnType<typeof bus.subscribe> {
+    return bus.subscribe('/order/*', () => new Promise(() => undefined), {
+      concurrencyMax: 1,
+      queueMax: 1,
+      ...options,
+    });
+  }
+
+  function publish(events: number): void {
+    for (let count = 0; count < events; count += 1) bus.publish('/order/7', count);
+  }
+});
