@@ -1,5 +1,6 @@
 import type { Span } from '@opentelemetry/api';
 import { Observable } from 'rxjs/internal/Observable';
+import { observableKey } from './observable-key.js';
 import type { RpcStream } from './service-types.js';
 import type { TraceApi } from './trace-api.js';
 
@@ -53,6 +54,11 @@ export class TracedStream implements RpcStream<unknown> {
       end(error);
       throw error;
     }
+  }
+
+  /** See `ItemStream`. */
+  [observableKey](): Observable<unknown> {
+    return this.toObservable();
   }
 
   toObservable(): Observable<unknown> {

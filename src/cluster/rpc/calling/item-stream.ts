@@ -4,6 +4,7 @@ import { checkFunction } from '../../../core/option-checks.js';
 import type { HeldItems } from '../../access/held-items.js';
 import { checkConcurrency } from './call-options.js';
 import { CreditedQueue } from '../credited-queue.js';
+import { observableKey } from '../observable-key.js';
 import type { RpcStream } from '../service-types.js';
 import type { ItemReceiver } from './stream-call.js';
 
@@ -74,6 +75,11 @@ export class ItemStream<T> implements RpcStream<T> {
       const drained = new Drain<T>(project, resolve, reject);
       drained.call = this.#open(drained, concurrency);
     });
+  }
+
+  /** RxJS prefers this to the iterator, which it closes only when the next item comes. */
+  [observableKey](): Observable<T> {
+    return this.toObservable();
   }
 
   toObservable(): Observable<T> {
