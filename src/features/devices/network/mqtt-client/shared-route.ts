@@ -45,7 +45,7 @@ export function createSharedRoute(
       });
       return typeof outcome === 'string' ? checkOutcome(outcome) : outcome.then(checkOutcome);
     },
-    { group: { name: 'listener', strategy: 'by-key' } },
+    { group: { name: 'listener', strategy: 'by-key' }, overflow: 'drop-oldest' },
   );
   const forward = async (
     { topic, payload, qos, isRetained = false }: TransportMessage,
