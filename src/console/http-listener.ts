@@ -1,7 +1,9 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { CancelSource } from '../core/cancel.js';
+import type { Clock } from '../core/clock.js';
 import type { Logger } from '../core/logger.js';
+import { every } from '../core/time/every.js';
 import type { ConsoleApp } from './console-app.js';
 import { refusal } from './error-answer.js';
 import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js';
@@ -14,6 +16,10 @@ import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.js';
 const waitingBytesMax = 1024 * 1024;
 /** Viewers of live data at a time. */
 const viewersMax = 100;
+/** Proxies close connections on which nothing happens, nginx after 60 s. */
+const heartbeatMs = 15_000;
+/** A comment, which readers of server-sent events skip. */
+const heartbeat = ':\n\n';
 const clientGone = 'the client has gone';
 
 /** Nothing of the page comes from another site, and no other site may show it in a frame. */
@@ -36,11 +42,18 @@ export class HttpListener {
   readonly #logger: Logger;
   readonly #port: ConsolePort;
   readonly #unread: UnreadBytes;
+  readonly #clock: Clock;
   readonly #readers = new WeakMap<Socket, SlowReader>();
   readonly #closings = new WeakMap<Socket, CancelSource>();
   readonly #viewers = new Set<ServerResponse>();
 
-  constructor(app: ConsoleApp, logger: Logger, port: ConsolePort, unread: UnreadBytes) {
+  constructor(
+    app: ConsoleApp,
+    { clock, logger }: { clock: Clock; logger: Logger },
+    port: ConsolePort,
+    unread: UnreadBytes,
+  ) {
+    this.#clock = clock;
     this.#unread = unread;
     this.#port = port;
     this.#logger = logger;
@@ -126,12 +139,14 @@ export class HttpListener {
     const reader = new SlowReader(this.#unread, () => response.req.socket.destroy());
     const count = (): void => reader.count(response.writableLength);
     gone.listen(() => reader.end());
-    await run((text) => {
+    const send = (text: string | Uint8Array): boolean => {
       if (response.writableEnded || response.writableLength > waitingBytesMax) return false;
       response.write(text, count);
       count();
       return true;
-    }, gone);
+    };
+    gone.listen(every(this.#clock, heartbeatMs, () => send(heartbeat)));
+    await run(send, gone);
     this.#viewers.delete(response);
     response.end();
   }

@@ -35,8 +35,6 @@ export interface FeedParts {
 
 /** Most bytes of events a second for each viewer. */
 const bytesPerSecond = 1_000_000;
-/** Proxies close connections on which nothing happens. */
-const quietMaxMs = 15_000;
 
 const findWritten = perClock(() => new WrittenValue());
 
@@ -60,7 +58,6 @@ export class LiveFeed {
   #events = 0;
   #bytes = 0;
   #leftOut = 0;
-  #quietMs = 0;
   /** Later events would overtake a long one that is being written, so they are left out. */
   #isWriting = false;
   #isGone = false;
@@ -140,11 +137,6 @@ export class LiveFeed {
 
   #endSecond(): void {
     if (this.#leftOut > 0 && this.#send(toMessage('left-out', { count: this.#leftOut }))) this.#leftOut = 0;
-    this.#quietMs = this.#events > 0 ? 0 : this.#quietMs + 1000;
-    if (this.#quietMs >= quietMaxMs) {
-      this.#quietMs = 0;
-      this.#send(':\n\n');
-    }
     this.#events = 0;
     this.#bytes = 0;
   }

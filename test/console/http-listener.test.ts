@@ -8,7 +8,9 @@ import type { ConsoleApp } from '../../src/console/console-app.js';
 import { HttpListener } from '../../src/console/http-listener.js';
 import type { LiveAnswer, PlainAnswer } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
+import { Pending } from '../../src/core/pending.js';
 import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
+import { Simulator } from '../../src/testing/simulator.js';
 
 /** More than the system takes. */
 const length = 8 * 2 ** 20;
@@ -23,12 +25,16 @@ const answers: Record<string, () => PlainAnswer | LiveAnswer> = {
 async function serve(
   unread: UnreadBytes,
   answer: () => PlainAnswer | LiveAnswer,
-  use: (ask: (count: number) => Promise<Socket>) => Promise<void>,
+  use: (ask: (count: number) => Promise<Socket>, clock: Simulator) => Promise<void>,
 ): Promise<void> {
   let open = 0;
   const app = { answer: async () => ((open -= 1), answer()) } as unknown as ConsoleApp;
   const port = { findClient: () => 'test' } as unknown as ConsolePort;
-  const server = createServer(new HttpListener(app, silentLogger, port, unread).handle).listen(0, '127.0.0.1');
+  const clock = new Simulator({ seed: 1 });
+  const server = createServer(new HttpListener(app, { clock, logger: silentLogger }, port, unread).handle).listen(
+    0,
+    '127.0.0.1',
+  );
   const ends: Promise<unknown>[] = [];
   server.on('connection', (socket) => ends.push(new Promise((resolve) => socket.once('close', resolve))));
   await once(server, 'listening');
@@ -42,12 +48,14 @@ async function serve(
       client.on('error', () => client.destroy()).write('GET / HTTP/1.1\r\nhost: test\r\n\r\n'.repeat(count));
       while (!isAnswered()) await nextTurn();
       return client;
-    });
+    }, clock);
   } finally {
     for (const client of clients) client.destroy();
     await Promise.all([once(server.close(), 'close'), ...ends]);
     await nextTurn();
   }
+  clock.run(60_000);
+  assert.equal(clock.pendingCount, 0, 'a timer has outlived its answer');
 }
 
 describe('HTTP clients that do not read', () => {
@@ -96,4 +104,33 @@ describe('HTTP clients that do not read', () => {
     );
     assert.equal(ended, 3);
   });
+});
+
+describe('a quiet live answer', () => {
+  for (const ending of ['ends', 'fails']) {
+    it(`has a comment every 15 s, until it ${ending}`, async () => {
+      const done = new Pending();
+      const run: LiveAnswer['run'] = async (send) => {
+        await done.promise;
+        send('event: end\ndata: null\n\n');
+        if (ending === 'fails') throw new Error('broken');
+      };
+      await serve(
+        new UnreadBytes(Infinity),
+        () => ({ run }),
+        async (ask, clock) => {
+          const client = await ask(1);
+          let text = '';
+          client.on('data', (bytes) => (text += String(bytes)));
+          await once(client, 'data');
+          clock.run(181_000);
+          done.resolve();
+          const isComplete = (): boolean => text.endsWith('\r\n0\r\n\r\n');
+          while (!isComplete()) await once(client, 'data');
+          const chunks = text.split('\r\n').filter((line) => line.endsWith('\n\n'));
+          assert.equal(chunks.join(''), `${':\n\n'.repeat(12)}event: end\ndata: null\n\n`);
+        },
+      );
+    });
+  }
 });
