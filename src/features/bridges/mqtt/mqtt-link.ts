@@ -46,7 +46,7 @@ export class MqttLink implements BridgeLink {
   readonly #inbox: MqttInbox;
   readonly #opened = new Pending();
   readonly #closed = new Pending();
-  /** The filters of each SUBSCRIBE, by its packet id. */
+  /** The filters of each call of `subscribe`, by the id that it has returned. */
   readonly #asked = new Map<number, readonly string[]>();
   #deliver: Deliver | undefined;
   #error: ClusterError | undefined;

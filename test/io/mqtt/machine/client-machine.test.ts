@@ -25,6 +25,7 @@ function open() {
     password: undefined,
     properties: {},
   } as const;
+  const answers: [number, readonly number[]][] = [];
   const note = (what: string) => (): void => void seen.push(what);
   const machine = new ClientMachine<number>(
     0,
@@ -35,11 +36,11 @@ function open() {
       message: note('message'),
       skipped: note('skipped'),
       published: note('published'),
-      subscribed: note('subscribed'),
+      subscribed: (...answer) => void answers.push(answer),
       failed: (kind) => void seen.push(`failed ${kind}`),
     },
   );
-  return { machine, seen };
+  return { machine, seen, answers };
 }
 
 describe('the MQTT client', () => {
@@ -101,5 +102,66 @@ describe('the MQTT client', () => {
       if (round % 4 === 0) assert.deepEqual(seen, ['connected', 'message', 'skipped', 'message']);
       assert.doesNotMatch(seen.join(), /failed \w+,/);
     }
+  });
+});
+
+describe('the subscriptions of the MQTT client', () => {
+  const flags = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+  const suback = (messageId: number, granted: number[]): Buffer => encode({ cmd: 'suback', messageId, granted });
+
+  function subscribe(count: number) {
+    const client = open();
+    client.machine.receive(0, connack);
+    client.machine.takeOutput();
+    const filters = Array.from({ length: count }, (_, index) => `f/${index}`);
+    const id = client.machine.subscribe(
+      0,
+      filters.map((filter) => ({ filter, ...flags })),
+    );
+    const packets: { id: number; filters: string[] }[] = [];
+    parser({ protocolVersion: 5 })
+      .on('packet', (packet) => {
+        assert.ok(packet.cmd === 'subscribe');
+        packets.push({ id: packet.messageId ?? 0, filters: packet.subscriptions.map(({ topic }) => topic) });
+      })
+      .parse(Buffer.from(client.machine.takeOutput() ?? []));
+    return { ...client, id, filters, packets };
+  }
+
+  it('go out in their order, at most eight in a packet', () => {
+    for (const [count, sizes] of [
+      [1, [1]],
+      [8, [8]],
+      [9, [8, 1]],
+      [16, [8, 8]],
+      [19, [8, 8, 3]],
+    ] as const) {
+      const { filters, packets } = subscribe(count);
+      assert.deepEqual(
+        packets.map((packet) => packet.filters.length),
+        sizes,
+      );
+      assert.deepEqual(
+        packets.flatMap((packet) => packet.filters),
+        filters,
+      );
+    }
+  });
+
+  it('get one answer with each code at the place of its filter, in whatever order the server answers', () => {
+    const { machine, answers, id, filters, packets } = subscribe(19);
+    const toCode = (filter: string): number => (filter === 'f/9' ? 0x87 : 1);
+    for (const packet of packets.toReversed()) {
+      assert.deepEqual([answers.length, machine.isWaiting], [0, true]);
+      machine.receive(0, suback(packet.id, packet.filters.map(toCode)));
+    }
+    assert.deepEqual([answers, machine.isWaiting], [[[id, filters.map(toCode)]], false]);
+  });
+
+  it('fail if the server leaves one packet without an answer', () => {
+    const { machine, seen, answers, id } = subscribe(9);
+    machine.receive(0, suback(id, [1, 1, 1, 1, 1, 1, 1, 1]));
+    machine.tick(1000);
+    assert.deepEqual([seen.at(-1), answers], ['failed silent', []]);
   });
 });

@@ -32,11 +32,22 @@ export interface ClientEffects<Token> {
   skipped(packet: Pick<PublishPacket, 'topic' | 'qos' | 'packetId'>): void;
   /** A code from 0x80 on is a refusal. At QoS 0, and for a message that is too large, it is called inside `publish`. */
   published(token: Token, code: number): void;
+  /** Once for each call of `subscribe`, with the codes in the order of its filters. */
   subscribed(packetId: number, codes: readonly number[]): void;
   /** The last effect. The driver closes the connection. */
   failed(kind: 'refused' | 'silent' | 'closed' | 'protocol', reason: string): void;
 }
 
+/** One call of `subscribe`, which can take several packets. */
+interface Subscribing {
+  /** Of its first packet. */
+  readonly packetId: number;
+  /** The codes of each packet, once the server has answered it. */
+  readonly answers: Map<number, readonly number[] | undefined>;
+}
+
+/** AWS IoT Core disconnects a client that has more filters in one SUBSCRIBE. */
+const packetFiltersMax = 8;
 /** A large message gets the time that it needs on a line of 64 kbit/s. */
 const slowBytesPerMs = 8;
 /** Reasons for a DISCONNECT that no single message causes: busy, shutdown, keep-alive, take-over, rates, quota, administrator, move, time limit. */
@@ -52,7 +63,8 @@ export class ClientMachine<Token> {
   readonly #framer: PacketFramer;
   readonly #output = new ByteWriter();
   readonly #inFlight = new Map<number, { readonly token: Token; readonly bytes: number }>();
-  readonly #subscribing = new Set<number>();
+  /** By the identifier of each packet. All stay in use until the last one is answered. */
+  readonly #subscribing = new Map<number, Subscribing>();
   readonly #server: { readonly level: MqttLevel; terms: Properties };
   #state: 'connecting' | 'open' | 'ended' = 'connecting';
   #keepAliveMs: number;
@@ -137,13 +149,17 @@ export class ClientMachine<Token> {
     }
   }
 
-  /** Returns the packet identifier that `subscribed` will have. */
+  /** Needs at least one filter. Returns the packet identifier that `subscribed` will have. */
   subscribe(nowMs: number, filters: readonly SubscribeFilter[]): number {
-    const packetId = this.#nextId();
+    const call: Subscribing = { packetId: this.#nextId(), answers: new Map() };
     this.#expectAnswer(nowMs);
-    this.#subscribing.add(packetId);
-    this.#output.bytes(writeSubscribe(this.#server.level, packetId, filters));
-    return packetId;
+    for (let start = 0; start < filters.length; start += packetFiltersMax) {
+      const packetId = start === 0 ? call.packetId : this.#nextId();
+      call.answers.set(packetId, undefined);
+      this.#subscribing.set(packetId, call);
+      this.#output.bytes(writeSubscribe(this.#server.level, packetId, filters.slice(start, start + packetFiltersMax)));
+    }
+    return call.packetId;
   }
 
   acknowledge({ qos, packetId }: Pick<PublishPacket, 'qos' | 'packetId'>): void {
@@ -192,9 +208,8 @@ export class ClientMachine<Token> {
         clientRefusals.has(packet.code) ? 'refused' : 'closed',
         `the server disconnects: ${serverCodeToText(packet.code)}`,
       );
-    } else if (packet.kind === 'suback' && this.#subscribing.delete(packet.packetId)) {
-      this.#effects.subscribed(packet.packetId, packet.codes);
-    } else this.#failProtocol();
+    } else if (packet.kind === 'suback') this.#confirmFilters(packet.packetId, packet.codes);
+    else this.#failProtocol();
     return this.#state === 'ended' ? 'stop' : 'more';
   };
 
@@ -222,6 +237,15 @@ export class ClientMachine<Token> {
     if (sent === undefined) return;
     this.#inFlight.delete(packetId);
     this.#effects.published(sent.token, code);
+  }
+
+  #confirmFilters(packetId: number, granted: readonly number[]): void {
+    const call = this.#subscribing.get(packetId);
+    if (call === undefined) return this.#failProtocol();
+    const answers = [...call.answers.set(packetId, granted).values()];
+    if (!answers.every((answer) => answer !== undefined)) return;
+    for (const id of call.answers.keys()) this.#subscribing.delete(id);
+    this.#effects.subscribed(call.packetId, answers.flat());
   }
 
   #failProtocol(): void {
