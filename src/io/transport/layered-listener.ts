@@ -68,7 +68,10 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
     const { clock, logger, metrics } = this.#options;
     const server = createServer({ noDelay: true }, (socket) => {
       paceEnd(socket, clock);
-      this.#onSocket(socket, remoteOf(socket) ?? `${local.host}#client`, accept);
+      const remote = remoteOf(socket);
+      // A connection that is reset already, like a health check of HAProxy, has no address. No layer could judge it or answer it.
+      if (remote === undefined) socket.destroy();
+      else this.#onSocket(socket, remote, accept);
     });
     const failures = { counter: countAcceptFailures(metrics), faults: new FaultLog(clock, logger) };
     const listening = await startListening(server, local, failures, true);
