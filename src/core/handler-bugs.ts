@@ -38,9 +38,10 @@ export class StackLimit {
   take(text: string, fields: LogFields): LogFields | undefined {
     const stack = fields['handlerStack'];
     if (typeof stack !== 'string' && text !== bugText) return fields;
-    const frames = typeof stack === 'string' ? toFrames(stack).join('') : '';
+    // The frames of Node.js depend on the phase of the event loop in which the handler went on.
+    const frames = typeof stack === 'string' ? toFrames(stack).filter((frame) => !/[ (]node:/.test(frame)) : [];
     const nowMs = this.#clock.now();
-    if (this.#each.take(text + frames, nowMs) && this.#all.take(nowMs)) return fields;
+    if (this.#each.take(text + frames.join(''), nowMs) && this.#all.take(nowMs)) return fields;
     const { handlerStack: _stack, ...others } = fields;
     return text === bugText ? undefined : others;
   }

@@ -121,6 +121,19 @@ describe('the stack of a handler that throws', () => {
     assert.equal(count('parseOrder ('), 3);
   });
 
+  it('is the same stack, whichever part of the event loop has run the handler', async () => {
+    await start();
+    const ends = [
+      '',
+      '\n    at runNextTicks (node:internal/process/task_queues:65:5)',
+      '\n    at node:internal/timers:5:9',
+    ];
+    const stackOf = (input: number): string => `Error: bad\n    at price (shop.js:1:1)${ends[input]}`;
+    serve((input) => Promise.reject(Object.assign(new Error('bad'), { stack: stackOf(input) })));
+    for (const input of ends.keys()) await order(input);
+    assert.equal(count('price ('), 1);
+  });
+
   it('is limited in a bus without a node too', () => {
     terminal = new KeptTerminal();
     const bus = createLocalBus({ logger: terminalLogger(terminal, false) });
