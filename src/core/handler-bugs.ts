@@ -16,12 +16,14 @@ const titleLengthMax = 300;
 /** The fields of a log line about what code of the program threw: `error`, and for a bug `handlerStack`. Never throws. */
 export function thrownToFields(error: unknown): LogFields {
   const bug = unwrap(error);
-  return isAnswer(bug) || !isError(bug) ? { error } : { error, handlerStack: toStack(bug) };
+  return readField(bug, 'name') === 'ClusterError' || !isError(bug) ? { error } : { error, handlerStack: toStack(bug) };
 }
 
 /** Logs a bug whose failure is reported elsewhere, mostly to a caller. `StackLimit` drops the whole line when it repeats. */
 export function logHandlerBug(logger: Logger, fields: LogFields, error: unknown): void {
-  if (!isAnswer(unwrap(error))) logger.error(bugText, { ...fields, ...thrownToFields(error) });
+  if (isAnswer(unwrap(error))) return;
+  // A thrown object, such as the response of an HTTP client, may have secrets, and followers of the log get its fields.
+  logger.error(bugText, { ...fields, ...thrownToFields(isError(error) ? error : errorText(error)) });
 }
 
 /** Lets each stack pass once a minute. Stacks are compared by their frames, because a message often has the values of one event. */

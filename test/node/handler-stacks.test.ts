@@ -134,6 +134,25 @@ describe('the stack of a handler that throws', () => {
     assert.equal(count('price ('), 1);
   });
 
+  it('is logged for the error of a schema in an event handler, which has no caller to answer', async () => {
+    await start();
+    node.bus.subscribe('/e', function checkOrder() {
+      throw Object.assign(new Error('refused by a schema'), { issues: [] });
+    });
+    node.bus.publish('/e', 1);
+    assert.equal(count('checkOrder'), 1);
+  });
+
+  it('is missing for a thrown object, of which only the message is logged', async () => {
+    await start();
+    const thrown: unknown = { message: 'refused', headers: { authorization: 'the secret' } };
+    serve(() => {
+      throw thrown;
+    });
+    await order();
+    assert.deepEqual([count('the secret'), count('error=refused')], [0, 1]);
+  });
+
   it('is limited in a bus without a node too', () => {
     terminal = new KeptTerminal();
     const bus = createLocalBus({ logger: terminalLogger(terminal, false) });
