@@ -116,6 +116,7 @@ export type { GuestNode, MemberView } from './host/commands/guest-node.js';
 export type { KeyRing } from './node/key-ring.js';
 export type { MembersEvent } from './cluster/membership/members-stream.js';
 export { type DefinedEvent, defineEvent, type EventDefinition } from './cluster/bus/define-event.js';
+export type { TopicOwner } from './cluster/access/topic-owners.js';
 export type { LoginPass } from './features/devices/api/login-pass.js';
 export type { DeviceRotationOptions, RotatedSecret, RotationOptions } from './features/devices/api/rotations.js';
 export { loadProducts } from './features/devices/products/load-products.js';

@@ -4,6 +4,7 @@ import type { Principal } from './principal.js';
 import type { Revocations, RevokedSignal } from './revocations.js';
 import type { Quotas } from './machine/quotas.js';
 import type { Tenant } from './tenant.js';
+import type { ClusterTopics } from './topic-owners.js';
 
 /** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
 export interface Rights {
@@ -44,6 +45,8 @@ export interface Access extends FixedAccess {
   readonly revocations: Revocations;
   /** The labels of the devices that accounts select by a label, by `product/id`. The devices feature fills it. */
   readonly labels: DeviceLabels;
+  /** @internal Which devices the MQTT topics of protocols belong to. The devices feature fills it. */
+  readonly topics: ClusterTopics;
   /** Says whether the cluster has a history. The history feature sets it when the node has joined; until then it is true. */
   hasHistory: () => boolean;
   /** An account as it is now. Each change revokes it. An unknown account may do nothing, and neither may that of a tenant, unless the way in translates. */

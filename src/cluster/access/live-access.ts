@@ -7,6 +7,7 @@ import { Principal } from './principal.js';
 import { type LateChange, type Revocation, Revocations, type RevokedSignal } from './revocations.js';
 import { createDeviceSet, type Labels, type Scope } from './scope.js';
 import type { Tenant } from './tenant.js';
+import { ClusterTopics } from './topic-owners.js';
 import { findTenant, readLoginName, toClusterName } from '../../core/tenant-names.js';
 
 const mayHaveHistory = (): boolean => true;
@@ -17,6 +18,7 @@ export class LiveAccess implements Access {
   readonly fixed: FixedAccess;
   readonly revocations: Revocations = new Revocations();
   readonly labels: DeviceLabels = new DeviceLabels();
+  readonly topics: ClusterTopics = new ClusterTopics();
   hasHistory = mayHaveHistory;
   readonly #names: Set<string>;
   /** They stay when their account goes, because its events may still be on their way. */
@@ -147,9 +149,9 @@ export class LiveAccess implements Access {
   #toPrincipal(name: string, rights: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
     const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
-    // A tenant has its own topics, where these prefixes mean nothing.
-    const edgePrefixes = tenant === undefined ? this.#edgePrefixes : undefined;
-    const scope = { tenant, prefix, devices, edgePrefixes, hasHistory: (): boolean => this.hasHistory() };
+    // A tenant has its own topics, where these prefixes and protocols mean nothing.
+    const [edgePrefixes, topics] = tenant === undefined ? [this.#edgePrefixes, this.topics] : [];
+    const scope = { tenant, prefix, devices, edgePrefixes, topics, hasHistory: (): boolean => this.hasHistory() };
     return new Principal({
       name,
       grants: rightsToGrants(rights, labelsOf),

@@ -5,6 +5,7 @@ import { deviceLevels } from './device-topics.js';
 import type { Subjects } from './grants.js';
 import { findOwnName, findTenant, toOwnName } from '../../core/tenant-names.js';
 import type { Tenant } from './tenant.js';
+import type { ClusterTopics } from './topic-owners.js';
 
 /** The part of the cluster that a principal lives in. No right reaches beyond it. */
 export interface Scope {
@@ -18,6 +19,8 @@ export interface Scope {
   readonly hasHistory?: (() => boolean) | undefined;
   /** The prefixes of edges. The topics below them belong to devices too. */
   readonly edgePrefixes?: ReadonlySet<string> | undefined;
+  /** The MQTT topics of other protocols than JSON. They belong to devices too. */
+  readonly topics?: Pick<ClusterTopics, 'protocols'> | undefined;
 }
 
 /** Some devices. */
@@ -93,7 +96,7 @@ function isOfDevices(scope: Scope, devices: DeviceSet, topic: string, value: unk
   const { hasHistory } = scope;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
   if (root === '$tenant') return false;
-  if (root === 'mqtt') return hasMqttLevels(devices, rest);
+  if (root === 'mqtt') return hasMqttTopic(scope, devices, rest.join('/'));
   if (root === 'history' && rest.length === 2) return devices.has(`${rest[0]}/${rest[1]}`) || hasHistory?.() === false;
   if (root === 'scalebus' && rest[0] === 'history') return devices.has(`${rest[1]}/${rest[2]}`);
   if (root === 'alarm') return hasAlarm(devices, eventToAlarm(scope, rest, value));
@@ -112,15 +115,16 @@ export function hasAlarm(devices: DeviceSet, alarm: AlarmNames): boolean {
 }
 
 /** An MQTT topic as rights name it; `undefined` if it is outside of the scope. */
-export function findOwnMqttTopic({ prefix, devices }: Scope, topic: string): string | undefined {
+export function findOwnMqttTopic(scope: Scope, topic: string): string | undefined {
+  const { prefix, devices } = scope;
   if (prefix !== undefined && !topic.startsWith(`${prefix.slice(1)}/`)) return undefined;
   const own = prefix === undefined ? topic : topic.slice(prefix.length);
-  return devices === undefined || hasMqttLevels(devices, own.split('/')) ? own : undefined;
+  return devices === undefined || hasMqttTopic(scope, devices, own) ? own : undefined;
 }
 
 /** The part of a filter below the prefix. The member of a group takes messages from the others, so its whole filter must be in the scope. */
 export function findOwnFilter(
-  { prefix = '', devices }: Scope,
+  { prefix = '', devices, topics }: Scope,
   { filter, group }: Subjects['mqtt-subscribe'],
 ): Subjects['mqtt-subscribe'] | undefined {
   const levels = filter.split('/');
@@ -129,15 +133,23 @@ export function findOwnFilter(
     const level = levels.shift();
     if (level !== wanted && (level !== '+' || group !== undefined)) return undefined;
   }
-  if (group !== undefined && devices !== undefined && !hasGroupFilter(devices, levels)) return undefined;
+  if (group !== undefined && devices !== undefined && !hasGroupFilter(devices, levels, topics)) return undefined;
   return levels.length === 0 ? undefined : { filter: levels.join('/'), group };
 }
 
-function hasGroupFilter(devices: DeviceSet, levels: readonly string[]): boolean {
+function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: Scope['topics']): boolean {
+  const named = topics?.protocols.flatMap((protocol) => protocol.listDevices(levels.join('/'))) ?? [];
+  if (!named.every((device) => devices.has(device))) return false;
   const kind = levels.includes('#') && levels.length <= 3 ? '+' : (levels[2] ?? '');
   return (kind !== '+' && !deviceLevels.has(kind)) || devices.has(`${levels[0]}/${levels[1]}`);
 }
 
-function hasMqttLevels(devices: DeviceSet, [product, id, kind = '']: readonly string[]): boolean {
+/** Brokers may read one topic with different protocols, so each device that it can belong to must be in the scope. */
+function hasMqttTopic({ topics }: Scope, devices: DeviceSet, topic: string): boolean {
+  for (const protocol of topics?.protocols ?? []) {
+    const device = protocol.findDevice(topic);
+    if (device !== undefined && !devices.has(device)) return false;
+  }
+  const [product, id, kind = ''] = topic.split('/', 3);
   return !deviceLevels.has(kind) || devices.has(`${product}/${id}`);
 }

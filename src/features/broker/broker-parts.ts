@@ -51,6 +51,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     keeper: deps.keeper,
     confirm: limits.confirm,
     p2p: limits.p2p,
+    publisherHeader: limits.publisherHeader,
     onRetained: (topic) => retained.onReplaced(topic),
     onFilter: (filter, change) => sysEvents.onFilter(filter, change),
     onProgramMessage: (message) => void routes.takeFromBus(message),

@@ -20,7 +20,7 @@ import { awaitedHandler, type TakerOptions } from '../../cluster/bus/bypass.js';
 import type { Keeper, KeepOutcome } from '../../state/takers/api.js';
 import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
-import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
+import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.js';
 import { Interest } from './interest.js';
 import { type Taken, WaitingEvents, withoutQueue } from './waiting-events.js';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
@@ -34,6 +34,7 @@ export interface BusRoutesDeps {
   readonly keeper: Keeper | undefined;
   readonly confirm: 'delivered' | 'handled';
   readonly p2p: boolean;
+  readonly publisherHeader: boolean;
   /** The clients of this node get a new retained message. */
   readonly onRetained: (topic: string) => void;
   /** A subscription that is not shared has begun or ended. */
@@ -102,9 +103,10 @@ export class BusRoutes {
   /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for takers that are away; a will has none. */
   publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
-    const options = messageToOptions(message, this.#deps.clock.now());
+    const plain = messageToOptions(message, this.#deps.clock.now());
     if (busTopic === undefined) return codes.topicInvalid;
-    if (options === undefined) return codes.quota;
+    if (plain === undefined) return codes.quota;
+    const options = this.#deps.publisherHeader ? withPublisher(plain, message) : plain;
     this.#current = message;
     this.#currentTopic = busTopic;
     this.#reached = 0;

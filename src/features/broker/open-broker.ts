@@ -14,6 +14,7 @@ import { copiesOf } from '../../host/copies.js';
 import type { HostNode } from '../../host/host-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.js';
+import { offerTopics } from '../devices/api/protocol-topics.js';
 import { serveBroker } from './broker-service.js';
 import type { BrokerSettings } from './broker-settings.js';
 import { type OpenListener, openListener } from './open-listener.js';
@@ -99,6 +100,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(() => void runningBrokersOf(node).delete(broker));
   onStop(parts.access.whenTenants(() => broker.followTenants()));
   onStop(followLabelChanges(parts, broker));
+  onStop(parts.access.topics.changed.add(() => broker.forgetReaders()));
   // The ports close first, so that clients and load balancers turn to another node.
   onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
   await broker.whenReady();
@@ -122,6 +124,7 @@ async function openDevices(
   const { devices: given = false } = settings.options;
   if (given === false) return undefined;
   const options: Omit<NodeGatewayOptions, 'component'> = given === true ? {} : given;
+  onStop(offerTopics(node, options.protocol));
   let devices: BrokerDevices | undefined;
   const component: NetworkComponent = {
     kind: 'mqtt',
@@ -129,7 +132,11 @@ async function openDevices(
     isShared: true,
     start: async (accept) => {
       const { protocol, acknowledgeTimeoutMs } = options;
-      devices = { ...createBrokerDevices(accept, protocol, node.parts.logger), acknowledgeTimeoutMs };
+      devices = {
+        ...createBrokerDevices(accept, protocol, node.parts.logger),
+        acknowledgeTimeoutMs,
+        publisherHeader: settings.options.publisherHeader,
+      };
     },
     // The broker has disconnected its clients by then.
     stop: () => Promise.resolve(),

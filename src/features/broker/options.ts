@@ -102,6 +102,8 @@ export const brokerLimits = fields({
   }),
   /** A message on `{parent}/p2p/{clientId}` goes to this client alone. With `false` it is an ordinary topic; `$p2p/{clientId}/…` always works. The same on every node. */
   p2p: boolean({ usual: true }),
+  /** Each event of a client's message gets the header `mqtt-publisher` with its client id: on `/mqtt/…`, and as the report or event of a device. */
+  publisherHeader: boolean({ usual: false }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
   /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. With the node option `copies` it always waits for streams, bridges and rules. */

@@ -118,6 +118,8 @@ export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
   /** It has an entry in the directory. */
   readonly registered: boolean;
   readonly secretNames?: readonly string[];
+  /** The last refusal of its login, its messages or its children, for one hour. Its log has the earlier ones. */
+  readonly refused?: { readonly timeMs: number; readonly why: string };
   /** Commands that wait for it. */
   readonly kept?: readonly { readonly id: string; readonly name: string; readonly untilMs: number }[];
   /** Missing if no value is wanted. When its `version` or `state` changes, the device has an event on `/device-state/{product}/{device}`. */

@@ -80,6 +80,10 @@ export function listColumns(
       'Wanted',
       ({ wanted }) => wanted && <WantedBadge of={wanted.state} />,
     ],
+    rows.some(({ refused }) => refused !== undefined) && [
+      'Refused',
+      ({ refused }) => refused && <Text of={`${timeToText(refused.timeMs)}: ${refused.why}`} max={240} />,
+    ],
     ['Labels', ({ labels = {} }) => <Chips of={Object.entries(labels)} most={3} />, 'wide'],
   ];
 }

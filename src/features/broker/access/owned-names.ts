@@ -49,7 +49,7 @@ function matchesSome(patterns: readonly string[] | undefined, user: string | und
 }
 
 /** Any text may stand between two pieces. */
-function matchesPieces([first = '', ...rest]: readonly string[], name: string): boolean {
+export function matchesPieces([first = '', ...rest]: readonly string[], name: string): boolean {
   const last = rest.pop();
   if (last === undefined) return name === first;
   let at = name.startsWith(first) ? first.length : -1;

@@ -3,6 +3,7 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { after, type MonotonicMs } from '../../../core/clock.js';
 import { dataDepthMax } from '../../../core/data.js';
 import { headersBytesMax, headersMax, waitMaxMs } from '../../../core/limits.js';
+import { toOwnName } from '../../../core/tenant-names.js';
 import { textToBytes, utf8Length } from '../../../core/text.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
@@ -31,6 +32,20 @@ export function messageToOptions(message: Message, now: MonotonicMs): PublishOpt
 export function withMessageId(options: PublishOptions, id: string, publisher: string): PublishOptions {
   const headers = { ...options.headers, 'mqtt-id': id, 'mqtt-publisher': publisher };
   return isWithinLimits(headers) ? { ...options, headers } : options;
+}
+
+/** A client id as the header `mqtt-publisher` has it. */
+export function toPublisher(clientId: string): string {
+  return toOwnName(clientId).slice(0, publisherLengthMax);
+}
+
+/** A longer id would leave no room for other headers. */
+const publisherLengthMax = 256;
+
+/** Adds the header `mqtt-publisher`, if the message has a client and the event has room. */
+export function withPublisher(options: PublishOptions, { publisher }: Message): PublishOptions {
+  const headers = { ...options.headers, 'mqtt-publisher': toPublisher(publisher) };
+  return publisher !== '' && isWithinLimits(headers) ? { ...options, headers } : options;
 }
 
 /** By quality of service, without and with the retain flag. */

@@ -22,6 +22,7 @@ import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import { copierIdStart } from '../../../cluster/access/system-names.js';
 import { findPass } from '../access/admitted.js';
+import { toPublisher } from '../api/event-message.js';
 import type { ClientReports } from '../client-reports.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
 import type { ReadRetained, RetainedReplay } from './retained-replay.js';
@@ -38,6 +39,8 @@ export interface BrokerDevices {
   readonly isPrivateTopic?: (topic: string) => boolean;
   /** The option of the gateway. The broker waits at least this long for the outcome of a message. */
   readonly acknowledgeTimeoutMs?: number | undefined;
+  /** The option of the broker. */
+  readonly publisherHeader?: boolean;
   readonly replay?: RetainedReplay;
   /** Neither the gateway nor a subscriber wanted a message. */
   readonly reportUnwanted: (topic: string) => void;
@@ -143,7 +146,11 @@ export class DeviceView implements DeviceClient {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
     const filters = this.#findFilters(topic);
     const isWanted = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
-    if (!isWanted || !this.#principal.allows('mqtt-read', this.#root + topic)) {
+    const mayRead =
+      this.pass?.readsCommands === true
+        ? !this.#principal.revoked.cancelled
+        : this.#principal.allows('mqtt-read', this.#root + topic);
+    if (!isWanted || !mayRead) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
@@ -218,8 +225,9 @@ export class DeviceView implements DeviceClient {
     const { payload, qos, properties } = message;
     const topic = this.#toOwn(message.topic);
     const given = properties?.userProperties;
-    const headers = given === undefined ? noHeaders : toHeaders(given);
-    const live = { topic, payload, qos, headers, id };
+    const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
+    const headers = given === undefined ? noHeaders : toHeaders(given, publisher);
+    const live = { topic, payload, qos, headers, id, publisher };
     // The flag alone says nothing: devices set it on live messages, and bridges pass those on with it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdStart);
     const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? 'retry';
@@ -327,14 +335,17 @@ const ends = new Map<number | undefined, ClientEnd>([
   [codes.connectTime, 'not-authorized'],
 ]);
 
-/** As many user properties as an event can carry, with room for the header that a rule adds. */
-function toHeaders(properties: readonly (readonly [string, string])[]): Readonly<Record<string, string>> {
-  let room = headersBytesMax - 64;
+/** As many user properties as an event can carry, with room for the header that a rule adds, and for the publisher. */
+function toHeaders(
+  properties: readonly (readonly [string, string])[],
+  publisher: string | undefined,
+): Readonly<Record<string, string>> {
+  let room = headersBytesMax - 64 - (publisher === undefined ? 0 : 16 + 3 * publisher.length);
   const kept = [...new Map(properties)].filter(([name, value]) => {
     const size = 3 * (name.length + value.length);
     if (name === '' || size > room) return false;
     room -= size;
     return true;
   });
-  return Object.fromEntries(kept.slice(0, headersMax - 1));
+  return Object.fromEntries(kept.slice(0, headersMax - (publisher === undefined ? 1 : 2)));
 }

@@ -6,7 +6,7 @@ import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
 import { readLoginName } from '../../../core/tenant-names.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
-import { hasOwnTopics } from './has-own-topics.js';
+import { DeviceRights } from './device-rights.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 import { createTokenLogin, tokenKinds } from './token-login.js';
@@ -37,7 +37,9 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
   if (login.kind === 'devices') {
     const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };
     const revocations = deviceRevocationsOf(deps.node);
-    return withTenantDevices(createDeviceLogin(devices), devices.authenticate, { revocations, access: parts.access });
+    const rights = new DeviceRights(deps);
+    const ofTenants = { revocations, access: parts.access, rights };
+    return rights.withClientIds(withTenantDevices(createDeviceLogin(devices, rights), devices.authenticate, ofTenants));
   }
   if (login.kind === 'certificate') return byCertificate;
   followLabels(deps.node);
@@ -98,15 +100,14 @@ async function openPasswordFile(path: string, { files, revoke, addUsers }: Login
   };
 }
 
-/** The broker login `devices`: the user is `product/id`, and may use only the topics below that name. */
-function createDeviceLogin(devices: Pick<Devices, 'authenticate'>): Login {
+/** The broker login `devices`: the user is `product/id`, and may use only the topics of that device. */
+function createDeviceLogin(devices: Pick<Devices, 'authenticate'>, rights: DeviceRights): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
-    if (!hasOwnTopics(user)) return nextLogin;
+    if (!rights.isDevice(user)) return nextLogin;
     const admission = await devices.authenticate(attempt);
     if (admission.kind === 'refused') return admission;
     if (admission.pass?.enrol !== undefined) return admitEnrolling({ name: user }, enrolTopicsOf(user), admission.pass);
-    const isOwn = (topic: string): boolean => topic.startsWith(`${user}/`);
-    return { ...admission, mayPublish: isOwn, maySubscribe: isOwn, mayRead: isOwn };
+    return { ...admission, ...rights.of(user, admission.pass) };
   };
 }

@@ -1,10 +1,11 @@
 import type { Access } from '../../../cluster/access/api.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
-import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import type { Admission, Authenticate } from '../../devices/api/device.js';
 import { badCredentials } from '../access.js';
 import { admissionToGrants, keepPass, type Login, type Verdict } from '../access/admitted.js';
+import type { DeviceRights } from './device-rights.js';
 import { hasOwnTopics } from './has-own-topics.js';
 import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 
@@ -12,6 +13,7 @@ import { admitEnrolling, enrolTopicsOf } from './enrolling-client.js';
 export interface TenantDeviceDeps {
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
+  readonly rights: DeviceRights;
 }
 
 /** Adds the devices of tenants to the login `devices`. Their user is the name that they have in the cluster. */
@@ -30,7 +32,7 @@ export function withTenantDevices(login: Login, authenticate: Authenticate, deps
 
 /** Keeps the device that `check` admits inside the tenant `name`, and on its own topics. The admission MUST name the device as `user`. */
 export async function admitTenantDevice(
-  { access, revocations }: TenantDeviceDeps,
+  { access, revocations, rights }: TenantDeviceDeps,
   name: string,
   check: () => Promise<Admission>,
 ): Promise<Verdict> {
@@ -46,13 +48,9 @@ export async function admitTenantDevice(
   const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), ofTenant);
   const facts = { name: user, scope: { tenant }, revoked };
   if (pass?.enrol !== undefined) return admitEnrolling(facts, enrolTopicsOf(user), pass);
-  const root = `${toOwnName(user)}/`;
-  const isOwn = (topic: string): boolean => topic.startsWith(root);
   const grants = admissionToGrants({
     allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
-    mayPublish: isOwn,
-    maySubscribe: isOwn,
-    mayRead: isOwn,
+    ...rights.of(user, pass),
   });
   return { kind: 'admitted', user, principal: keepPass(new Principal({ ...facts, grants }), pass) };
 }

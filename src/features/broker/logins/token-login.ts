@@ -3,12 +3,12 @@ import { textToBytes } from '../../../core/text.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.js';
-import { enrolMs, provisionUser } from '../../devices/api/login-pass.js';
+import { enrolMs, type LoginPass, provisionUser } from '../../devices/api/login-pass.js';
 import { hasProvisioning } from '../../devices/api/provisioning.js';
 import { badCredentials, type BrokerRights, nextLogin } from '../access.js';
 import type { Login, LoginAnswer, Verdict } from '../access/admitted.js';
+import { DeviceRights } from './device-rights.js';
 import { admitEnrolling } from './enrolling-client.js';
-import { hasOwnTopics } from './has-own-topics.js';
 import type { LoginDeps } from './login-deps.js';
 import { admitTenantDevice } from './tenant-device-login.js';
 
@@ -26,13 +26,12 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   // All devices of ThingsBoard have the same topics, so they may read only those on which the broker passes nothing from client to client.
   const isPrivate = (topic: string): boolean => isThingsBoard && protocol?.isPrivateTopic?.(topic) === true;
   const shared = { mayPublish: isOfThingsBoard, maySubscribe: isOfThingsBoard, mayRead: isPrivate };
-  const byToken = checkTokens(node, givesOwnTopics, (device) => {
-    if (!givesOwnTopics) return shared;
-    const isOwner = hasOwnTopics(device);
-    const isBelow = (topic: string): boolean => isOwner && topic.startsWith(`${device}/`);
-    const mayUse = (topic: string): boolean => isBelow(topic) || (isThingsBoard && isOfThingsBoard(topic));
-    return { mayPublish: mayUse, maySubscribe: mayUse, mayRead: (topic) => isBelow(topic) || isPrivate(topic) };
-  });
+  const rights = new DeviceRights({ node, protocol });
+  const byToken = rights.withClientIds(
+    checkTokens(node, givesOwnTopics ? rights : undefined, (device, pass) =>
+      givesOwnTopics ? rights.of(device, pass, isThingsBoard ? shared : undefined) : shared,
+    ),
+  );
   return (attempt) => {
     const { user = '', clientId, password } = attempt;
     const isNew = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
@@ -41,8 +40,12 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   };
 }
 
-/** The user name is the secret `accessToken` of a device, and there is no password. */
-function checkTokens(node: HostNode, takesTenants: boolean, rightsOf: (device: string) => BrokerRights): Login {
+/** The user name is the secret `accessToken` of a device, and there is no password. Without `ofTenants` it admits no device of a tenant. */
+function checkTokens(
+  node: HostNode,
+  ofTenants: DeviceRights | undefined,
+  rightsOf: (device: string, pass: LoginPass | undefined) => BrokerRights,
+): Login {
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
     if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
@@ -54,9 +57,9 @@ function checkTokens(node: HostNode, takesTenants: boolean, rightsOf: (device: s
         password: secret,
         isToken: true,
       });
-      if (admission.kind === 'admitted') return { ...admission, ...rightsOf(admission.user ?? '') };
+      if (admission.kind === 'admitted') return { ...admission, ...rightsOf(admission.user ?? '', admission.pass) };
       // Only now, because the token of another device may have an `@` too, and no tenant may take its place.
-      const verdict = takesTenants && isWrong(admission) ? await checkTenantToken(node, user) : admission;
+      const verdict = ofTenants && isWrong(admission) ? await checkTenantToken(node, user, ofTenants) : admission;
       return isWrong(verdict) ? nextLogin : verdict;
     };
     // With a certificate, the name may be meant for the next login. So it has a count of its own, and is never held back.
@@ -72,10 +75,10 @@ function checkTokens(node: HostNode, takesTenants: boolean, rightsOf: (device: s
 }
 
 /** The device of a tenant adds the tenant to its token, as an account does to its name: `TOKEN@acme`. */
-async function checkTenantToken(node: HostNode, user: string): Promise<Verdict> {
+async function checkTenantToken(node: HostNode, user: string, rights: DeviceRights): Promise<Verdict> {
   const { tenant, account: token } = readLoginName(user);
   if (tenant === undefined) return badCredentials;
-  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node) };
+  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), rights };
   return admitTenantDevice(deps, tenant, async () => (await loadDevices(node)).admitByToken(token, tenant));
 }
 

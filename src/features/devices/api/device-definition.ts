@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import type { DeviceLogin, Framing } from './device.js';
 
 /** A protocol as two functions. Each of them throws to refuse one frame or command; the text of the error is the reason. */
@@ -12,6 +13,8 @@ export interface ProtocolDefinition<State = Record<string, unknown>> {
   readonly needsLogin?: boolean;
   /** Topic filters, for a protocol that reads `context.topic`. */
   readonly filters?: readonly string[];
+  /** Which device each of these topics belongs to, for the rights at a broker. */
+  readonly topics?: readonly TopicOwner[];
   /** The frame is the function's own copy. */
   decode(frame: Uint8Array, context: DecodeContext<State>): FrameMessage | readonly FrameMessage[] | undefined;
   /** Without it the devices have no commands. */

@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import type { Address } from '../../../core/address.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
@@ -189,6 +190,8 @@ export interface TransportMessage {
   readonly fileBytes?: number;
   /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
   readonly headers: Readonly<Record<string, string>>;
+  /** The client id for the header `mqtt-publisher` of its events. */
+  readonly publisher?: string | undefined;
   /** Set if the transport knows a repetition: it then has the same id, and no other message has it. */
   readonly id?: string | undefined;
   /** Set if the transport says that the payload has one of these formats. */
@@ -407,6 +410,8 @@ export interface DeviceProtocol {
   readonly name: string;
   /** The MQTT topic filters that a client of another broker subscribes to. With them, frames of TCP, UDP and WebSocket are `TOPIC PAYLOAD`. */
   readonly filters?: readonly string[] | undefined;
+  /** Which device each of its MQTT topics belongs to; the first entry that matches counts. @defaultValue the topics of `filters` may belong to any device */
+  readonly topics?: readonly TopicOwner[] | undefined;
   /** How TCP bytes are cut, if the listener does not say it. */
   readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */

@@ -10,13 +10,15 @@ import { eachPage } from '../../../host/operations/paging.js';
 import { findStateName } from '../directory/device-name.js';
 import { devicesContract } from '../operations.js';
 import { loadDevices } from './directory.js';
+import { followTopics } from './protocol-topics.js';
 
 /**
  * Keeps the labels that the rights of accounts name on this node, because the check of a message cannot wait for the directory. It does nothing while no account
- * names a label. Every way in for accounts calls it.
+ * names a label. It also keeps the topics of protocols. Every way in for accounts calls it.
  */
 export function followLabels(node: HostNode): void {
   followerOf(node);
+  followTopics(node);
 }
 
 /** False until the labels that accounts name have been read. Until then a device may seem to be outside of a scope that has it. */

@@ -6,6 +6,8 @@ export interface LoginPass {
   readonly enrol?: (device: string, secretName: string) => Promise<string>;
   /** Whether a text shows the secret that the client has logged in with. Such a value is left out of its reports and events. */
   readonly showsSecret?: ((text: string) => boolean) | undefined;
+  /** @internal The client is a device, so it gets what the gateway sends it, also on a topic that it shares with others. */
+  readonly readsCommands?: true;
   /** When the connection ends, in milliseconds since 1970. */
   readonly untilMs?: number;
 }

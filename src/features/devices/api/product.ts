@@ -70,6 +70,10 @@ export interface ProductPolicy {
   readonly timeZone?: string;
   /** Its devices may log in with the MD5 signature of JetLinks. */
   readonly login?: 'jetlinks';
+  /** The client ids that its devices may use at a broker, with `{device}` and `*`. */
+  readonly clientIds?: readonly string[];
+  /** The products whose unknown devices it may register as its children. */
+  readonly registersChildren?: readonly string[];
 }
 
 /** A product as plain data. */

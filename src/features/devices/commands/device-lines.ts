@@ -16,7 +16,7 @@ const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown:
 
 /** One device for a person. */
 export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width = 0): string {
-  const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled, wanted } = status;
+  const { device, state, sinceMs, node, reason, via, edge, labels = {}, disabled, wanted, refused } = status;
   const facts = Object.entries({
     since: sinceMs === undefined ? undefined : timeToText(sinceMs),
     on: node,
@@ -29,6 +29,7 @@ export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width =
     ...facts.filter(([, value]) => value !== undefined).map((fact) => fact.join(' ')),
     ...Object.entries(labels).map((label) => label.join('=')),
     ...(disabled === true ? ['disabled'] : []),
+    ...(refused === undefined ? [] : [`refused ${timeToText(refused.timeMs)}: ${refused.why}`]),
   ];
   return `${pc.cyan(escapeControls(device).padEnd(width))}  ${colours[state](state.padEnd(7))}  ${escapeControls(words.join('  '))}`.trimEnd();
 }

@@ -25,8 +25,8 @@ export interface Applicant {
   readonly onProof?: (proof: Proof) => void;
 }
 
-/** Gives a device an empty entry. False if its tenant has no room. */
-export type Register = (name: string) => Promise<boolean>;
+/** Gives a device without an entry one that has at most its parent. False if its tenant has no room. */
+export type Register = (name: string, parent?: string) => Promise<boolean>;
 
 type Refusal = readonly [verdict: DeviceVerdict, why: string];
 
@@ -57,10 +57,14 @@ export class DeviceLogins {
     if (refusal === undefined) return 'admitted';
     this.#context.count('refused');
     this.#held.log(name, 'refused', refusal[1]);
+    // A child without an entry has no log.
+    const parent = findName(applicant.via);
+    if (parent !== undefined) this.#held.log(parent, 'refused', `its child ${name}: ${refusal[1]}`);
     return refusal[0];
   }
 
-  async #findRefusal(name: string, applicant: Applicant): Promise<Refusal | undefined> {
+  async #findRefusal(name: string, applicant: Applicant, mayRegister = true): Promise<Refusal | undefined> {
+    const { device, via } = applicant;
     const { ifUnknown } = this.#policyFor(applicant);
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
@@ -71,7 +75,17 @@ export class DeviceLogins {
       return found !== undefined && 'sinceMs' in found ? this.#accept(name, applicant, found) : found;
     }
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
-    if (ifUnknown === 'refuse') return ['not-authorized', 'it is not in the directory'];
+    const registered = via && this.#context.products.find(via.product)?.model.registersChildren;
+    if (via !== undefined && mayRegister && registered?.includes(device.product) === true) {
+      if (!(await this.#register(name, refToName(via)))) return ['not-authorized', fullText];
+      // Another parent may have been faster.
+      return this.#findRefusal(name, applicant, false);
+    }
+    if (ifUnknown === 'refuse') {
+      const other =
+        via === undefined ? '' : ` --parent, or give the product ${via.product} registersChildren: ${device.product}`;
+      return ['not-authorized', `it is not in the directory; add it with device put${other}`];
+    }
     if (ifUnknown === 'register' && !(await this.#register(name))) return ['not-authorized', fullText];
     return undefined;
   }
@@ -117,14 +131,15 @@ export class DeviceLogins {
     if (disabled === true) return ['not-authorized', 'it is disabled'];
     const isFree = isOpen && parent === undefined && secrets === undefined;
     if (!isFree && via !== undefined && parent !== refToName(via)) {
-      return ['not-authorized', `${refToName(via)} is not its parent`];
+      return ['not-authorized', `${refToName(via)} is not its parent; change that with device put --parent`];
     }
     if (lacksProof === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
     if (verify === undefined) return undefined;
-    if (secrets === undefined) return isOpen ? undefined : ['not-authorized', 'it has no secret'];
+    if (secrets === undefined)
+      return isOpen ? undefined : ['not-authorized', 'it has no secret; give it one with device put --secret'];
     try {
       const proof = findProof(secrets, (some) => isTrue(verify(some)), secretName, this.#context.clock.wallMs());
-      return proof ?? ['bad-credentials', 'its secret is wrong'];
+      return proof ?? ['bad-credentials', 'its secret is wrong; correct it in the device, or with device put --secret'];
     } catch (error) {
       this.#context.logger.warn('a device protocol failed to check a login', thrownToFields(error));
       return ['bad-credentials', 'its protocol failed to check the login'];

@@ -115,7 +115,7 @@ export class DirectoryOwner implements Owners {
     this.index = new RecordIndex(context, deps.secrets, this.#records);
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
-    this.queries = new SlotQueries(this.#records, context.pacer, wanted);
+    this.queries = new SlotQueries(this.#records, context, wanted);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, {
       onKept: (name) => this.#kept.wake(name),
@@ -291,7 +291,10 @@ export class DirectoryOwner implements Owners {
     // What a backup or a data folder has kept is stored already, and has its own limit.
     const growth = (since ?? savedMs) === undefined ? bytes.length - (record.activity?.length ?? 0) : 0;
     const refusal = this.#records.findRefusal(name, 'acknowledged', () => growth);
-    if (refusal === undefined) return { ...claimed, activity: bytes };
+    if (refusal === undefined) {
+      const line = merged.log.findLast(([, , , kind]) => kind === 'refused' || kind === 'unreadable');
+      return { ...claimed, activity: bytes, ...(line && { refused: [line[1], line[4]] as const }) };
+    }
     return { ...claimed, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
   }
 

@@ -119,8 +119,8 @@ export class NodeDevices implements Devices {
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
-    const register = async (name: string): Promise<boolean> =>
-      (await this.#registrations.put(name, { entry: {}, bySelf: true })) !== 'full';
+    const register = async (name: string, parent?: string): Promise<boolean> =>
+      (await this.#registrations.put(name, { entry: parent === undefined ? {} : { parent }, bySelf: true })) !== 'full';
     this.host = new GatewayHost(context, this.#owner, {
       register,
       visit: (node, visit) => deps.holders.visit(node, visit),
@@ -151,7 +151,7 @@ export class NodeDevices implements Devices {
   async get(device: DeviceName): Promise<DeviceInfo> {
     const name = toName(device);
     const { record, wanted } = await this.#owner.call(name, 'get', { withWanted: true });
-    return toInfo(name, record, wanted ?? undefined);
+    return toInfo(name, record, this.#context.clock.wallMs(), wanted ?? undefined);
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
@@ -180,7 +180,11 @@ export class NodeDevices implements Devices {
     const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
     // An owner of an earlier release will never tell.
     const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
-    return { ...toInfo(name, record, wanted ?? undefined), mayLackEntry, isWantedUnknown };
+    return {
+      ...toInfo(name, record, this.#context.clock.wallMs(), wanted ?? undefined),
+      mayLackEntry,
+      isWantedUnknown,
+    };
   }
 
   list(query: ScopedQuery = {}): Promise<DevicePage> {

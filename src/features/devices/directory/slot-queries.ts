@@ -6,6 +6,7 @@ import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStat
 import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
+import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { Pacer } from './pacer.js';
 import { NameSearch } from './lists/name-search.js';
@@ -23,9 +24,11 @@ export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #pacer: Pacer;
   readonly #wanted: WantedGate;
+  readonly #clock: DirectoryContext['clock'];
   #scanned = 0;
 
-  constructor(records: OwnedRecords, pacer: Pacer, wanted: WantedGate) {
+  constructor(records: OwnedRecords, { pacer, clock }: DirectoryContext, wanted: WantedGate) {
+    this.#clock = clock;
     this.#wanted = wanted;
     this.#records = records;
     this.#pacer = pacer;
@@ -142,7 +145,7 @@ export class SlotQueries {
   }
 
   #toInfo(name: string, record: DeviceRecord): DeviceInfo {
-    return toInfo(name, record, this.#records.reviewer?.describe(name, record).wanted);
+    return toInfo(name, record, this.#clock.wallMs(), this.#records.reviewer?.describe(name, record).wanted);
   }
 
   async #awaitWishes({ wanted }: ScopedQuery): Promise<void> {

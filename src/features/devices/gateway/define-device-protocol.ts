@@ -30,7 +30,7 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
   definition: ProtocolDefinition<State>,
 ): DeviceProtocol {
   checkOptionNames(definition, fields, 'defineDeviceProtocol');
-  const { product = 'device', name = product, needsLogin = false, filters } = definition;
+  const { product = 'device', name = product, needsLogin = false, filters, topics } = definition;
   checkFunction('option decode', readField(definition, 'decode') ?? null);
   if (definition.encode !== undefined) checkFunction('option encode', readField(definition, 'encode'));
   const frame =
@@ -43,6 +43,7 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
     frame,
     needsLogin,
     filters,
+    topics,
     decode: ({ topic, payload }, client) => {
       const connection = connectionOf(client);
       const bytes = new Uint8Array(payload);
@@ -75,7 +76,16 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
   };
 }
 
-const fields: ReadonlySet<string> = new Set(['product', 'name', 'frame', 'needsLogin', 'filters', 'decode', 'encode']);
+const fields: ReadonlySet<string> = new Set([
+  'product',
+  'name',
+  'frame',
+  'needsLogin',
+  'filters',
+  'topics',
+  'decode',
+  'encode',
+]);
 
 interface ConnectionState extends Speaker {
   readonly state: object;

@@ -104,7 +104,8 @@ export class DevicePublisher {
         ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
     this.#keep(known, decoded, timeMs);
-    const headers = withoutSystemHeaders(message.headers, 'device');
+    const given = withoutSystemHeaders(message.headers, 'device');
+    const headers = message.publisher === undefined ? given : { ...given, 'mqtt-publisher': message.publisher };
     const options = { key, headers };
     if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
       const keepOptions = { id: findReportId(message, decoded), key, headers, ...this.#keepOptions };

@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { deviceTopics } from '../../../cluster/access/device-topics.js';
 import { isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
@@ -36,6 +37,10 @@ export class JsonProtocol implements DeviceProtocol {
     `+/+/${eventPrefix}+`,
     `+/+/${deviceTopics.reply}`,
   ];
+  readonly topics: readonly TopicOwner[] = Object.values(deviceTopics).map((what) => ({
+    topic: `{product}/{device}/${what.replace('/', '/#')}`,
+    device: '{product}/{device}',
+  }));
   readonly isJson = true;
 
   decode(message: TransportMessage, client?: DeviceClient): DecodedItem | DeviceFault {

@@ -25,7 +25,8 @@ const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['thingsboard', (clock) => new ThingsBoardProtocol(clock)],
   ['json', () => new JsonProtocol()],
 ]);
-const names = [...readyProfiles.keys(), ...inCode.keys()];
+/** The included protocols. */
+export const protocolNames: readonly string[] = [...readyProfiles.keys(), ...inCode.keys()];
 /** The id of the primary host follows. */
 const sparkplugHost = 'sparkplug:';
 
@@ -79,10 +80,11 @@ export function openProtocolField(
     if (typeof value !== 'string') return readPlaced(source, base, () => readProtocol(warn)(value, typed[index]));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
-    if (names.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined) return value;
+    if (protocolNames.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined)
+      return value;
     throw optionError(
       'protocol',
-      `give ${names.join(', ')}, or a file such as !file meter.yaml or !file meter.js`,
+      `give ${protocolNames.join(', ')}, or a file such as !file meter.yaml or !file meter.js`,
       value,
     );
   });
@@ -104,7 +106,7 @@ async function open(source: Source, clock: WallClock, warn: Warn | undefined): P
   if (create !== undefined) return [create(clock)];
   if (text !== undefined) return readDocuments({ file: source, text }, readProtocol());
   if (!/[./\\]/.test(source)) {
-    throw optionError('protocol', `give ${names.join(', ')}, or the path of a profile`, source);
+    throw optionError('protocol', `give ${protocolNames.join(', ')}, or the path of a profile`, source);
   }
   return (await readResourceFiles([source], undefined)).flatMap((file) =>
     readDocuments(file, readProtocol(warn), warn),

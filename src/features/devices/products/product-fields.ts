@@ -105,6 +105,10 @@ export const productFields = fields({
   timeZone: converted(text(), checkZone),
   /** Its devices may log in with the MD5 signature of JetLinks. */
   login: choice(['jetlinks']),
+  /** The client ids that its devices may use when they log in at a broker. `{device}` is the id of the device, and `*` is any text. @defaultValue any */
+  clientIds: list(text(), { single: true }),
+  /** Products whose unknown devices get an entry as the children of a device of this product, when it carries their first message. */
+  registersChildren: list(text(), { single: true }),
   /** Lets a new device present a secret of the product, and get one of its own. */
   provisioning: provisioningFields,
 });

@@ -60,6 +60,8 @@ export const profileCommandFields = fields({
 export const profileFields = fields({
   /** The product of the devices, if their topics do not have it. */
   product: text(),
+  /** The product of their parents, such as gateways. @defaultValue that of the child */
+  viaProduct: text(),
   /** A device is online for this time after each message. */
   onlineForMs: duration(),
   /** What messages mean. The first entry that fits is used. */
@@ -68,6 +70,6 @@ export const profileFields = fields({
   commands: list(profileCommandFields, { single: true }),
   /** An older name of `commands`, which may stand beside it. */
   command: list(profileCommandFields, { single: true, isOld: true }),
-  /** Further filters that a gateway without a broker grants. */
+  /** Further filters that a gateway without a broker grants. At a broker, their topics may belong to any device of the product. */
   ignore: list(text(), { single: true }),
 });

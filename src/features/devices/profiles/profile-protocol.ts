@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../config/faults.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError, withoutCode } from '../../../core/errors.js';
@@ -22,12 +23,14 @@ import { findTime } from '../models/own-time.js';
 import { ClientMemory } from '../protocols/client-memory.js';
 import { findJson, isName, nameLengthMax, payloadFault, valueToPayload } from '../protocols/payloads.js';
 import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';
+import { profileToOwners } from './profile-owners.js';
 import type { Profile, TopicEntry } from './read-profile.js';
 
 /** Runs a profile. The first entry whose topic and condition fit reads a message, or writes a command. */
 export class ProfileProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
+  readonly topics: readonly TopicOwner[];
   readonly #profile: Profile;
   readonly #granted: readonly string[];
   readonly #unknownTopic: DeviceFault;
@@ -44,6 +47,7 @@ export class ProfileProtocol implements DeviceProtocol {
   constructor(profile: Profile) {
     this.name = profile.product ?? 'profile';
     this.filters = widestFilters(profile.topics.filter(({ isSkipped }) => !isSkipped).map(({ topic }) => topic.filter));
+    this.topics = profileToOwners(profile);
     this.#profile = profile;
     const ofChildren = profile.topics.filter(
       ({ online, via, topic }) => online && (via ?? topic.names.includes('via')),
@@ -202,14 +206,14 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   #originOf(entry: TopicEntry, scope: Scope, client: DeviceClient, missing: ClusterError[]): DeviceOrigin {
-    const { onlineForMs, remembered } = this.#profile;
+    const { onlineForMs, remembered, viaProduct } = this.#profile;
     const product = toName('product', scope['product'] ?? this.#profile.product);
     const id = toName('device', entry.device === undefined ? scope['device'] : entry.device(scope));
     const via = entry.via?.(scope) ?? scope['via'];
     if (remembered.length > 0) this.#remember(client, `${product}/${id}`, scope);
     return {
       device: { product, id },
-      via: via === undefined ? undefined : { product, id: toName('via', via) },
+      via: via === undefined ? undefined : { product: viaProduct ?? product, id: toName('via', via) },
       timeMs: toTime(runIfThere(entry.time, scope, missing) ?? undefined),
       onlineForMs,
     };

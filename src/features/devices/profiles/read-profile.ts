@@ -11,6 +11,12 @@ export interface TopicEntry extends Readonly<Partial<Record<ExpressionName, Expr
   readonly topic: TopicTemplate;
   /** It says nothing about a device, and only keeps later entries from reading the topic. */
   readonly isSkipped: boolean;
+  /** The id of the device with names from the topic, as in `{device}`; `*` if the topic does not have it. */
+  readonly deviceId: string;
+  /** The same for its parent, if it has one. */
+  readonly viaId: string | undefined;
+  /** No part of the topic goes into these ids, so all devices use the same topics. */
+  readonly isCommon: boolean;
 }
 
 /** How some commands are sent. */
@@ -26,6 +32,7 @@ export interface CommandEntry {
 /** The topics and payloads of a family of devices. */
 export interface Profile {
   readonly product: string | undefined;
+  readonly viaProduct: string | undefined;
   readonly onlineForMs: number | undefined;
   readonly topics: readonly TopicEntry[];
   readonly commands: readonly CommandEntry[];
@@ -40,7 +47,12 @@ const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 /** Checks and compiles a profile. Throws `invalid-options`. */
 export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLanguage['warn']): Profile {
   const root = new DocumentField(document, [], typed);
-  const { product, onlineForMs, ignore = [] } = root.fields(profileFields, ['topics', 'commands', 'command']);
+  const {
+    product,
+    viaProduct,
+    onlineForMs,
+    ignore = [],
+  } = root.fields(profileFields, ['topics', 'commands', 'command']);
   const language = { environment: createEnvironment({ arithmetic: 'profiles' }), warn };
   const fields = root.part('topics').items();
   const topics = fields.map((field) => readTopic(field, language, product));
@@ -56,6 +68,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
   );
   return {
     product,
+    viaProduct,
     onlineForMs,
     topics,
     commands,
@@ -101,7 +114,34 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
     return name === 'reply' && inner.value === 'next' ? () => undefined : expressions.find(inner);
   };
   const expressionNames = Object.keys(topicFields.shape).filter((name) => name !== 'topic');
-  return { ...Object.fromEntries(expressionNames.map((name) => [name, compile(name)])), topic, isSkipped };
+  const compiled = Object.fromEntries(expressionNames.map((name) => [name, compile(name)]));
+  return { ...compiled, topic, isSkipped, ...readIds(field, topic) };
+}
+
+function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntry, 'deviceId' | 'viaId' | 'isCommon'> {
+  const [device, via] = ['device', 'via'].map((name) => {
+    const inner = field.part(name);
+    if (inner.given === undefined) return names.includes(name) ? name : undefined;
+    return typeof inner.value === 'number' ? `"${inner.text()}"` : inner.value;
+  });
+  const words = JSON.stringify([device, via])
+    .split(/[^\w.?]+/)
+    .map((word) => word.split('.')[0]);
+  return {
+    deviceId: expressionToId(device, names),
+    viaId: via === undefined ? undefined : expressionToId(via, names),
+    isCommon: !['topic', ...names].some((name) => words.includes(name)),
+  };
+}
+
+/** The id that the field `device` or `via` gives, with names from the topic; `*` if it needs more than the topic. */
+function expressionToId(expression: unknown, names: readonly string[]): string {
+  if (typeof expression !== 'string') return '*';
+  const pieces = expression.split('+').map((piece) => {
+    const word = piece.trim();
+    return names.includes(word) ? `{${word}}` : /^(["'])([^"'\\{}*]*)\1$/.exec(word)?.[2];
+  });
+  return pieces.includes(undefined) ? '*' : pieces.join('');
 }
 
 function checkFilled(field: DocumentField): void {

@@ -47,6 +47,8 @@ commands:
   - where: name != "write"
     topic: '${cmnd}/{name}'
     timeout: 3s
+# Tasmota takes a command from each topic below this one.
+ignore: ['${cmnd?.replace('{device}', '+')}/#']
 `;
 }
 

@@ -1,3 +1,4 @@
+import { isOpenLevel, templateToFilter, templateToPattern } from '../../../cluster/access/topic-owners.js';
 import { ClusterError } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import type { DocumentField } from '../models/document-field.js';
@@ -7,28 +8,21 @@ export class TopicTemplate {
   readonly names: readonly string[];
   /** The narrowest MQTT filter that has all its topics. */
   readonly filter: string;
-  readonly #text: string;
+  readonly text: string;
   readonly #pattern: RegExp;
 
   constructor(field: DocumentField) {
-    this.#text = typeof field.value === 'string' ? field.value : '';
-    const levels = this.#text.split('/');
-    if (this.#text === '' || !levels.every((level) => /^(?:[^{}+#]*|[+#]|\{[a-z]\w*(?:\.{3})?\})$/i.test(level))) {
+    this.text = typeof field.value === 'string' ? field.value : '';
+    const levels = this.text.split('/');
+    if (this.text === '' || !levels.every((level) => /^(?:[^{}+#]*|[+#]|\{[a-z]\w*(?:\.{3})?\})$/i.test(level))) {
       throw field.expected("a topic in quotes whose names are whole levels, such as 'tele/{device}/STATE'");
     }
     this.names = levels.flatMap((level) => /^\{(\w+)/.exec(level)?.[1] ?? []);
     if (new Set(this.names).size < this.names.length) throw field.expected('each name once');
     // With two of them, a long topic would take quadratic time.
-    if (levels.filter(isOpen).length > 1) throw field.expected('at most one # or {name...}');
-    const fixed = levels.some(isOpen) ? [...levels.slice(0, levels.findIndex(isOpen)), '#'] : levels;
-    this.filter = fixed.map((level) => (level.startsWith('{') ? '+' : level)).join('/');
-    this.#pattern = new RegExp(
-      `^${levels
-        .map(levelToPattern)
-        .join('/')
-        .replace(/\/\.\*$/, '(?:/.*)?')}$`,
-      's',
-    );
+    if (levels.filter(isOpenLevel).length > 1) throw field.expected('at most one # or {name...}');
+    this.filter = templateToFilter(this.text);
+    this.#pattern = templateToPattern(this.text);
   }
 
   /** The values of the names, if the topic matches. */
@@ -39,22 +33,10 @@ export class TopicTemplate {
 
   /** The topic for these values. Throws for a value that would change the levels of the topic. */
   write(values: Readonly<Record<string, unknown>>): string {
-    return this.#text.replaceAll(/\{(\w+)(\.{3})?\}/g, (_all, name: string, open: string | undefined) => {
+    return this.text.replaceAll(/\{(\w+)(\.{3})?\}/g, (_all, name: string, open: string | undefined) => {
       const value = values[name];
       if (typeof value === 'string' && (open === undefined ? /^[^/+#\0]+$/ : /^[^+#\0]+$/).test(value)) return value;
-      throw new ClusterError('protocol', `{${name}} of ${this.#text} cannot be ${describeGiven(value)}`);
+      throw new ClusterError('protocol', `{${name}} of ${this.text} cannot be ${describeGiven(value)}`);
     });
   }
-}
-
-function isOpen(level: string): boolean {
-  return level === '#' || level.endsWith('...}');
-}
-
-function levelToPattern(level: string): string {
-  if (level === '#') return '.*';
-  if (level === '+') return '[^/]*';
-  const name = /^\{(\w+)/.exec(level)?.[1];
-  if (name !== undefined) return `(?<${name}>${isOpen(level) ? '.+' : '[^/]+'})`;
-  return level.replaceAll(/[$()*.?[\\\]^|]/g, String.raw`\$&`);
 }

@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { matchesFilter, widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,
@@ -13,12 +14,14 @@ import type {
   RequestRoute,
   TransportMessage,
 } from '../api/device.js';
+import { listTopicOwners } from '../api/protocol-topics.js';
 import { ClientMemory } from './client-memory.js';
 
 /** Several protocols on one listener. The first that knows a topic reads it, and also writes the commands of that device. */
 export class CombinedProtocol implements DeviceProtocol {
   readonly name: string;
   readonly filters: readonly string[];
+  readonly topics: readonly TopicOwner[];
   readonly needsLogin: boolean;
   readonly needsAllMessages: boolean;
   readonly isJson: boolean;
@@ -45,6 +48,10 @@ export class CombinedProtocol implements DeviceProtocol {
     this.#protocols = protocols;
     this.#first = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
     this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
+    // An entry for all topics would hide those of the later protocols.
+    this.topics = this.#yielded
+      .flatMap(listTopicOwners)
+      .toSorted((one, other) => Number(one.topic === '#') - Number(other.topic === '#'));
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
   }
 

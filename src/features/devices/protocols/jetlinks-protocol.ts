@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../config/faults.js';
 import { findNumber } from '../../../config/read-leaf.js';
 import { textToBytes } from '../../../core/text.js';
@@ -27,6 +28,9 @@ export class JetLinksProtocol implements DeviceProtocol {
   readonly name = 'jetlinks';
   /** Without the first slash, one filter for all would have every topic of a broker. */
   readonly filters: readonly string[] = ['/+/+/#', ...fromDevice.map((what) => `+/+/${what}`)];
+  readonly topics: readonly TopicOwner[] = ['/', ''].flatMap((slash) =>
+    [...fromDevice, ...toDevice].map((what) => toOwner(slash, what)),
+  );
   readonly isJson = true;
   readonly #clock: { wallMs(): number };
   readonly #children: ChildProducts;
@@ -143,6 +147,12 @@ function findPlace(topic: string): Place | undefined {
     /^(\/?)([^/]+)\/([^/]+)\/(?:child(?:-reply)?\/([^/]{1,128})\/)?(.+)$/.exec(topic) ?? [];
   if (!isName(product) || !isName(id) || what === undefined) return undefined;
   return { device: { product, id }, child, what, isBare: slash === '' };
+}
+
+/** A topic does not name the product of a child. */
+function toOwner(slash: string, what: string): TopicOwner {
+  const named = '{product}/{device}';
+  return { topic: `${slash}${named}/${what}`, device: what.startsWith('child') ? '*' : named, senders: [named] };
 }
 
 function isOwn(what: string): boolean {

@@ -9,13 +9,15 @@ import { watchStates, watchTopics } from './fleet-fixture.js';
 
 const onlineForMs = 100_000;
 const json = new JsonProtocol();
-/** The device `child` sends through `p/connected`, and `bye` says that it is offline. */
+const parents: Readonly<Record<string, string>> = { child: 'connected', orphan: 'carrier' };
+/** Two devices send through a parent, and `bye` says that it is offline. */
 const protocol: DeviceProtocol = Object.assign(new JsonProtocol(), {
   decode: ((message, client) => {
     const decoded = json.decode(message, client);
     if (!('device' in decoded)) return decoded;
     if (decoded.kind === 'event') return { kind: 'offline', device: decoded.device };
-    return decoded.device.id === 'child' ? { ...decoded, via: { product: 'p', id: 'connected' } } : decoded;
+    const id = parents[decoded.device.id];
+    return id === undefined ? decoded : { ...decoded, via: { product: 'p', id } };
   }) satisfies DeviceProtocol['decode'],
 });
 
@@ -41,7 +43,11 @@ async function start(names: readonly string[]) {
   await cluster.settle(reader().devices.put('p/new'));
   for (const name of ['p/child', 'quiet/a', 'brief/a', 'timed/a']) report(name);
   const [left, cut, bye, sleeper] = [report('p/left'), report('p/cut'), report('p/bye'), report('timed/b')];
+  const [lost, , carrier] = [report('p/lost'), report('p/kicked'), report('p/orphan')];
   await cluster.pass(500);
+  await cluster.settle(reader().devices.kick('p/kicked'));
+  lost.close('lost');
+  carrier.close('left');
   left.close('left');
   cut.close('silent');
   sleeper.close('left');
@@ -65,7 +71,11 @@ const lasting = {
   'brief/a': 'silent silent',
   'p/bye': 'offline reported',
   'p/cut': 'silent silent',
+  'p/carrier': 'offline left',
+  'p/kicked': 'offline kicked',
   'p/left': 'offline left',
+  'p/lost': 'offline lost',
+  'p/orphan': 'offline parent-offline',
   'p/new': 'unknown',
   'timed/a': 'online',
   'timed/b': 'online',

@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/faults.js';
 import { ClusterError, withoutCode } from '../../../../core/errors.js';
 import { describeGiven } from '../../../../core/option-checks.js';
@@ -32,6 +33,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   readonly needsAllMessages = true;
   /** A device can announce any topic. */
   readonly filters: readonly string[] = ['#'];
+  readonly topics: readonly TopicOwner[];
   readonly #clock: { wallMs(): number };
   readonly #prefix: string;
   readonly #statusTopic: string;
@@ -51,6 +53,13 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     this.#clock = clock;
     this.#prefix = `${prefix}/`;
     this.#statusTopic = `${prefix}/status`;
+    // A device could announce the topic of another one, so an announcement gives no right.
+    const device = `${product}/*`;
+    this.topics = [
+      { topic: `${prefix}/+/{id}/+/config`, device, senders: [`${product}/{id}`] },
+      { topic: `${prefix}/+/{id}/config`, device, senders: [`${product}/{id}`] },
+      { topic: '#', device },
+    ];
     const filters = [`${prefix}/+/+/config`, `${prefix}/+/+/+/config`];
     this.#announcements = { topics: filters.map((filter) => ({ filter, match: () => true })) };
   }

@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/faults.js';
 import { ClusterError, readField } from '../../../../core/errors.js';
 import { describeGiven, optionError } from '../../../../core/option-checks.js';
@@ -42,6 +43,13 @@ interface Edge {
 export class SparkplugProtocol implements DeviceProtocol {
   readonly name = 'sparkplug';
   readonly filters: readonly string[] = ['spBv1.0/#'];
+  readonly topics: readonly TopicOwner[] = [
+    ...['BIRTH', 'DATA', 'DEATH', 'CMD'].flatMap((type) => [
+      { topic: `spBv1.0/{group}/N${type}/{node}`, device: '{group}/{node}' },
+      { topic: `spBv1.0/{group}/D${type}/{node}/{id}`, device: '{group}/{node}/{id}', senders: ['{group}/{node}'] },
+    ]),
+    ...['spBv1.0/#', 'STATE/+'].map((topic) => ({ topic, device: '*' })),
+  ];
   readonly needsAllMessages = true;
   readonly hostState: HostState | undefined;
   readonly #clock: { wallMs(): number };

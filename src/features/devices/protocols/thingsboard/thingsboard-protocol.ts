@@ -1,3 +1,4 @@
+import type { TopicOwner } from '../../../../cluster/access/topic-owners.js';
 import { isRecord } from '../../../../config/faults.js';
 import { emptyBytes } from '../../../../core/bytes.js';
 import { bytesToText } from '../../../../core/text.js';
@@ -34,6 +35,10 @@ import {
 export class ThingsBoardProtocol implements DeviceProtocol {
   readonly name = 'thingsboard';
   readonly filters: readonly string[] = ['v1/devices/me/#', 'v1/gateway/#', 'v2/t/#', 'v2/a/#', 'v2/r/#'];
+  readonly topics: readonly TopicOwner[] = [
+    ...[...this.filters, 'v2/fw/#'].map((topic) => ({ topic, device: '*', senders: ['*'] })),
+    ...[provisionTopic, '/provision/response'].map((topic) => ({ topic, device: '*' })),
+  ];
   readonly isJson = true;
   readonly #gateways: GatewayMessages;
   readonly #firmware = new FirmwareMessages();

@@ -1,0 +1,186 @@
+import { Listeners } from '../../core/listeners.js';
+import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
+
+/** Says which device some MQTT topics belong to. The rights of a device with a password, and the right `devices` of an account, follow from it. */
+export interface TopicOwner {
+  /** `{name}` is one level, `{name...}` one or more; `+` and `#` are as in MQTT. */
+  readonly topic: string;
+  /** `product/id` with names from the topic, as in `meter/{device}`. `meter/*` or `*` if the topic does not say which device it is. */
+  readonly device: string;
+  /** The devices that may publish there, in the same form. @defaultValue the device, if the topic names one */
+  readonly senders?: readonly string[] | undefined;
+}
+
+/** An entry with its patterns. */
+interface Entry {
+  readonly owner: TopicOwner;
+  readonly filter: string;
+  readonly pattern: RegExp;
+  readonly senders: readonly DeviceTemplate[];
+  readonly device: DeviceTemplate;
+}
+
+type Names = Readonly<Record<string, string | undefined>>;
+
+/** The topics of one protocol. The first entry that matches a topic decides. */
+export class TopicOwners {
+  readonly #entries: readonly Entry[];
+  /** A message for many subscribers asks about its topic for each of them. */
+  #last: { readonly topic: string; readonly entry: Entry | undefined; readonly names: Names } | undefined;
+
+  constructor(owners: readonly TopicOwner[]) {
+    this.#entries = owners.map((owner) => {
+      const device = new DeviceTemplate(owner.device);
+      const senders = owner.senders?.map((one) => new DeviceTemplate(one)) ?? (device.isOne ? [device] : []);
+      return { owner, device, senders, filter: templateToFilter(owner.topic), pattern: templateToPattern(owner.topic) };
+    });
+  }
+
+  /** `product/id`. The id, or both parts, are empty if the topic does not name them. `undefined` if it is no topic of this protocol. */
+  findDevice(topic: string): string | undefined {
+    const { entry, names } = this.#find(topic);
+    return entry?.device.write(names);
+  }
+
+  /** Like `findDevice`, for all topics of a filter. */
+  listDevices(filter: string): readonly string[] {
+    const devices: string[] = [];
+    for (const entry of this.#entries) {
+      if (!filtersOverlap(entry.filter, filter)) continue;
+      const found = entry.pattern.exec(filter);
+      const names = Object.entries(found?.groups ?? {}).filter(([, value]) => !/[+#]/.test(value));
+      devices.push(entry.device.write(Object.fromEntries(names)));
+      if (found !== null && matchesFilter(entry.filter, filter)) break;
+    }
+    return devices;
+  }
+
+  /** Whether some topic names this device as its sender. */
+  hasSender(device: string): boolean {
+    return this.#entries.some(({ senders }) => senders.some((one) => one.isOne && one.match(device) !== undefined));
+  }
+
+  mayPublish(device: string, topic: string): boolean {
+    const { entry, names } = this.#find(topic);
+    return entry?.senders.some((one) => one.has(device, names)) === true;
+  }
+
+  /** A topic that all devices share has the messages of others. */
+  mayRead(device: string, topic: string): boolean {
+    const { entry, names } = this.#find(topic);
+    const isReader = (one: DeviceTemplate): boolean => one.isOne && one.has(device, names);
+    return entry !== undefined && (isReader(entry.device) || entry.senders.some(isReader));
+  }
+
+  /** Whether a filter has a topic that may be for the device. `mayRead` then holds back the others. */
+  maySubscribe(device: string, filter: string): boolean {
+    if (/^[+#]/.test(filter)) return false;
+    return this.#entries.some((entry) =>
+      [entry.device, ...entry.senders].some((one) => {
+        const names = one.match(device);
+        return names !== undefined && filtersOverlap(templateToFilter(fill(entry.owner.topic, names)), filter);
+      }),
+    );
+  }
+
+  #find(topic: string): { readonly entry: Entry | undefined; readonly names: Names } {
+    if (this.#last?.topic === topic) return this.#last;
+    const entry = this.#entries.find(({ pattern }) => pattern.test(topic));
+    this.#last = { topic, entry, names: entry?.pattern.exec(topic)?.groups ?? {} };
+    return this.#last;
+  }
+}
+
+/** The topics of the protocols that the brokers of the cluster speak. They change without a revocation, so code that keeps a decision MUST listen. */
+export class ClusterTopics {
+  readonly changed: Listeners<void> = new Listeners();
+  #protocols: readonly TopicOwners[] = [];
+
+  get protocols(): readonly TopicOwners[] {
+    return this.#protocols;
+  }
+
+  set(protocols: readonly TopicOwners[]): void {
+    this.#protocols = protocols;
+    this.changed.tell();
+  }
+}
+
+/** The name of a device with names from a topic. */
+class DeviceTemplate {
+  /** It has no `*`. */
+  readonly isOne: boolean;
+  readonly #parts: readonly [product: string, id: string];
+  readonly #names: readonly string[];
+  readonly #pattern: RegExp;
+
+  constructor(text: string) {
+    const [product = '*', id = '*'] = text.split(/\/(.*)/s);
+    this.isOne = product !== '*' && id !== '*';
+    this.#parts = [product, id];
+    this.#names = Array.from(text.matchAll(namePattern), ([, name = '']) => name);
+    const toPattern = (part: string): string =>
+      part === '*'
+        ? '.+'
+        : part
+            .split(/\{\w+\}/)
+            .map(escapePattern)
+            .join('([^/]+)');
+    this.#pattern = new RegExp(`^${toPattern(product)}/${toPattern(id)}$`, 's');
+  }
+
+  /** A part that is not known stays empty. No device has such a name, so only a selector with `*` has it. */
+  write(names: Names): string {
+    const [product = '', id = ''] = this.#parts.map((part) => {
+      const isKnown = part !== '*' && this.#names.every((name) => name in names || !part.includes(`{${name}}`));
+      return isKnown ? fill(part, names) : '';
+    });
+    return `${product}/${product === '' ? '' : id}`;
+  }
+
+  has(device: string, names: Names): boolean {
+    const own = this.write(names);
+    if (this.isOne) return own === device;
+    return this.#parts[0] === '*' || (this.#parts[1] === '*' && device.startsWith(own));
+  }
+
+  match(device: string): Names | undefined {
+    const found = this.#pattern.exec(device);
+    return found === null ? undefined : Object.fromEntries(this.#names.map((name, at) => [name, found[at + 1]]));
+  }
+}
+
+const namePattern = /\{(\w+)(?:\.{3})?\}/g;
+
+function fill(template: string, names: Names): string {
+  return template.replaceAll(namePattern, (whole, name: string) => names[name] ?? whole);
+}
+
+/** The narrowest MQTT filter that has all topics of a template. */
+export function templateToFilter(template: string): string {
+  const levels = template.split('/');
+  const fixed = levels.some(isOpenLevel) ? [...levels.slice(0, levels.findIndex(isOpenLevel)), '#'] : levels;
+  return fixed.map((level) => (level.startsWith('{') ? '+' : level)).join('/');
+}
+
+/** Matches the topics of a template, with a group for each name. */
+export function templateToPattern(template: string): RegExp {
+  const levels = template.split('/').map(levelToPattern);
+  return new RegExp(`^${levels.join('/').replace(/\/\.\*$/, '(?:/.*)?')}$`, 's');
+}
+
+/** Whether a level of a template stands for several levels. */
+export function isOpenLevel(level: string): boolean {
+  return level === '#' || level.endsWith('...}');
+}
+
+function levelToPattern(level: string): string {
+  if (level === '#') return '.*';
+  if (level === '+') return '[^/]*';
+  const name = /^\{(\w+)/.exec(level)?.[1];
+  return name === undefined ? escapePattern(level) : `(?<${name}>${isOpenLevel(level) ? '.+' : '[^/]+'})`;
+}
+
+function escapePattern(text: string): string {
+  return text.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
+}

@@ -1,0 +1,101 @@
+import { TopicOwners } from '../../../cluster/access/topic-owners.js';
+import { findTenant, toOwnName } from '../../../core/tenant-names.js';
+import { KeyLimit } from '../../../core/time/rate-limit.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { loadDevices } from '../../devices/api/directory.js';
+import type { LoginPass } from '../../devices/api/login-pass.js';
+import { productsOf } from '../../devices/api/node-products.js';
+import { listBrokerTopics } from '../../devices/api/protocol-topics.js';
+import { nameToRef } from '../../devices/directory/device-name.js';
+import type { BrokerRights } from '../access.js';
+import type { Login } from '../access/admitted.js';
+import { matchesPieces } from '../access/owned-names.js';
+import { hasOwnTopics } from './has-own-topics.js';
+import type { LoginDeps } from './login-deps.js';
+
+/** What the login of a device adds to its admission. */
+export interface DeviceGrant extends Required<BrokerRights> {
+  readonly pass: LoginPass | undefined;
+}
+
+const logPeriodMs = 60_000;
+const loggedMax = 10_000;
+/** A line of a device's log has 200 characters, and the remedy must fit. */
+const shownMax = 70;
+
+/** What devices may do that have logged in with a secret of the directory. The log of a device gets what it is refused. */
+export class DeviceRights {
+  readonly #node: HostNode;
+  /** `undefined` if the broker speaks only JSON. */
+  readonly #owners: TopicOwners | undefined;
+  readonly #logLimit = new KeyLimit(logPeriodMs, loggedMax);
+
+  constructor({ node, protocol }: Pick<LoginDeps, 'node' | 'protocol'>) {
+    const owners = listBrokerTopics(protocol);
+    this.#node = node;
+    this.#owners = owners.length === 0 ? undefined : new TopicOwners(owners);
+  }
+
+  /** Whether a user name can be that of a device with topics. */
+  isDevice(user: string): boolean {
+    return hasOwnTopics(user) || this.#owners?.hasSender(user) === true;
+  }
+
+  /** The topics below its name, those that the protocol maps to it or to its children, and the `shared` ones. */
+  of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
+    // The devices of a tenant speak JSON.
+    const owners = findTenant(device) === undefined ? this.#owners : undefined;
+    const root = hasOwnTopics(device) ? `${toOwnName(device)}/` : undefined;
+    const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
+    // Most devices use the same topic again.
+    let allowed: string | undefined;
+    return {
+      pass: owners === undefined ? pass : { ...pass, readsCommands: true },
+      mayPublish: (topic) => {
+        if (topic === allowed || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
+        if (owners?.mayPublish(device, topic) !== true) return this.#refuseTopic(device, 'publish on', topic);
+        allowed = topic;
+        return true;
+      },
+      maySubscribe: (filter, group) =>
+        isBelow(filter) ||
+        shared?.maySubscribe(filter, group) === true ||
+        // The member of a group would take the messages of other devices.
+        (group === undefined && owners?.maySubscribe(device, filter) === true) ||
+        this.#refuseTopic(device, 'subscribe to', filter),
+      mayRead: (topic) => isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(device, topic) === true,
+    };
+  }
+
+  /** Refuses a device that `login` admits, if its product does not allow its client id. */
+  withClientIds(login: Login): Login {
+    return async (attempt) => {
+      const answer = await login(attempt);
+      if (answer.kind !== 'admitted') return answer;
+      const device = answer.user ?? attempt.user ?? '';
+      const { product, id } = nameToRef(device);
+      const patterns = device.includes('/') ? productsOf(this.#node).find(product)?.model.clientIds : undefined;
+      // The id is put in last, so that a star in it is no wildcard.
+      const toPieces = (pattern: string): string[] => pattern.split('*').map((one) => one.split('{device}').join(id));
+      if (patterns?.some((pattern) => matchesPieces(toPieces(pattern), attempt.clientId)) !== false) return answer;
+      const clientId = attempt.clientId.slice(0, shownMax);
+      this.#log(device, 'id', `its client id ${clientId} is not allowed; change it, or clientIds of its product`);
+      return { kind: 'refused', reason: 'not-authorized' };
+    };
+  }
+
+  #refuseTopic(device: string, use: string, topic: string): false {
+    const remedy = findTenant(device) === undefined ? ', or map this one to it in a profile' : '';
+    this.#log(device, use, `it may not ${use} ${topic.slice(0, shownMax)}; use a topic below its product/id${remedy}`);
+    return false;
+  }
+
+  #log(device: string, kind: string, text: string): void {
+    const { clock, logger } = this.#node.parts;
+    if (!this.#logLimit.take(`${kind} ${device}`, clock.now())) return;
+    loadDevices(this.#node).then(
+      ({ host }) => host.log(nameToRef(device), 'refused', text),
+      (error: unknown) => logger.debug('a refusal did not reach the log of its device', { device, error }),
+    );
+  }
+}

@@ -1,0 +1,121 @@
+import { type TopicOwner, TopicOwners } from '../../../cluster/access/topic-owners.js';
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import { hashText } from '../../../core/hash.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { every } from '../../../core/time/every.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import type { DeviceProtocol } from './device.js';
+
+/** What a protocol says about its topics. If it names only its filters, their topics may belong to any device. */
+export function listTopicOwners({ topics, filters = [] }: DeviceProtocol): readonly TopicOwner[] {
+  return topics ?? filters.map((topic) => ({ topic, device: '*' }));
+}
+
+/** The same for the protocol of a broker. It is empty for JSON alone, whose topics every node knows. */
+export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly TopicOwner[] {
+  return protocol === undefined || protocol.name === 'json' ? [] : listTopicOwners(protocol);
+}
+
+/** Tells all nodes the topics of a broker, until the returned function is called. Its messages reach the accounts at each node. */
+export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined): Unlisten {
+  const owners = listBrokerTopics(protocol);
+  return owners.length === 0 ? () => undefined : followTopics(node).offer(owners);
+}
+
+/** Keeps the topics of all brokers of the cluster on this node, because the check of a message cannot wait. */
+export function followTopics(node: HostNode): TopicFollower {
+  return hostOf(node).keep('topics of protocols', () => new TopicFollower(node));
+}
+
+/** The topics of each broker of a node. */
+type NodeTopics = readonly (readonly TopicOwner[])[];
+
+/** The id of an instance is the hash of its answer, so nodes with the same protocols need not ask each other. */
+const contract = defineService('scalebus.device-topics', {
+  version: '1.0.0',
+  methods: { read: call<undefined, NodeTopics>({ idempotent: true }) },
+});
+
+/** Until a node has answered, each topic may belong to any device. */
+const unread = [new TopicOwners([{ topic: '#', device: '*' }])];
+const retryMs = 2000;
+
+class TopicFollower {
+  readonly #node: HostNode;
+  readonly #own = new Set<{ readonly owners: readonly TopicOwner[] }>();
+  /** By hash. An entry stays until the next broker starts, because messages of its broker may still be on their way. */
+  readonly #known = new Map<string, readonly TopicOwners[]>();
+  #registration: { readonly id: string; stop(): void } | undefined;
+  #stopRetries: Unlisten | undefined;
+
+  constructor(node: HostNode) {
+    this.#node = node;
+    const unlisten = hostOf(node).clusterParts.rpc.listen(({ kind, instance }) => {
+      if (kind === 'added' && instance.service.name === contract.name) this.#follow();
+    });
+    node.parts.onStop('topics of protocols', async () => {
+      unlisten();
+      this.#stopRetries?.();
+    });
+    this.#follow();
+  }
+
+  offer(owners: readonly TopicOwner[]): Unlisten {
+    const offered = { owners };
+    this.#own.add(offered);
+    this.#register();
+    return () => {
+      this.#own.delete(offered);
+      this.#register();
+    };
+  }
+
+  #register(): void {
+    const topics = Array.from(this.#own, ({ owners }) => owners);
+    const [id, earlier] = [toHash(topics), this.#registration];
+    this.#registration = undefined;
+    if (topics.length > 0) {
+      this.#known.set(id, compile(topics));
+      const registration = this.#node.rpc.register(contract, { read: () => topics }, { id });
+      this.#registration = { id, stop: () => registration.stop() };
+    }
+    earlier?.stop();
+    this.#follow();
+  }
+
+  #follow(): void {
+    const { rpc } = hostOf(this.#node).clusterParts;
+    const instances = rpc.instances(contract);
+    const ids = new Set([...instances.map(({ id }) => id), this.#registration?.id]);
+    for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
+    const missing = instances.filter(({ id }) => !this.#known.has(id));
+    const { access, clock, logger } = this.#node.parts;
+    access.topics.set([...[...this.#known.values()].flat(), ...(missing.length > 0 ? unread : [])]);
+    this.#stopRetries?.();
+    this.#stopRetries = missing.length > 0 ? every(clock, retryMs, () => this.#follow()) : undefined;
+    for (const { node } of missing) {
+      this.#read(node).catch((error: unknown) => {
+        logger.info('the topics of a broker were not read; a later round tries again', { node, error });
+      });
+    }
+  }
+
+  async #read(node: string): Promise<void> {
+    const { rpc } = hostOf(this.#node).clusterParts;
+    const topics = await rpc.client(contract).read(undefined, { node, timeoutMs: retryMs });
+    const id = toHash(topics);
+    if (this.#known.has(id) || !rpc.instances(contract).some((instance) => instance.id === id)) return;
+    this.#known.set(id, compile(topics));
+    this.#follow();
+  }
+}
+
+function compile(topics: NodeTopics): readonly TopicOwners[] {
+  return topics.map((owners) => new TopicOwners(owners));
+}
+
+function toHash(topics: NodeTopics): string {
+  const fields = topics.map((owners) => owners.map(({ topic, device, senders }) => [topic, device, senders]));
+  return (hashText(JSON.stringify(fields)) >>> 0).toString(16);
+}

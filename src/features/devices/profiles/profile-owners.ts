@@ -1,0 +1,58 @@
+import type { TopicOwner } from '../../../cluster/access/topic-owners.js';
+import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
+import type { Profile, TopicEntry } from './read-profile.js';
+import type { TopicTemplate } from './topic-template.js';
+
+/** Which device each topic of a profile belongs to. */
+export function profileToOwners(profile: Profile): readonly TopicOwner[] {
+  const { topics, commands, ignore } = profile;
+  const parents = new Set(
+    topics.flatMap((entry) => (entry.viaId === undefined ? [] : nameParent(profile, entry.topic, entry.viaId))),
+  );
+  // The one bridge of a profile also has the topics of its children that do not name it.
+  const bridge = parents.size === 1 ? [...parents].filter((parent) => !/[{*]/.test(parent)) : [];
+  const ofTopic = (topic: TopicTemplate): TopicOwner => {
+    const device = `${productOf(profile, topic)}/${topic.names.includes('device') ? '{device}' : '*'}`;
+    const parent = topic.names.includes('via') ? [nameParent(profile, topic, '{via}')] : bridge;
+    return { topic: topic.text, device, senders: [device, ...parent].filter(isOne) };
+  };
+  const skipped = topics.filter(({ isSkipped, topic }) => isSkipped && !topic.names.includes('device'));
+  const isSkipped = ({ topic }: Pick<TopicEntry, 'topic'>): boolean =>
+    skipped.some((entry) => filtersOverlap(entry.topic.filter, topic.filter));
+  const any = `${profile.product ?? '*'}/*`;
+  return [
+    // An entry that only skips often hides the topics of commands from a wider entry.
+    ...commands.filter(isSkipped).map(({ topic }) => ofTopic(topic)),
+    ...topics
+      .filter((entry) => !skipped.includes(entry))
+      .map((entry) => (entry.isSkipped ? ofTopic(entry.topic) : ofEntry(profile, entry))),
+    ...commands.filter((entry) => !isSkipped(entry)).map(({ topic }) => ofTopic(topic)),
+    ...skipped.map(({ topic }) => ofTopic(topic)),
+    // No topic gets this far. These entries let a parent subscribe to commands whose topics name only the child.
+    ...(parents.size === 0 ? [] : commands)
+      .filter(({ topic }) => bridge.length === 0 && !topic.names.includes('via'))
+      .map(({ topic }) => ({ topic: topic.text, device: nameParent(profile, topic, '*') })),
+    ...ignore.map((topic) => ({ topic, device: any })),
+  ];
+}
+
+function ofEntry(profile: Profile, { topic, deviceId, viaId, isCommon }: TopicEntry): TopicOwner {
+  const product = productOf(profile, topic);
+  const device = `${product}/${deviceId}`;
+  const parent = viaId === undefined ? [] : [nameParent(profile, topic, viaId)];
+  const named = [device, ...parent].filter(isOne);
+  // The gateway checks the device that the payload names.
+  return { topic: topic.text, device, senders: named.length === 0 && isCommon ? [device, ...parent] : named };
+}
+
+function productOf({ product = '*' }: Profile, topic: TopicTemplate): string {
+  return topic.names.includes('product') ? '{product}' : product;
+}
+
+function nameParent(profile: Profile, topic: TopicTemplate, id: string): string {
+  return `${profile.viaProduct ?? productOf(profile, topic)}/${id}`;
+}
+
+function isOne(device: string): boolean {
+  return !device.split('/').includes('*');
+}

@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict';
+import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.js';
+import { statusToLine } from '../../../../src/features/devices/commands/device-lines.js';
+import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
+import { allRights, key, publish, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
+import { message } from '../broker-fixture.js';
+import type { RawClient } from '../gateway/mqtt-fixture.js';
+
+const text = `
+product: meter
+viaProduct: gateway
+topics:
+  - { topic: 'plant/{device}/data', report: value }
+  - { topic: 'gw/{via}/{device}', report: value }
+  - { topic: 'all/data', device: value.id, report: value }
+commands:
+  - { topic: 'plant/{device}/do/{name}', reply: none, qos: 0 }`;
+
+describe('devices with topics of their own', function suite() {
+  this.timeout(60_000);
+  let site: TenantSite;
+  const reports: string[] = [];
+  const connect = (user: string, clientId = user): Promise<RawClient> => site.connect(user, clientId, {}, 'c:1900');
+  const send = async (client: RawClient, topic: string, payload = '{"v":1}'): Promise<string> => {
+    client.send(message(topic, payload, 1));
+    await client.turn(500);
+    return client.take().join();
+  };
+  const listed = async (name: string): Promise<string> => {
+    await site.plant.pass(3000);
+    const { devices } = await site.plant.settle(site.node.devices.list({ devices: [name] }));
+    return devices.map((device) => statusToLine(device)).join();
+  };
+
+  // Only the node c has the profile.
+  before(async () => {
+    site = await TenantSite.start();
+    await site.plant.apply(
+      `{ kind: account, name: north, ${allRights}, devices: [meter/m1] }`,
+      "{ kind: product, name: gateway, registersChildren: meter, clientIds: 'gw-{device}*' }",
+    );
+    const protocol = await loadDeviceProtocol(['json', { file: 'meter.yaml', text }]);
+    const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
+    const options = { listen: '0.0.0.0:1900', logins, devices: { protocol }, slots: 4, publisherHeader: true };
+    const node = await site.plant.add('c', { data: 'data' });
+    await site.loading(createMqttBroker(node, options).start());
+    for (const name of ['meter/m1', 'meter/m2', 'gateway/g1', 'gateway/g2']) {
+      await site.loading(site.node.devices.put(name, { secrets: { password: key } }));
+    }
+    site.node.bus.subscribe(['/device/*/*/message/**', '/mqtt/all/data'], ({ topic, headers }) => {
+      reports.push(`${topic.split('/').slice(1, 4).join('/')} by ${headers['mqtt-publisher']}`);
+    });
+    await site.plant.pass(6000);
+  });
+  beforeEach(() => void reports.splice(0));
+
+  it('report and get commands with their passwords, but not for another device', async () => {
+    const meter = await connect('meter/m1', 'any-id');
+    assert.deepEqual(await subscribe(meter, 'plant/m1/do/+'), ['suback 1']);
+    assert.equal(await send(meter, 'plant/m1/data'), 'puback 1 0x0');
+    await site.plant.settle(site.node.devices.command('meter/m1', 'relay', true));
+    await meter.turn(100);
+    assert.match(meter.take().join(), /plant\/m1\/do\/relay/);
+    for (const filter of ['plant/m2/do/+', '#', '$share/g/plant/+/data']) {
+      assert.deepEqual(await subscribe(meter, filter), ['suback 135'], filter);
+    }
+    assert.equal(await send(meter, 'plant/m2/data'), 'puback 1 0x87');
+    assert.deepEqual(reports, ['device/meter/m1 by any-id']);
+    assert.match(await listed('meter/m1'), /refused .*may not publish on plant\/m2\/data; .*in a profile/);
+    await site.plant.pass(3_600_000);
+    assert.doesNotMatch(await listed('meter/m1'), /refused/);
+  });
+
+  it('share a topic without reading or forging the messages of others', async () => {
+    const [one, other] = [await connect('meter/m1'), await connect('meter/m2')];
+    await subscribe(other, 'all/data', 'plant/+/data');
+    assert.equal(await send(one, 'all/data', '{"id":"m2"}'), 'puback 1 0x87');
+    assert.equal(await send(one, 'all/data', '{"id":"m1"}'), 'puback 1 0x0');
+    assert.deepEqual(reports.toSorted(), ['device/meter/m1 by meter/m1', 'mqtt/all/data by meter/m1']);
+    await send(one, 'plant/m1/data');
+    assert.deepEqual(other.take(), []);
+  });
+
+  it('let a gateway register and command its children, and no others', async () => {
+    const [gateway, other] = [await connect('gateway/g1', 'gw-g1'), await connect('gateway/g2', 'gw-g2-b')];
+    for (const client of [gateway, other]) assert.deepEqual(await subscribe(client, 'plant/+/do/+'), ['suback 1']);
+    assert.equal(await send(gateway, 'gw/g1/c1'), 'puback 1 0x0');
+    assert.equal((await site.plant.settle(site.node.devices.get('meter/c1'))).parent, 'gateway/g1');
+    for (const topic of ['gw/g1/c1', 'gw/g2/m2', 'gw/g2/c1']) assert.equal(await send(other, topic), 'puback 1 0x87');
+    await site.plant.settle(site.node.devices.command('meter/c1', 'relay', true));
+    await gateway.turn(100);
+    assert.match(gateway.take().join(), /plant\/c1\/do\/relay/);
+    assert.deepEqual([other.take(), reports], [[], ['device/meter/c1 by gw-g1']]);
+    assert.match(await listed('gateway/g2'), /its child meter\/c1: gateway\/g2 is not its parent; .*--parent/);
+  });
+
+  it('need a client id that their product allows', async () => {
+    assert.deepEqual((await site.greet('gateway/g1', 'gw-g2', {}, 'c:1900')).take(), ['connack 0x87']);
+    assert.match(await listed('gateway/g1'), /client id gw-g2 is not allowed; .*clientIds/);
+  });
+
+  it('are hidden from an account of other devices, also at a node without their profile', async () => {
+    const [sender, reader] = [await connect('root'), await site.connect('north', 'reader')];
+    await subscribe(reader, '#');
+    for (const topic of ['plant/m2/data', 'plant/m2/do/relay', 'gw/g1/c1', 'all/data']) {
+      await publish(sender, topic, '{"id":"m2"}');
+      assert.equal(await send(reader, topic), 'puback 1 0x87', topic);
+      assert.equal((await site.ask('north', 'publish', { topic: `/mqtt/${topic}`, value: {} })).status, 403, topic);
+    }
+    assert.deepEqual(await subscribe(reader, '$share/g/plant/+/data'), ['suback 135']);
+    for (const topic of ['plant/m1/data', 'chat/room']) await publish(sender, topic, '{}');
+    assert.match(reader.take().join(), /plant\/m1\/data.*chat\/room/);
+  });
+});
