@@ -164,8 +164,8 @@ export interface DeviceFilter {
 
 /** Asks for one page of devices. */
 export interface DeviceQuery extends DeviceFilter {
-  /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. */
-  readonly state?: DeviceState | 'disconnected';
+  /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. `refused` selects those with that field, also unknown ones. */
+  readonly state?: DeviceState | 'disconnected' | 'refused';
   /** A part of the name. */
   readonly search?: string;
   /** From 1 to 1000. @defaultValue 100 */

@@ -50,13 +50,13 @@ export const wanted = flag(
 export const stateFlag = flag(
   '--state <STATE>',
   'only devices in this state; disconnected also finds those that lost their power',
-  choice(['online', 'offline', 'silent', 'unknown', 'disconnected']),
+  choice(['online', 'offline', 'silent', 'unknown', 'disconnected', 'refused']),
 );
 
 /** The same as an input, which the directory checks. */
 export const anyState = optional(
-  'online, offline, silent, unknown, or disconnected: offline, or silent without a connection',
-  unchecked<DeviceState | 'disconnected'>(anyText),
+  'online, offline, silent, unknown, disconnected (offline, or silent without a connection), or refused (in the last hour)',
+  unchecked<DeviceState | 'disconnected' | 'refused'>(anyText),
 );
 
 /** The flag that chooses a product. */

@@ -80,6 +80,7 @@ function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductMode
         ['State', <StateBadge key="state" of={info} />],
         ['Since', sinceMs && timeToText(sinceMs)],
         ['Reason', reason],
+        ['Refused', info.refused && `${timeToText(info.refused.timeMs)}: ${info.refused.why}`],
         [
           'Product',
           product === undefined ? (

@@ -91,7 +91,7 @@ function List(props: ListProps): VNode {
                 name: 'state',
                 label: 'State',
                 hint: 'any',
-                choices: ['', 'online', 'disconnected', 'offline', 'silent', 'unknown'],
+                choices: ['', 'online', 'disconnected', 'offline', 'silent', 'unknown', 'refused'],
               },
               { name: 'wanted', label: 'Wanted values', hint: 'any', choices: ['', 'in-sync', 'pending', 'refused'] },
             ]}

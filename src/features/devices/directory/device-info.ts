@@ -47,19 +47,15 @@ export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
   );
 }
 
-/** A fault that lasts is refused again within this time. */
-const refusedShownMs = 3_600_000;
-
 /** What callers learn of a record. */
-export function toInfo(device: string, record: DeviceRecord, nowMs: number, wanted?: DeviceWanted): DeviceInfo {
-  const [timeMs = -Infinity, why = ''] = record.refused ?? [];
+export function toInfo(device: string, record: DeviceRecord, wanted?: DeviceWanted, refused?: DeviceInfo['refused']): DeviceInfo {
   const { secrets, ...entry } = record.entry ?? {};
   const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({
     secretNames: secrets && secretNamesOf(secrets),
     kept: kept.length > 0 ? kept : undefined,
     wanted,
-    refused: nowMs - timeMs < refusedShownMs ? { timeMs, why } : undefined,
+    refused,
   });
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
 }

@@ -52,7 +52,7 @@ export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): vo
 }
 
 function checkStates({ state, wanted }: ScopedQuery): void {
-  if (state !== undefined) checkWord('state', state, new Set([...states, 'disconnected']));
+  if (state !== undefined) checkWord('state', state, new Set([...states, 'disconnected', 'refused']));
   if (wanted !== undefined) checkWord('wanted', wanted, new Set(['in-sync', 'pending', 'refused']));
 }
 

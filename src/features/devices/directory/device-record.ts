@@ -47,8 +47,6 @@ export interface DeviceRecord {
   /** The values that are wanted of this device alone. It is beside the entry, because an earlier release drops the unknown fields of an entry. */
   readonly wish?: Wish | undefined;
   readonly sync?: Sync | undefined;
-  /** The last refusal of its log, so that a list need not decode `activity`. */
-  readonly refused?: readonly [timeMs: number, why: string] | undefined;
   /** An encoded `Activity`, which most readers of a record do not need. */
   readonly activity?: Uint8Array | undefined;
 }

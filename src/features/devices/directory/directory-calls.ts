@@ -44,6 +44,7 @@ export interface OwnerCalls {
       readonly isPartial: boolean;
       /** `null` if nothing is wanted. It is missing if the owner cannot tell. */
       readonly wanted?: DeviceWanted | null;
+      readonly refused?: DeviceInfo['refused'];
     },
   ];
   readonly want: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];

@@ -20,6 +20,7 @@ import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
 import { bytesPerDevice, forEachAtOnce } from './pacer.js';
 import { openEntry, unmarkChange } from './sealed-secrets.js';
+import { RecentRefusals } from './recent-refusals.js';
 import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
@@ -60,12 +61,13 @@ export class DirectoryOwner implements Owners {
   readonly #kept: KeptCommands;
   readonly #secrets: OwnedSecrets;
   readonly #sweeper: RecordSweeper;
+  readonly #refusals: RecentRefusals;
   /** A key in each slot, to call its owner. */
   readonly #slotKeys = new Map<number, string>();
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   readonly #handlers: Handlers = {
     get: async ({ key, slot }, wish) => ({
-      ...(wish?.withWanted === true && (await this.#readWanted(key))),
+      ...(wish?.withWanted === true && { ...(await this.#readWanted(key)), refused: this.#refusals.find(key) }),
       record: toAnswer(this.#records.read(key), wish, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
@@ -115,7 +117,8 @@ export class DirectoryOwner implements Owners {
     this.index = new RecordIndex(context, deps.secrets, this.#records);
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
-    this.queries = new SlotQueries(this.#records, context, wanted);
+    this.#refusals = new RecentRefusals(context.clock);
+    this.queries = new SlotQueries(this.#records, context.pacer, wanted, this.#refusals);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, {
       onKept: (name) => this.#kept.wake(name),
@@ -237,6 +240,7 @@ export class DirectoryOwner implements Owners {
   /** An empty record stays for a while, so that an older one from another half of the cluster does not bring the device back. */
   async #remove(name: string): Promise<boolean> {
     const before = this.#records.read(name);
+    this.#refusals.delete(name);
     if (isEmpty(before)) return false;
     const removed = Math.floor(this.#context.clock.wallMs()) * 1000;
     await this.#records.write([{ name, before, after: { ...noRecord, removed } }]);
@@ -283,6 +287,7 @@ export class DirectoryOwner implements Owners {
     if (savedMs !== undefined && isEmpty(claimed) && (activity?.values.length ?? 0) > 0) {
       this.onDrop(name, 'saved values have found no record of their device');
     }
+    if (activity !== undefined) this.#refusals.note(name, activity.log, !isEmpty(claimed));
     // A stranger must not fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
     const stored = wire.activityOf(record);
@@ -291,10 +296,7 @@ export class DirectoryOwner implements Owners {
     // What a backup or a data folder has kept is stored already, and has its own limit.
     const growth = (since ?? savedMs) === undefined ? bytes.length - (record.activity?.length ?? 0) : 0;
     const refusal = this.#records.findRefusal(name, 'acknowledged', () => growth);
-    if (refusal === undefined) {
-      const line = merged.log.findLast(([, , , kind]) => kind === 'refused' || kind === 'unreadable');
-      return { ...claimed, activity: bytes, ...(line && { refused: [line[1], line[4]] as const }) };
-    }
+    if (refusal === undefined) return { ...claimed, activity: bytes };
     return { ...claimed, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
   }
 

@@ -150,8 +150,8 @@ export class NodeDevices implements Devices {
 
   async get(device: DeviceName): Promise<DeviceInfo> {
     const name = toName(device);
-    const { record, wanted } = await this.#owner.call(name, 'get', { withWanted: true });
-    return toInfo(name, record, this.#context.clock.wallMs(), wanted ?? undefined);
+    const { record, wanted, refused } = await this.#owner.call(name, 'get', { withWanted: true });
+    return toInfo(name, record, wanted ?? undefined, refused);
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
@@ -181,7 +181,7 @@ export class NodeDevices implements Devices {
     // An owner of an earlier release will never tell.
     const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
     return {
-      ...toInfo(name, record, this.#context.clock.wallMs(), wanted ?? undefined),
+      ...toInfo(name, record, wanted ?? undefined),
       mayLackEntry,
       isWantedUnknown,
     };

@@ -6,9 +6,9 @@ import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStat
 import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
-import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { Pacer } from './pacer.js';
+import type { RecentRefusals } from './recent-refusals.js';
 import { NameSearch } from './lists/name-search.js';
 import { RecordSieve } from './lists/record-sieve.js';
 
@@ -24,11 +24,11 @@ export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #pacer: Pacer;
   readonly #wanted: WantedGate;
-  readonly #clock: DirectoryContext['clock'];
+  readonly #refusals: RecentRefusals;
   #scanned = 0;
 
-  constructor(records: OwnedRecords, { pacer, clock }: DirectoryContext, wanted: WantedGate) {
-    this.#clock = clock;
+  constructor(records: OwnedRecords, pacer: Pacer, wanted: WantedGate, refusals: RecentRefusals) {
+    this.#refusals = refusals;
     this.#wanted = wanted;
     this.#records = records;
     this.#pacer = pacer;
@@ -49,6 +49,7 @@ export class SlotQueries {
   }
 
   async list(slot: number, { query, after, limit }: OwnerCalls['list'][0]): Promise<readonly DeviceInfo[]> {
+    if (query.state === 'refused') return this.#listRefused([slot], { query, after, limit });
     const infos: DeviceInfo[] = [];
     await this.#select(
       slot,
@@ -83,6 +84,11 @@ export class SlotQueries {
     if (this.#wanted.isBehind) await this.#awaitWishes(query);
     const { role, reviewer } = this.#records;
     if (query.wanted !== undefined && reviewer === undefined) return { slots: this.#servedSlots(), items: [] };
+    if (query.state === 'refused') {
+      const slots = this.#servedSlots();
+      const items = await this.#listRefused(slots, { query, after, limit });
+      return { slots, items, next: items[limit - 1]?.device };
+    }
     const search = new NameSearch(this.#records, this.#pacer, new RecordSieve(query), this.#servedSlots());
     const items: DeviceInfo[] = [];
     let visited = 0;
@@ -130,6 +136,22 @@ export class SlotQueries {
     return { digest, states };
   }
 
+  /** It also has devices without a record. */
+  async #listRefused(slots: readonly number[], { query, after, limit }: OwnerCalls['list'][0]): Promise<readonly DeviceInfo[]> {
+    const { state: _state, ...filter } = query;
+    const asked = new Set(slots);
+    const names = this.#refusals.listNames();
+    await this.#pacer.take(names.length / namesPerStep);
+    const infos: DeviceInfo[] = [];
+    for (const name of names.filter((one) => one > after && asked.has(this.#records.role.slotOf(one))).toSorted()) {
+      await this.#pacer.take(0.5 + this.#records.weigh(name));
+      if (!this.#records.role.owns(name)) continue;
+      const record = this.#records.read(name);
+      if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit) break;
+    }
+    return infos;
+  }
+
   #findInfo(query: ScopedQuery, name: string): DeviceInfo | undefined {
     const record = this.#records.read(name);
     if (record.entry === undefined && record.claim === undefined) return undefined;
@@ -145,7 +167,7 @@ export class SlotQueries {
   }
 
   #toInfo(name: string, record: DeviceRecord): DeviceInfo {
-    return toInfo(name, record, this.#clock.wallMs(), this.#records.reviewer?.describe(name, record).wanted);
+    return toInfo(name, record, this.#records.reviewer?.describe(name, record).wanted, this.#refusals.find(name));
   }
 
   async #awaitWishes({ wanted }: ScopedQuery): Promise<void> {

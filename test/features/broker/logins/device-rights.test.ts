@@ -99,6 +99,18 @@ describe('devices with topics of their own', function suite() {
     assert.match(await listed('gateway/g1'), /client id gw-g2 is not allowed; .*clientIds/);
   });
 
+  it('are listed as refused, also without an entry', async () => {
+    for (const user of ['meter/x1', 'meter/x2']) await site.greet(user, user, {}, 'c:1900');
+    await site.plant.pass(3000);
+    const { devices } = site.node;
+    const first = await site.plant.settle(devices.list({ state: 'refused', search: '/x', limit: 1 }));
+    const second = await site.plant.settle(devices.list({ state: 'refused', search: '/x', after: first.next ?? '' }));
+    assert.deepEqual([first, second].map((page) => page.devices.map(({ device }) => device)), [['meter/x1'], ['meter/x2']]);
+    assert.match((await site.plant.settle(devices.get('meter/x1'))).refused?.why ?? '', /add it with device put/);
+    assert.equal(await listed('meter/x1'), '');
+    for (const user of ['north', 'admin@acme']) assert.doesNotMatch(await site.read(user, 'devices?state=refused'), /x1/);
+  });
+
   it('are hidden from an account of other devices, also at a node without their profile', async () => {
     const [sender, reader] = [await connect('root'), await site.connect('north', 'reader')];
     await subscribe(reader, '#');

@@ -1,0 +1,45 @@
+import type { Clock } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import type { DeviceInfo } from '../api.js';
+import type { LogLine } from './activity.js';
+
+type Refusal = NonNullable<DeviceInfo['refused']>;
+
+/** A fault that lasts is refused again within this time. */
+const shownMs = 3_600_000;
+const knownMax = 5000;
+const unknownMax = 1000;
+
+/** The last refusal of the devices whose records this node owns. It is only in memory, so that made-up names cost no disk. The oldest make room. */
+export class RecentRefusals {
+  readonly #clock: Pick<Clock, 'wallMs'>;
+  readonly #known = new BoundedMap<string, Refusal>(knownMax);
+  /** Apart, so that a stranger cannot push out the refusals of real devices. */
+  readonly #unknown = new BoundedMap<string, Refusal>(unknownMax);
+
+  constructor(clock: Pick<Clock, 'wallMs'>) {
+    this.#clock = clock;
+  }
+
+  /** Takes new lines of the log of a device. */
+  note(name: string, log: readonly LogLine[], hasRecord: boolean): void {
+    const line = log.findLast((one) => one[3] === 'refused' || one[3] === 'unreadable');
+    if (line === undefined) return;
+    this.delete(name);
+    (hasRecord ? this.#known : this.#unknown).set(name, { timeMs: line[1], why: line[4] });
+  }
+
+  find(name: string): Refusal | undefined {
+    const found = this.#known.get(name) ?? this.#unknown.get(name);
+    return found !== undefined && this.#clock.wallMs() - found.timeMs < shownMs ? found : undefined;
+  }
+
+  delete(name: string): void {
+    this.#known.delete(name);
+    this.#unknown.delete(name);
+  }
+
+  listNames(): readonly string[] {
+    return [...this.#known, ...this.#unknown].map(([name]) => name).filter((name) => this.find(name) !== undefined);
+  }
+}
