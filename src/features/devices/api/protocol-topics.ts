@@ -67,7 +67,8 @@ class TopicFollower {
     this.#register();
     return () => {
       this.#own.delete(offered);
-      this.#register();
+      // A node that stops can register nothing, and its services end with it.
+      if (this.#node.state === 'running') this.#register();
     };
   }
 

@@ -48,7 +48,12 @@ export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
 }
 
 /** What callers learn of a record. */
-export function toInfo(device: string, record: DeviceRecord, wanted?: DeviceWanted, refused?: DeviceInfo['refused']): DeviceInfo {
+export function toInfo(
+  device: string,
+  record: DeviceRecord,
+  wanted?: DeviceWanted,
+  refused?: DeviceInfo['refused'],
+): DeviceInfo {
   const { secrets, ...entry } = record.entry ?? {};
   const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({

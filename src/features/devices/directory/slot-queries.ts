@@ -137,7 +137,10 @@ export class SlotQueries {
   }
 
   /** It also has devices without a record. */
-  async #listRefused(slots: readonly number[], { query, after, limit }: OwnerCalls['list'][0]): Promise<readonly DeviceInfo[]> {
+  async #listRefused(
+    slots: readonly number[],
+    { query, after, limit }: OwnerCalls['list'][0],
+  ): Promise<readonly DeviceInfo[]> {
     const { state: _state, ...filter } = query;
     const asked = new Set(slots);
     const names = this.#refusals.listNames();
@@ -147,7 +150,8 @@ export class SlotQueries {
       await this.#pacer.take(0.5 + this.#records.weigh(name));
       if (!this.#records.role.owns(name)) continue;
       const record = this.#records.read(name);
-      if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit) break;
+      if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit)
+        break;
     }
     return infos;
   }

@@ -105,10 +105,14 @@ describe('devices with topics of their own', function suite() {
     const { devices } = site.node;
     const first = await site.plant.settle(devices.list({ state: 'refused', search: '/x', limit: 1 }));
     const second = await site.plant.settle(devices.list({ state: 'refused', search: '/x', after: first.next ?? '' }));
-    assert.deepEqual([first, second].map((page) => page.devices.map(({ device }) => device)), [['meter/x1'], ['meter/x2']]);
+    assert.deepEqual(
+      [first, second].map((page) => page.devices.map(({ device }) => device)),
+      [['meter/x1'], ['meter/x2']],
+    );
     assert.match((await site.plant.settle(devices.get('meter/x1'))).refused?.why ?? '', /add it with device put/);
     assert.equal(await listed('meter/x1'), '');
-    for (const user of ['north', 'admin@acme']) assert.doesNotMatch(await site.read(user, 'devices?state=refused'), /x1/);
+    for (const user of ['north', 'admin@acme'])
+      assert.doesNotMatch(await site.read(user, 'devices?state=refused'), /x1/);
   });
 
   it('are hidden from an account of other devices, also at a node without their profile', async () => {
