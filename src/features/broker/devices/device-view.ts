@@ -146,11 +146,7 @@ export class DeviceView implements DeviceClient {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
     const filters = this.#findFilters(topic);
     const isWanted = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
-    const mayRead =
-      this.pass?.readsCommands === true
-        ? !this.#principal.revoked.cancelled
-        : this.#principal.allows('mqtt-read', this.#root + topic);
-    if (!isWanted || !mayRead) {
+    if (!isWanted || !this.#mayGet(topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
@@ -174,6 +170,11 @@ export class DeviceView implements DeviceClient {
     if (qos > 0 && filters.some((filter) => filter.qos > 0)) {
       await (this.#window ??= new CommandWindow(() => this.#client.commandsMax)).send(command, write);
     } else if (!write(0)) throw commandTooLarge();
+  }
+
+  #mayGet(topic: string): boolean {
+    if (this.pass?.readsCommands === true) return !this.#principal.revoked.cancelled;
+    return this.#principal.allows('mqtt-read', this.#root + topic);
   }
 
   findSubscription(topic: string): 'plain' | 'shared' | 'none' {

@@ -64,7 +64,6 @@ export class DeviceLogins {
   }
 
   async #findRefusal(name: string, applicant: Applicant, mayRegister = true): Promise<Refusal | undefined> {
-    const { device, via } = applicant;
     const { ifUnknown } = this.#policyFor(applicant);
     const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
@@ -75,19 +74,22 @@ export class DeviceLogins {
       return found !== undefined && 'sinceMs' in found ? this.#accept(name, applicant, found) : found;
     }
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
-    const registered = via && this.#context.products.find(via.product)?.model.registersChildren;
-    if (via !== undefined && mayRegister && registered?.includes(device.product) === true) {
-      if (!(await this.#register(name, refToName(via)))) return ['not-authorized', fullText];
+    const parent = mayRegister ? this.#findRegistrar(applicant) : undefined;
+    if (parent !== undefined) {
+      if (!(await this.#register(name, parent))) return ['not-authorized', fullText];
       // Another parent may have been faster.
       return this.#findRefusal(name, applicant, false);
     }
-    if (ifUnknown === 'refuse') {
-      const other =
-        via === undefined ? '' : ` --parent, or give the product ${via.product} registersChildren: ${device.product}`;
-      return ['not-authorized', `it is not in the directory; add it with device put${other}`];
-    }
+    if (ifUnknown === 'refuse') return ['not-authorized', describeUnknown(applicant)];
     if (ifUnknown === 'register' && !(await this.#register(name))) return ['not-authorized', fullText];
     return undefined;
+  }
+
+  /** The parent, if its product may register the device. */
+  #findRegistrar({ device, via }: Applicant): string | undefined {
+    if (via === undefined) return undefined;
+    const products = this.#context.products.find(via.product)?.model.registersChildren ?? [];
+    return products.includes(device.product) ? refToName(via) : undefined;
   }
 
   /** The first login with an issued secret ends the right of the product's secret. Another client may have just replaced it. */
@@ -135,8 +137,7 @@ export class DeviceLogins {
     }
     if (lacksProof === true && secrets !== undefined) return ['bad-credentials', 'it sent no secret'];
     if (verify === undefined) return undefined;
-    if (secrets === undefined)
-      return isOpen ? undefined : ['not-authorized', 'it has no secret; give it one with device put --secret'];
+    if (secrets === undefined) return isOpen ? undefined : ['not-authorized', noSecretText];
     try {
       const proof = findProof(secrets, (some) => isTrue(verify(some)), secretName, this.#context.clock.wallMs());
       return proof ?? ['bad-credentials', 'its secret is wrong; correct it in the device, or with device put --secret'];
@@ -159,6 +160,14 @@ export class DeviceLogins {
     const isAccepted = this.#policyFor(applicant).ifUnreachable === 'accept';
     return isAccepted ? undefined : ['unavailable', 'its record is out of reach'];
   }
+}
+
+const noSecretText = 'it has no secret; give it one with device put --secret';
+
+function describeUnknown({ device, via }: Applicant): string {
+  const text = 'it is not in the directory; add it with device put';
+  if (via === undefined) return text;
+  return `${text} --parent, or give the product ${via.product} registersChildren: ${device.product}`;
 }
 
 /** Only `true` is a proof. A promise is none, whatever it resolves with. */
