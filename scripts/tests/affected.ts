@@ -33,6 +33,7 @@ const subjectsOfServerTests: readonly (readonly [test: RegExp, paths: readonly s
   [/mosquitto|mqtt/, ['src/features/broker/', 'src/io/mqtt/', 'src/cli/import/']],
   [/\/databases|registry-/, ['src/state/registry/']],
   [/proxies/, ['src/console/', 'src/features/broker/', 'src/io/transport/']],
+  [/thingsboard/, ['src/features/devices/', 'src/features/rollouts/']],
   [/workflows/, ['.github/']],
 ];
 

@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../../bench/harness/ports.js';
 import { readNamedBlock } from '../docs/snippets.js';
-import { buildTimeoutMs, builtCommand } from '../integration/built-package.js';
-import { drawLabel, eventually } from '../integration/process-fixture.js';
+import { buildTimeoutMs } from '../integration/built-package.js';
+import { drawLabel } from '../integration/process-fixture.js';
+import { GuideShell } from './guide-shell.js';
 import { skipWithout } from './needs.js';
-import { ShellJobs } from './shell-jobs.js';
 
 /** Debian installs Paho for its own Python. */
 const python = '/usr/bin/python3';
@@ -29,11 +29,11 @@ interface Device {
 describe('the Python device of the guide', function guide() {
   this.timeout(buildTimeoutMs);
   let folder: string;
-  let shell: ShellJobs;
+  let shell: GuideShell;
 
   beforeEach(function prepare() {
     folder = mkdtempSync(join(tmpdir(), 'device-'));
-    shell = new ShellJobs(folder);
+    shell = new GuideShell(folder);
     shell.env['SCALEBUS_LABEL'] = drawLabel();
     skipWithout(this, [python, '-c', 'import paho.mqtt.client']);
   });
@@ -45,14 +45,14 @@ describe('the Python device of the guide', function guide() {
 
   it('is provisioned, configured and updated by HTTP, refuses a wrong value, and needs the secret only once', async () => {
     const { running, line } = await followGuide(config);
-    await type(`scalebus device want boiler/b1 '{"target":99}'`);
+    await shell.type(`scalebus device want boiler/b1 '{"target":99}'`);
     await shows(/"state":"refused".*only target can be set/);
     running.kill();
     await once(running, 'close');
     await shows(/"state":"offline"/);
     shell.start(line.replace('from-the-factory-2030', 'forgotten'));
     await shows(/"state":"online"/);
-    await type('scalebus device command boiler/b1 read firmware --json');
+    await shell.type('scalebus device command boiler/b1 read firmware --json');
     assert.match(shell.output, /"output":\{"firmware":"2.0"\}/);
   });
 
@@ -60,14 +60,14 @@ describe('the Python device of the guide', function guide() {
     await followGuide(config.replace(/^files:.*\n/m, ''));
     const readState = (): string => readFileSync(join(folder, 'state.json'), 'utf8');
     const before = readState();
-    await type('scalebus device put boiler/b1 --secret password=');
-    await waitFor('another password', () => readState() !== before);
+    await shell.type('scalebus device put boiler/b1 --secret password=');
+    await shell.waitFor('another password', () => readState() !== before);
     await shows(/"state":"online"/);
   });
 
   it('finishes its update after a reboot during the download', async () => {
     await followGuide(config, async ({ running, line }) => {
-      await shows(/downloading/, 'scalebus rollout devices boilers --json');
+      await shell.shows('scalebus rollout devices boilers --json', /downloading/);
       running.kill('SIGKILL');
       await once(running, 'close');
       rmSync(join(folder, 'firmware.new'));
@@ -88,10 +88,8 @@ describe('the Python device of the guide', function guide() {
     for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), `${text}\n`);
     writeFileSync(join(folder, 'boiler-2.0.bin'), firmware);
     const [node = '', apply = '', start = ''] = withPorts(starting).split('\n');
-    shell.start(`${toShell(node)} --listen 127.0.0.1:0`);
-    await waitFor('the node', () => /^mqtt /m.test(shell.output));
-    shell.env['SCALEBUS_NODE'] = /^node \S+ (\S+)/m.exec(shell.output)?.[1] ?? '';
-    await type(apply);
+    await shell.startNode(node);
+    await shell.type(apply);
     const line = start.replace('python3', `exec ${python}`);
     const running = shell.start(line);
     await shows(/"state":"online"/);
@@ -99,7 +97,7 @@ describe('the Python device of the guide', function guide() {
     if (interrupt !== undefined) await shell.run('mkfifo firmware.new');
     for (const one of using.split('\n')) {
       if (one.includes('rollout watch')) await interrupt?.({ running, line });
-      await type(one);
+      await shell.type(one);
     }
     await shows(/"secretNames":\["password"\].*"state":"in-sync".*"target":70.*"firmware":"2.0"/);
     assert.ok(readFileSync(join(folder, 'firmware.bin')).equals(firmware));
@@ -108,24 +106,7 @@ describe('the Python device of the guide', function guide() {
     return { running, line };
   }
 
-  function type(line: string): Promise<void> {
-    return shell.run(`${toShell(line)} --timeout 1m`);
-  }
-
-  /** Waits until the command prints this. */
-  function shows(pattern: RegExp, command = 'scalebus device info boiler/b1 --json'): Promise<void> {
-    return waitFor(String(pattern), async () => {
-      const start = shell.output.length;
-      await once(shell.start(toShell(command)), 'close');
-      return pattern.test(shell.output.slice(start));
-    });
-  }
-
-  function waitFor(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    return eventually(what, holds, 60_000).catch(() => assert.fail(`no ${what} in\n${shell.output.slice(-3000)}`));
+  function shows(pattern: RegExp): Promise<void> {
+    return shell.shows('scalebus device info boiler/b1 --json', pattern);
   }
 });
-
-function toShell(line: string): string {
-  return line.replace(/^scalebus/, `'${process.execPath}' '${builtCommand()}'`);
-}

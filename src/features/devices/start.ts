@@ -22,6 +22,7 @@ import { streams } from '../../state/streams/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
 import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf, wantedCode } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
+import { messageHoldOf } from './api/message-hold.js';
 import { productsOf } from './api/node-products.js';
 import { serveSecrets } from './provisioning/serve-secrets.js';
 import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.js';
@@ -56,6 +57,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       products: productsOf(node),
       pacer: new Pacer(clock),
       notes: historyNotesOf(node),
+      hold: messageHoldOf(node),
       dataKeys,
       onPlainSecret: () => node.storage && dataKeys.notePlain(),
     },

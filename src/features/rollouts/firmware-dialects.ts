@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import type { FirmwareOrder } from '../devices/api/device-services.js';
-import type { Progress, Sign } from './machine/device-signs.js';
+import type { DeviceHabits, Progress, Sign } from './machine/device-signs.js';
 import type { FirmwareProtocol } from './machine/rollout-head.js';
 
 /** Sends a command to one device, and resolves with its output. */
@@ -24,6 +24,9 @@ export interface FirmwareDialect {
     readonly event: string;
     answer(send: SendCommand, data: unknown, order: FirmwareOrder): Promise<unknown>;
   };
+  /** Its devices forget their order at each write, so wanted values wait for the end of an update. */
+  readonly forgetsOrderAtWrite?: boolean;
+  readonly habits?: DeviceHabits;
   /** The reported version in the form in which people write it. */
   shortenVersion?(reported: string): string;
 }
@@ -99,6 +102,8 @@ const thingsBoardStates: ReadonlyMap<unknown, Progress['state']> = new Map([
 ]);
 
 const thingsboard: FirmwareDialect = {
+  forgetsOrderAtWrite: true,
+  habits: { dropsDownload: true, retriesItself: true },
   order: (send, { title, version, size, sha256 }) =>
     send('write', {
       fw_title: title,

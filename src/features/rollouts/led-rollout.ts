@@ -13,6 +13,7 @@ import type { FirmwareOrder } from '../devices/api/device-services.js';
 import { devicesOf } from '../devices/api/directory.js';
 import type { Files } from '../files/api.js';
 import { DeviceContact, isSelected } from './device-contact.js';
+import { dialects } from './firmware-dialects.js';
 import type { HeardSigns, SignEvent } from './heard-signs.js';
 import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.js';
 import type { Sign } from './machine/device-signs.js';
@@ -74,6 +75,7 @@ export class LedRollout {
       findNewer: (device) => deps.findNewer(this, device),
       isBusy: (device) => deps.isBusy(this, device),
       countEarlier: () => deps.countEarlier(this),
+      ...dialects[head.settings.protocol].habits,
     });
     this.#firmware = new SignedFirmware(files, host.parts.clock, this.machine);
     this.#contact = new DeviceContact({

@@ -8,6 +8,7 @@ import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { registry } from '../../state/registry/feature.js';
 import { files } from '../files/feature.js';
 import { HeardSigns } from './heard-signs.js';
+import { holdWrites } from './hold-writes.js';
 import { LeaderAnswers } from './leader-answers.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { ProgressKeeper } from './progress-keeper.js';
@@ -77,6 +78,7 @@ export class NodeRollouts {
     }
     unlisten?.();
     this.#keeper.configure(this.documents.values());
+    holdWrites(this.#host, this.documents.values());
     this.#term?.leader.syncSoon();
   }
 
@@ -85,6 +87,7 @@ export class NodeRollouts {
     this.#term?.leader.stop();
     this.#ends.tell();
     this.#keeper.configure([]);
+    holdWrites(this.#host, []);
     for (const unlisten of this.#unlistens.values()) unlisten();
     await this.#standing;
   }

@@ -74,11 +74,7 @@ export class RolloutLeader {
         );
         return newer && toOwnName(newer.settings.name);
       },
-      isBusy: (own, device) =>
-        others(own).some(({ machine }) => {
-          const row = machine.rows.find(device);
-          return row !== undefined && isOpen(row);
-        }),
+      isBusy: (own, device) => hasOpenOrder(others(own), device),
       countEarlier: (own) =>
         others(own)
           .filter((other) => other !== own && other.settings.name === own.settings.name)
@@ -173,6 +169,10 @@ export class RolloutLeader {
       if (order !== undefined) return order;
     }
     return undefined;
+  }
+
+  isUpdating(device: string): boolean {
+    return hasOpenOrder([...this.#all], device);
   }
 
   /** Resolves when the registry has what the progress of a device changes. Rejects like `stored`. */
@@ -316,4 +316,11 @@ export class RolloutLeader {
     }
     this.wake();
   }
+}
+
+function hasOpenOrder(rollouts: readonly LedRollout[], device: string): boolean {
+  return rollouts.some(({ machine }) => {
+    const row = machine.rows.find(device);
+    return row !== undefined && isOpen(row);
+  });
 }

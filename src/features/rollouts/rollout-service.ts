@@ -80,6 +80,8 @@ export function rolloutHandlers(
         call,
         async ({ leader }, { device }) => (await leader.answer(device)) ?? null,
       ),
+    isUpdating: (given, call) =>
+      route.run(memberWires.isUpdating, given, call, ({ leader }, { device }) => leader.isUpdating(device)),
     heard: ({ device }) => node.heard.find(device),
     keep: ({ device, progress }) => {
       node.heard.keep(device, progress);

@@ -50,6 +50,7 @@ export const wires = {
 /** The methods for other nodes. */
 export const memberWires = {
   order: defineWire(rolloutService, 'order', call<{ readonly device: string }, FirmwareOrder | null>(idempotent)),
+  isUpdating: defineWire(rolloutService, 'isUpdating', call<{ readonly device: string }, boolean>(idempotent)),
   heard: defineWire(rolloutService, 'heard', call<{ readonly device: string }, Heard>(idempotent)),
   keep: defineWire(
     rolloutService,

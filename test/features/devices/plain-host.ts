@@ -37,6 +37,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
         log: { warn: () => undefined },
         isOnElsewhere: () => false,
       }),
+      hold: {},
       onPlainSecret: () => undefined,
     },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },

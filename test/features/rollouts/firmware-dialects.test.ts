@@ -26,6 +26,18 @@ async function start(protocol: string, clientId: string, user?: string) {
   return { site, client, hear, say };
 }
 
+const [telemetry, attributes] = ['v1/devices/me/telemetry', 'v1/devices/me/attributes'];
+
+async function startDownload(): ReturnType<typeof start> {
+  const started = await start('thingsboard', 'd', 'lamp/d');
+  started.client.ask(attributes);
+  started.client.say(telemetry, { current_fw_version: '1' });
+  await started.site.apply({ protocol: 'thingsboard' }, 0);
+  await started.hear(attributes);
+  assert.equal(await started.say(telemetry, { fw_state: 'DOWNLOADING' }), 'd downloading');
+  return started;
+}
+
 describe('features/rollouts/firmware-dialects', function dialects() {
   this.timeout(60_000);
 
@@ -56,7 +68,6 @@ describe('features/rollouts/firmware-dialects', function dialects() {
 
   it('writes the shared attributes of ThingsBoard, and reads its telemetry @slow', async () => {
     const { site, client, hear, say } = await start('thingsboard', 'd', 'lamp/d');
-    const telemetry = 'v1/devices/me/telemetry';
     client.ask('v1/devices/me/attributes');
     client.say(telemetry, { current_fw_version: '1', fw_state: 'FAILED', fw_error: 'long ago' });
     await site.apply({ protocol: 'thingsboard', title: 'lamp' }, 0);
@@ -74,6 +85,53 @@ describe('features/rollouts/firmware-dialects', function dialects() {
     assert.equal(await say(telemetry, { fw_state: 'VERIFIED' }), 'd installing');
     assert.equal(await say(telemetry, { fw_state: 'UPDATED', current_fw_version: '2' }), 'd done');
   });
+
+  it('sends a device of ThingsBoard no wanted value during its update, and does so afterwards', async () => {
+    const { site, client, hear, say } = await startDownload();
+    await site.plant.settle(site.plant.node('a').devices.want('lamp/d', { limit: 80 }));
+    await site.plant.pass(20_000);
+    assert.deepEqual(client.sent, []);
+    assert.equal(await say(telemetry, { fw_state: 'UPDATED', current_fw_version: '2' }), 'd done');
+    assert.equal(await hear(attributes), '{"limit":80}');
+  });
+
+  it('counts a failure of ThingsBoard without a reason only if the device does not begin again', async () => {
+    const { site, say } = await startDownload();
+    await say(telemetry, { fw_state: 'DOWNLOADED' });
+    await say(telemetry, { fw_state: 'FAILED' });
+    await say(telemetry, { fw_state: 'DOWNLOADING' });
+    await site.plant.pass(40_000);
+    assert.equal(await say(telemetry, { fw_state: 'FAILED' }), 'd downloading');
+    await site.plant.pass(12_000);
+    assert.equal((await site.show())[1], 'd failed the device gave no reason');
+  });
+
+  it('counts a failure of ThingsBoard with a reason at once', async () => {
+    const { say } = await startDownload();
+    assert.equal(await say(telemetry, { fw_state: 'FAILED', fw_error: 'no room' }), 'd failed no room');
+  });
+
+  for (const goesOn of [false, true]) {
+    const title = goesOn ? 'repeats no order if a download goes on' : 'repeats the order once if a download ends';
+    it(`${title} after a device of ThingsBoard has connected again`, async () => {
+      const { site, client } = await startDownload();
+      await site.plant.pass(40_000);
+      assert.deepEqual(client.sent, []);
+      client.end('lost');
+      await site.plant.pass(2000);
+      const again = new FakeClient('d');
+      Object.assign(again, { user: 'lamp/d' });
+      site.fleet.accept('a', again);
+      again.ask(attributes);
+      await site.plant.pass(5000);
+      if (goesOn) again.say('v2/fw/request/1/chunk/1', '1');
+      await site.plant.pass(100_000);
+      assert.deepEqual(
+        again.sent.map(({ topic }) => topic),
+        [goesOn ? 'v2/fw/response/1/chunk/1' : attributes],
+      );
+    });
+  }
 
   it('starts an upgrade of Tasmota only if it has kept the address, and waits beyond the minimal build @slow', async () => {
     const { site, client, hear, say } = await start('tasmota', 'd');

@@ -5,6 +5,7 @@ import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { DataKeys } from '../../../host/data-keys.js';
 import type { HistoryNotes } from '../api/history-notes.js';
+import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { Pacer } from './pacer.js';
 
@@ -17,6 +18,7 @@ export interface DirectoryContext {
   readonly products: Pick<Products, 'find' | 'changes'>;
   readonly pacer: Pacer;
   readonly notes: HistoryNotes;
+  readonly hold: Pick<MessageHold, 'isUpdating'>;
   readonly dataKeys: DataKeys;
   /** This node has stored or read a secret that is not encrypted. */
   readonly onPlainSecret: () => void;

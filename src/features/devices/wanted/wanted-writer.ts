@@ -1,6 +1,6 @@
 import { findTenant, toOwnText } from '../../../core/tenant-names.js';
 import type { DeviceCommandOutcome } from '../api.js';
-import { canWait } from '../directory/command-outcome.js';
+import { canWait, failure } from '../directory/command-outcome.js';
 import { CommandSender } from '../directory/command-sender.js';
 import type { DeviceRecord } from '../directory/device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
@@ -84,6 +84,7 @@ export class WantedWriter {
 
   /** Some protocols write only one property at a time, and one wrong value must not hold back the others. */
   async #sendAll(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
+    if ((await this.#context.hold.isUpdating?.(name)) === true) return failure('overloaded', 'it updates its firmware');
     const whole = await this.#send(name, claim, values);
     if (!isInvalid(whole) || Object.keys(values).length === 1) return whole;
     let result: DeviceCommandOutcome | undefined;

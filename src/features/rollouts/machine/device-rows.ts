@@ -33,6 +33,8 @@ export interface DeviceRow {
   sends: number;
   /** It has come online since the last look began. */
   hasReturned: boolean;
+  /** It has connected, or the leader has changed, since it last got its order or asked for a chunk. */
+  isInterrupted: boolean;
   /** It waits for the order as an answer, so none is sent. */
   isAsking: boolean;
 }
@@ -151,6 +153,7 @@ export class DeviceRows {
       pauses: 0,
       sends: 0,
       hasReturned: false,
+      isInterrupted: false,
       isAsking: false,
     };
     this.all.push(row);

@@ -38,3 +38,11 @@ export interface DeviceFacts {
 export type SendOutcome =
   | { readonly kind: 'taken' | 'unknown' | 'unsent' }
   | { readonly kind: 'refused'; readonly reason: string };
+
+/** What the devices of one protocol do that others do not. */
+export interface DeviceHabits {
+  /** They ask for each chunk, and may give up a download silently when a request is lost. */
+  readonly dropsDownload?: boolean;
+  /** After a failure for which they give no reason, they may ask for their order and begin again. */
+  readonly retriesItself?: boolean;
+}

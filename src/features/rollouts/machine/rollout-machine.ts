@@ -1,11 +1,11 @@
 import { ClusterError } from '../../../core/errors.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
 import { type DeviceRow, DeviceRows, isOpen, type StoredRow, toReason } from './device-rows.js';
-import type { DeviceFacts, Progress, SendOutcome } from './device-signs.js';
+import type { DeviceFacts, DeviceHabits, Progress, SendOutcome } from './device-signs.js';
 import { countWave, isInHours, type RolloutHead, type RolloutSettings } from './rollout-head.js';
 
 /** What a rollout needs to know about the time and about other rollouts. */
-export interface RolloutWorld {
+export interface RolloutWorld extends DeviceHabits {
   readonly nowMs: () => number;
   /** By how much the time zone of the rollout is ahead of UTC. */
   readonly offsetMs: (timeMs: number) => number;
@@ -20,6 +20,9 @@ export interface RolloutWorld {
 /** An order that may not have arrived is repeated when its device was online and quiet for this time. */
 export const quietMs = 30_000;
 const sendsMax = 3;
+/** A device that tries again by itself says so within this time. */
+const ownRetryMs = 10_000;
+const noReason = 'the device gave no reason';
 const looksAtOnce = 64;
 /** Devices that become ready in one step, when a whole fleet has connected at once. */
 const wokenMax = 10_000;
@@ -86,6 +89,7 @@ export class RolloutMachine {
     if (!isOpen(row)) return row;
     const nowMs = this.#world.nowMs();
     const endMs = (row.has === 'yes' ? row.orderedMs + row.delayMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
+    row.isInterrupted = true;
     this.rows.change(row, { dueMs: nowMs, quietSinceMs: nowMs, deadlineMs: Math.max(endMs, nowMs + quietMs) });
     return row;
   }
@@ -161,7 +165,7 @@ export class RolloutMachine {
     const nowMs = this.#world.nowMs();
     this.rows.change(row, { isOnline });
     if (!isOnline) return;
-    this.rows.change(row, { hasReturned: true, pauses: 0, quietSinceMs: nowMs });
+    this.rows.change(row, { hasReturned: true, isInterrupted: true, pauses: 0, quietSinceMs: nowMs });
     if (isUnfinished(row)) this.rows.change(row, { dueMs: nowMs + afterConnectMs });
   }
 
@@ -173,7 +177,9 @@ export class RolloutMachine {
   onProgress(row: DeviceRow, { state, percent, error, orderId, version }: Progress): void {
     const isOurs = (orderId ?? this.orderIdOf(row)) === this.orderIdOf(row);
     if (!isOpen(row) || !isOurs || (version ?? this.#head.settings.version) !== this.#head.settings.version) return;
-    if (state === 'failed') this.#end(row, 'failed', error ?? 'the device gave no reason');
+    if (state === 'failed' && error === undefined && this.#world.retriesItself === true) {
+      this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#world.nowMs() + ownRetryMs });
+    } else if (state === 'failed') this.#end(row, 'failed', error ?? noReason);
     else if (state === 'installing' || row.state !== 'installing') {
       this.rows.change(row, { state, has: 'yes', percent });
     }
@@ -192,6 +198,7 @@ export class RolloutMachine {
   onSent(row: DeviceRow, outcome: SendOutcome): void {
     const nowMs = this.#world.nowMs();
     this.rows.change(row, { work: undefined, quietSinceMs: nowMs, isAsking: false });
+    if (outcome.kind === 'taken') row.isInterrupted = false;
     if (row.state !== 'ordered' || row.has === 'yes') return;
     if (outcome.kind !== 'unsent') row.sends += 1;
     if (row.has === 'no' && outcome.kind === 'refused') this.#end(row, 'failed', outcome.reason);
@@ -207,6 +214,7 @@ export class RolloutMachine {
 
   /** The device asks for its order. Returns true if the driver must look at it now, because it can have its turn. */
   onAsk(row: DeviceRow): boolean {
+    row.isInterrupted = false;
     if (row.state === 'ordered' && row.has !== 'yes') {
       const nowMs = this.#world.nowMs();
       this.rows.change(row, { has: 'maybe', quietSinceMs: nowMs });
@@ -341,21 +349,32 @@ export class RolloutMachine {
       if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
     }
     if (!isOpen(row)) return;
+    const last = facts.progress.at(-1);
+    const hasGivenUp = last?.state === 'failed' && last.atMs >= row.orderedMs && nowMs >= last.atMs + ownRetryMs;
+    if (hasGivenUp && this.#world.retriesItself === true) return this.#end(row, 'failed', noReason);
     if (nowMs >= row.deadlineMs && !row.hasReturned) {
       const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
       return this.#end(row, 'failed', reason);
     }
     if (!facts.isOnline) row.quietSinceMs = nowMs;
     const isQuiet = facts.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
-    if (isQuiet && row.sends < sendsMax && this.maySend(row)) this.#order(row, nowMs);
+    const mayRepeat = isQuiet && row.sends < sendsMax;
+    if (mayRepeat && this.#mayHaveDropped(row)) this.rows.change(row, { state: 'ordered', has: 'maybe' });
+    if (mayRepeat && this.maySend(row)) this.#order(row, nowMs);
     else this.#planLook(row, nowMs);
+  }
+
+  /** A repeated order begins the download again. Silence alone is no reason for it, because one chunk can be the whole file. */
+  #mayHaveDropped({ isInterrupted, state }: DeviceRow): boolean {
+    return this.#world.dropsDownload === true && isInterrupted && state !== 'installing' && this.obstacle === undefined;
   }
 
   #planLook(row: DeviceRow, nowMs: number): void {
     // Its return has planned one already.
     if (row.hasReturned) return;
     const pauseMs = retryDelayMs(lookPauses, row.pauses);
-    const timesMs = [nowMs + pauseMs, row.deadlineMs, row.has === 'yes' ? 0 : row.quietSinceMs + quietMs];
+    const isSure = row.has === 'yes' && !this.#mayHaveDropped(row);
+    const timesMs = [nowMs + pauseMs, row.deadlineMs, isSure ? 0 : row.quietSinceMs + quietMs];
     this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
   }
 

@@ -1,0 +1,29 @@
+import type { FeatureHost } from '../../host/feature.js';
+import { ask } from '../../host/operations/ask-nodes.js';
+import { nameToRef } from '../devices/api/device-names.js';
+import { messageHoldOf } from '../devices/api/message-hold.js';
+import { dialects } from './firmware-dialects.js';
+import type { RolloutSettings } from './machine/rollout-head.js';
+import { memberWires } from './wires.js';
+
+const timeoutMs = 5000;
+
+/** Takes all rollouts of the cluster, and lets wanted values wait during the updates that a write would break. */
+export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSettings>): void {
+  const concerned = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
+  const products = new Set(concerned.map(({ product }) => product));
+  const isUpdating = async (device: string): Promise<boolean> => {
+    if (!products.has(nameToRef(device).product)) return false;
+    try {
+      return await ask(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
+    } catch (error) {
+      // Wanted state must work without a leader of the rollouts, and a leader of release 98126cf8 lacks the method.
+      host.parts.logger.debug('it is unknown whether a device updates, so it gets its wanted values', {
+        device,
+        error,
+      });
+      return false;
+    }
+  };
+  messageHoldOf(host).isUpdating = products.size === 0 ? undefined : isUpdating;
+}
