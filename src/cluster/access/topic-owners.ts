@@ -119,14 +119,7 @@ class DeviceTemplate {
     this.isOne = product !== '*' && id !== '*';
     this.#parts = [product, id];
     this.#names = Array.from(text.matchAll(namePattern), ([, name = '']) => name);
-    const toPattern = (part: string): string =>
-      part === '*'
-        ? '.+'
-        : part
-            .split(/\{\w+\}/)
-            .map(escapePattern)
-            .join('([^/]+)');
-    this.#pattern = new RegExp(`^${toPattern(product)}/${toPattern(id)}$`, 's');
+    this.#pattern = new RegExp(`^${partToPattern(product)}/${partToPattern(id)}$`, 's');
   }
 
   /** A part that is not known stays empty. No device has such a name, so only a selector with `*` has it. */
@@ -151,6 +144,11 @@ class DeviceTemplate {
 }
 
 const namePattern = /\{(\w+)(?:\.{3})?\}/g;
+
+function partToPattern(part: string): string {
+  const texts = part.split(/\{\w+\}/);
+  return part === '*' ? '.+' : texts.map(escapePattern).join('([^/]+)');
+}
 
 function fill(template: string, names: Names): string {
   return template.replaceAll(namePattern, (whole, name: string) => names[name] ?? whole);

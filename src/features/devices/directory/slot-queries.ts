@@ -150,8 +150,9 @@ export class SlotQueries {
       await this.#pacer.take(0.5 + this.#records.weigh(name));
       if (!this.#records.role.owns(name)) continue;
       const record = this.#records.read(name);
-      if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit)
+      if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit) {
         break;
+      }
     }
     return infos;
   }

@@ -104,8 +104,7 @@ export class DevicePublisher {
         ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
     this.#keep(known, decoded, timeMs);
-    const given = withoutSystemHeaders(message.headers, 'device');
-    const headers = message.publisher === undefined ? given : { ...given, 'mqtt-publisher': message.publisher };
+    const headers = toEventHeaders(message);
     const options = { key, headers };
     if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
       const keepOptions = { id: findReportId(message, decoded), key, headers, ...this.#keepOptions };
@@ -191,6 +190,11 @@ export function findReportTimeMs(count: number | undefined, nowMs: number): numb
   const timeMs = count === undefined ? undefined : findEpochMs(count);
   // Milliseconds since the start of a device look like seconds of a year far ahead.
   return timeMs === undefined || (timeMs !== count && timeMs > nowMs + 86_400_000) ? undefined : timeMs;
+}
+
+function toEventHeaders({ headers, publisher }: TransportMessage): TransportMessage['headers'] {
+  const allowed = withoutSystemHeaders(headers, 'device');
+  return publisher === undefined ? allowed : { ...allowed, 'mqtt-publisher': publisher };
 }
 
 /** Most reports have no marks, and their events have no fields for them. */

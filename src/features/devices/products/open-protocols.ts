@@ -80,8 +80,9 @@ export function openProtocolField(
     if (typeof value !== 'string') return readPlaced(source, base, () => readProtocol(warn)(value, typed[index]));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
-    if (protocolNames.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined)
+    if (protocolNames.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined) {
       return value;
+    }
     throw optionError(
       'protocol',
       `give ${protocolNames.join(', ')}, or a file such as !file meter.yaml or !file meter.js`,

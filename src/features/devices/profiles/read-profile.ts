@@ -130,7 +130,7 @@ function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntr
   return {
     deviceId: expressionToId(device, names),
     viaId: via === undefined ? undefined : expressionToId(via, names),
-    isCommon: !['topic', ...names].some((name) => words.includes(name)),
+    isCommon: !words.some((word = '') => word === 'topic' || names.includes(word)),
   };
 }
 

@@ -111,8 +111,9 @@ describe('devices with topics of their own', function suite() {
     );
     assert.match((await site.plant.settle(devices.get('meter/x1'))).refused?.why ?? '', /add it with device put/);
     assert.equal(await listed('meter/x1'), '');
-    for (const user of ['north', 'admin@acme'])
+    for (const user of ['north', 'admin@acme']) {
       assert.doesNotMatch(await site.read(user, 'devices?state=refused'), /x1/);
+    }
   });
 
   it('are hidden from an account of other devices, also at a node without their profile', async () => {

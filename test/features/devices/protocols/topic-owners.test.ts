@@ -81,11 +81,12 @@ describe('the device of an MQTT topic', () => {
       const { topics = [], filters = [] } = await loadDeviceProtocol(name);
       const declared = topics.map(({ topic }) => topic.replace(/\{\w+\.{3}\}.*/, '#').replaceAll(/\{\w+\}/g, '+'));
       assert.ok(declared.length > 0);
-      for (const filter of filters)
+      for (const filter of filters) {
         assert.ok(
           declared.some((one) => filtersOverlap(one, filter)),
           filter,
         );
+      }
       for (const owners of [await open(name), await open(protocolNames)]) {
         for (const sample of must(samples[name], `samples of ${name}`)) check(owners, sample);
       }
