@@ -111,7 +111,8 @@ export const others: readonly Other[] = [
   },
   {
     name: 'fleet',
-    summary: '10,000 MQTT devices, or a given number, are configured and updated by three real nodes',
+    summary:
+      'real nodes update 10,000 MQTT devices, and take the reports of 100,000 while one node is killed and wiped',
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/fleet/main.ts', args),

@@ -39,7 +39,8 @@ export const roles: Roles = {
   node: async ({ index, ports, mqttPort, data, hasHistory }: NodeSetup): Promise<Actor> => {
     const scalebus = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
-    const cluster = ports.length === 1 ? { registry: true } : { registry: { voters: seeds }, copies: 3 as const };
+    const cluster =
+      ports.length === 1 ? { registry: true } : { registry: { voters: seeds.slice(0, 3) }, copies: 3 as const };
     const node = scalebus.createNode({
       name: `n${index}`,
       port: ports[index] ?? 0,

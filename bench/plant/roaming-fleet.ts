@@ -1,4 +1,4 @@
-/** The devices of the soak. They change their node in turn, and send a report again until it is acknowledged. */
+/** The devices of the soak and of the fleet. They change their node in turn, and send a report again until it is acknowledged. */
 import { connect, type Socket } from 'node:net';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import type { Actor, Roles } from '../harness/agent.js';
@@ -15,6 +15,16 @@ export interface Progress {
   broken: number;
 }
 
+/** The devices of one process. */
+export interface RoamingSetup {
+  readonly ports: readonly number[];
+  readonly devices: number;
+  /** It has each device whose number leaves `index` when divided by `count`. One process cannot open the sockets of a large fleet. */
+  readonly shard?: { readonly index: number; readonly count: number };
+  /** Each device subscribes to its commands. */
+  readonly subscribes?: boolean;
+}
+
 interface Pace {
   readonly rate: number;
   readonly reconnectsPerSecond: number;
@@ -22,15 +32,18 @@ interface Pace {
 
 const retryMs = 500;
 const connectsAtOnce = 200;
+const pollMs = 50;
 
 export const roles: Roles = {
-  fleet: async ({ ports, devices: count }: { ports: readonly number[]; devices: number }): Promise<Actor> => {
+  fleet: async (setup: RoamingSetup): Promise<Actor> => {
+    const { devices: count, shard = { index: 0, count: 1 } } = setup;
     const progress: Progress = { sent: 0, resent: 0, reconnects: 0, broken: 0 };
-    const devices: Device[] = [];
-    while (devices.length < count) {
-      devices.push(new Device(devices.length, ports, progress));
-      if (devices.length % connectsAtOnce === 0 || devices.length === count) {
-        await until('the connections', () => devices.every(({ isSettled }) => isSettled), 30_000);
+    const devices = new Map<number, Device>();
+    const isSettled = (): boolean => [...devices.values()].every((device) => device.isSettled);
+    for (let index = shard.index; index < count; index += shard.count) {
+      devices.set(index, new Device(index, setup, progress));
+      if (devices.size % connectsAtOnce === 0 || index + shard.count >= count) {
+        await until('the connections', isSettled, 60_000, pollMs);
       }
     }
     const end = new AbortController();
@@ -38,27 +51,28 @@ export const roles: Roles = {
       for (const startMs = performance.now(); !end.signal.aborted; await pause(1)) {
         const seconds = (performance.now() - startMs) / 1000;
         for (; progress.sent < seconds * rate; progress.sent += 1) {
-          devices[progress.sent % count]?.report(progress.sent);
+          devices.get(progress.sent % count)?.report(progress.sent);
         }
         for (; progress.reconnects < seconds * reconnectsPerSecond; progress.reconnects += 1) {
-          devices[progress.reconnects % count]?.roam(Math.floor(progress.reconnects / count) + 1);
+          devices.get(progress.reconnects % count)?.roam(Math.floor(progress.reconnects / count) + 1);
         }
       }
     };
     const finish = async (): Promise<Progress> => {
       end.abort();
-      await until('the acknowledgements', () => devices.every(({ isSettled }) => isSettled), 90_000);
+      await until('the acknowledgements', isSettled, 90_000, pollMs);
       return progress;
     };
-    // For the check after the end.
-    const report = async ({ rate, seconds, firstHot = 0 }: Load): Promise<void> => {
-      const first = progress.sent;
-      for (const device of devices) device.firstHot = firstHot;
-      for (const startMs = performance.now(); progress.sent < first + rate * seconds; await pause(1)) {
-        const due = first + rate * Math.min(seconds, (performance.now() - startMs) / 1000);
-        for (; progress.sent < due; progress.sent += 1) devices[progress.sent % count]?.report(progress.sent);
+    /** Resolves with the wait for each acknowledgement. */
+    const report = async ({ rate, seconds, firstHot = 0 }: Load): Promise<number[]> => {
+      const [first, waitsMs] = [progress.sent, new Array<number>()];
+      for (const device of devices.values()) Object.assign(device, { firstHot, waitsMs });
+      for (const startMs = performance.now(); progress.sent < first + Math.round(rate * seconds); await pause(1)) {
+        const due = first + Math.round(rate * Math.min(seconds, (performance.now() - startMs) / 1000));
+        for (; progress.sent < due; progress.sent += 1) devices.get(progress.sent % count)?.report(progress.sent);
       }
       await finish();
+      return waitsMs;
     };
     return {
       verbs: { start: (pace: Pace) => void run(pace), finish, report, sent: () => progress.sent },
@@ -71,18 +85,19 @@ export const roles: Roles = {
 class Device {
   /** See `toPayload`. */
   firstHot = 0;
+  waitsMs: number[] | undefined;
   readonly #index: number;
-  readonly #ports: readonly number[];
+  readonly #setup: RoamingSetup;
   readonly #progress: Progress;
-  /** The numbers of the reports without an acknowledgement, by their packet id. */
-  readonly #open = new Map<number, number>();
+  /** The reports without an acknowledgement, by their packet id. */
+  readonly #open = new Map<number, { readonly n: number; readonly madeMs: number }>();
   #lastId = 0;
   #socket: Socket | undefined;
   #isConnected = false;
 
-  constructor(index: number, ports: readonly number[], progress: Progress) {
+  constructor(index: number, setup: RoamingSetup, progress: Progress) {
     this.#index = index;
-    this.#ports = ports;
+    this.#setup = setup;
     this.#progress = progress;
     this.roam(0);
   }
@@ -93,7 +108,7 @@ class Device {
 
   report(n: number): void {
     this.#lastId = (this.#lastId % 0xffff) + 1;
-    this.#open.set(this.#lastId, n);
+    this.#open.set(this.#lastId, { n, madeMs: performance.now() });
     if (this.#isConnected) this.#send(this.#lastId, n);
   }
 
@@ -101,7 +116,8 @@ class Device {
   roam(step: number): void {
     this.#socket?.destroy();
     this.#isConnected = false;
-    const port = this.#ports[(this.#index + step) % this.#ports.length] ?? 0;
+    const { ports } = this.#setup;
+    const port = ports[(this.#index + step) % ports.length] ?? 0;
     const socket = connect({ host: '127.0.0.1', port, noDelay: true });
     this.#socket = socket;
     const packets = parser().on('packet', (packet: Packet) => this.#take(packet));
@@ -111,17 +127,29 @@ class Device {
       if (socket !== this.#socket) return;
       this.#isConnected = false;
       this.#progress.broken += 1;
-      setTimeout(() => socket === this.#socket && this.roam(step + 1), retryMs * (1 + Math.random()));
+      // The devices of a dead node spread over all others, as behind a load balancer.
+      const next = step + 1 + Math.floor(Math.random() * (ports.length - 1));
+      setTimeout(() => socket === this.#socket && this.roam(next), retryMs * (1 + Math.random()));
     });
     socket.write(generate({ cmd: 'connect', clientId: `b${this.#index}`, keepalive: 0 }));
   }
 
   #take(packet: Packet): void {
-    if (packet.cmd === 'puback') this.#open.delete(packet.messageId ?? 0);
+    if (packet.cmd === 'puback') this.#settle(packet.messageId ?? 0);
     if (packet.cmd !== 'connack' || packet.returnCode !== 0) return;
     this.#isConnected = true;
     this.#progress.resent += this.#open.size;
-    for (const [id, n] of this.#open) this.#send(id, n);
+    if (this.#setup.subscribes === true) {
+      const subscriptions = [{ topic: `boiler/b${this.#index}/command/#`, qos: 1 as const }];
+      this.#socket?.write(generate({ cmd: 'subscribe', messageId: 0xffff, subscriptions }));
+    }
+    for (const [id, { n }] of this.#open) this.#send(id, n);
+  }
+
+  #settle(id: number): void {
+    const report = this.#open.get(id);
+    if (report !== undefined) this.waitsMs?.push(performance.now() - report.madeMs);
+    this.#open.delete(id);
   }
 
   #send(messageId: number, n: number): void {

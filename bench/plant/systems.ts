@@ -4,12 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Agent, Crew } from '../harness/agents.js';
 import { hasProgram } from '../harness/broker.js';
-import { until } from '../harness/clock.js';
 import { startMosquitto } from '../harness/mosquitto.js';
-import { freePort } from '../harness/ports.js';
+import { freePort, freePorts } from '../harness/ports.js';
 import { findMissingStore, startStore } from '../harness/store-servers.js';
 import type { BareSetup } from './bare-node.js';
-import type { NodeSetup } from './plant-node.js';
+import { startNodes } from './nodes.js';
 
 /** The contenders. */
 export type SystemName = 'three nodes' | 'one node' | 'limit' | 'mosquitto' | 'stack';
@@ -47,8 +46,6 @@ interface Place {
   readonly ends: (() => unknown)[];
 }
 
-/** Each look makes a node write out all its metrics, which would slow down its start. */
-const settlePollMs = 250;
 /** The time for all devices to connect grows with their number. */
 const connectMsPerDevice = 20;
 
@@ -92,7 +89,7 @@ export async function startSystem(
   };
   try {
     const { ports, ...started } = await (isOurs(name)
-      ? startNodes(name === 'one node' ? 1 : 3, hasHistory, place)
+      ? startNodes({ count: name === 'one node' ? 1 : 3, hasHistory }, place)
       : name === 'limit'
         ? startLimit(place)
         : startPeer(name, place));
@@ -107,37 +104,8 @@ export async function startSystem(
   }
 }
 
-async function startNodes(count: number, hasHistory: boolean, { crew, folder }: Place): Promise<Started> {
-  const [ports, mqttPorts] = [await drawPorts(count), await drawPorts(count)];
-  const add = async (index: number): Promise<Agent> => {
-    const name = `n${index}`;
-    const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name), hasHistory };
-    const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
-    return (await crew.add(spec)).agent;
-  };
-  const keepers = (await Promise.all(ports.map((_, index) => add(index)))) as [Agent, ...Agent[]];
-  await keepers[0].ask('apply');
-  const isSettled = async (): Promise<boolean> =>
-    (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
-  await until('the copies', isSettled, 60_000, settlePollMs);
-  const restartHome = async (): Promise<string> => {
-    const home = await keepers[0].ask<string>('home');
-    const index = keepers.findIndex(({ name }) => name === home);
-    const startMs = performance.now();
-    const since = (): string => `${((performance.now() - startMs) / 1000).toFixed(1)} s`;
-    await keepers[index]?.ask('leave', undefined, 120_000);
-    const stopped = since();
-    await keepers[index]?.stop();
-    keepers[index] = await add(index);
-    const started = since();
-    await until('the copies after the restart', isSettled, 120_000, settlePollMs);
-    return `${home}, the home of the stream, stopped after ${stopped}, ran again after ${started}, and had its copies after ${since()}`;
-  };
-  return { ports: mqttPorts, keepers, restartHome, pids: () => keepers.map(({ pid }) => pid) };
-}
-
 async function startLimit({ crew, folder }: Place): Promise<Started> {
-  const [ports, mqttPorts] = [await drawPorts(3), await drawPorts(3)];
+  const [ports, mqttPorts] = [await freePorts(3), await freePorts(3)];
   const add = async (mqttPort: number, index: number): Promise<Agent> => {
     const options: BareSetup = { index, ports, mqttPort, folder };
     return (await crew.add({ name: `bare${index}`, module: 'bench/plant/bare-node.ts', role: 'node', options })).agent;
@@ -150,10 +118,6 @@ async function startLimit({ crew, folder }: Place): Promise<Started> {
     pids: () => keepers.map(({ pid }) => pid),
     restartHome: () => Promise.reject(new Error('the bare limit has no failover')),
   };
-}
-
-function drawPorts(count: number): Promise<number[]> {
-  return Promise.all(Array.from({ length: count }, freePort));
 }
 
 async function startPeer(name: 'mosquitto' | 'stack', { crew, folder, ends }: Place): Promise<Started> {

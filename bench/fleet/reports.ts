@@ -1,0 +1,88 @@
+/** A large fleet on real sockets reports to nodes with three copies, a rule, a stream and a history. One node is killed and wiped. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Agent, Crew } from '../harness/agents.js';
+import { pause } from '../harness/clock.js';
+import { readCpuUs, readMemoryMiB } from '../plant/costs.js';
+import type { Load } from '../plant/fleet.js';
+import { type Nodes, startNodes } from '../plant/nodes.js';
+import type { Sent } from '../plant/reports.js';
+import type { Progress, RoamingSetup } from '../plant/roaming-fleet.js';
+
+const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 100_000);
+/** Each device reports once in a round. */
+const roundSeconds = process.argv.includes('--smoke') ? 6 : 90;
+const rate = count / roundSeconds;
+/** A tenth of the open files of a process stays free for its data and its peers. */
+const socketsMax = 0.9 * Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
+const shardCount = Math.ceil(count / socketsMax);
+/** The others must have room for the devices of the killed node. */
+const nodeCount = Math.max(3, shardCount + 1);
+
+const place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'scalebus-fleet-')) };
+try {
+  const row = await measure(await startNodes({ count: nodeCount, hasHistory: true }, place));
+  const text =
+    `${row.name} on ${row.nodes} nodes: all ${row.reports} reports and all alarms are there. Connected after ${row.connectS} s; ` +
+    `${row.cpuUs} us of CPU time for a report, p99 ${row.p99Ms} ms, ${row.memoryMiB} MiB; the busiest node has ${row.busiestOfMean} times the mean CPU time. ` +
+    `With the kill: p99 ${row.killP99Ms} ms, longest wait ${row.killMaxMs} ms, ${row.brokenConnections} connections ended or refused`;
+  console.log(process.argv.includes('--json') ? JSON.stringify(row) : text);
+} finally {
+  await place.crew.stop();
+  rmSync(place.folder, { recursive: true });
+}
+
+/** In the first round the devices become known, the second is measured, and in the third other devices become hot while a node dies. */
+async function measure(nodes: Nodes) {
+  const startMs = performance.now();
+  const shards = await connect(nodes);
+  const connectS = Math.round((performance.now() - startMs) / 1000);
+  await runRound(shards, 0);
+  const readEach = (): number[] => nodes.pids().map((pid) => readCpuUs([pid]));
+  const before = readEach();
+  const calm = await runRound(shards, 0);
+  const usedUs = readEach().map((after, index) => after - (before[index] ?? 0));
+  const [totalUs, memoryMiB] = [usedUs.reduce((sum, one) => sum + one), Math.round(readMemoryMiB(nodes.pids()))];
+  const wiping = pause(roundSeconds * 200).then(() => nodes.wipeHome(roundSeconds * 200));
+  const [killed] = await Promise.all([runRound(shards, 1), wiping]);
+  await nodes.untilSettled();
+  const sent: Sent = { count: 3 * count, devices: count, firstHot: 1 };
+  await nodes.keepers[0].ask('check', sent, 600_000);
+  const ends = await Promise.all(shards.map((shard) => shard.ask<Progress>('finish', undefined, 120_000)));
+  return {
+    name: `${count} reporting devices`,
+    nodes: nodeCount,
+    reports: sent.count,
+    connectS,
+    cpuUs: Math.round(totalUs / count),
+    p99Ms: calm.p99Ms,
+    memoryMiB,
+    busiestOfMean: Math.round((100 * Math.max(...usedUs) * nodeCount) / totalUs) / 100,
+    killP99Ms: killed.p99Ms,
+    killMaxMs: killed.maxMs,
+    brokenConnections: ends.reduce((sum, { broken }) => sum + broken, 0),
+  };
+}
+
+/** One process after the other, so that the nodes see no more connects at once than in the other benches. */
+async function connect({ ports }: Nodes): Promise<readonly Agent[]> {
+  const shards: Agent[] = [];
+  for (let index = 0; index < shardCount; index += 1) {
+    const options: RoamingSetup = { ports, devices: count, shard: { index, count: shardCount }, subscribes: true };
+    const spec = { name: `devices${index}`, module: 'bench/plant/roaming-fleet.ts', role: 'fleet', options };
+    const shard = place.crew.prepare(spec.name);
+    await place.crew.create(shard, spec, 600_000);
+    shards.push(shard);
+  }
+  return shards;
+}
+
+/** Rejects unless each report is acknowledged. */
+async function runRound(shards: readonly Agent[], firstHot: number): Promise<{ p99Ms: number; maxMs: number }> {
+  const load: Load = { rate, seconds: roundSeconds, firstHot };
+  const waits = await Promise.all(shards.map((shard) => shard.ask<number[]>('report', load, 300_000)));
+  const sorted = Float64Array.from(waits.flat()).toSorted();
+  if (sorted.length !== count) throw new Error(`${sorted.length} of ${count} reports are acknowledged`);
+  return { p99Ms: Math.round(sorted[Math.floor(count * 0.99)] ?? 0), maxMs: Math.round(sorted.at(-1) ?? 0) };
+}

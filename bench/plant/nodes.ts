@@ -1,0 +1,68 @@
+/** Starts the nodes of the plant, and takes one of them away. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Agent, Crew } from '../harness/agents.js';
+import { pause, until } from '../harness/clock.js';
+import { freePorts } from '../harness/ports.js';
+import type { NodeSetup } from './plant-node.js';
+
+/** Nodes that have the product, the rule and the stream of the plant. */
+export interface Nodes {
+  /** Their ports for MQTT. */
+  readonly ports: readonly number[];
+  readonly keepers: readonly [Agent, ...Agent[]];
+  readonly pids: () => readonly number[];
+  /** Stops the home of the stream in order, and starts it again. Says how long that took. */
+  readonly restartHome: () => Promise<string>;
+  /** Kills the home of the stream, and starts it after this time with an empty data folder. */
+  readonly wipeHome: (awayMs: number) => Promise<void>;
+  /** Resolves when all slots have their copies. */
+  readonly untilSettled: () => Promise<void>;
+}
+
+/** Each look makes a node write out all its metrics, which would slow down its start. */
+const settlePollMs = 250;
+
+/** The crew ends them. */
+export async function startNodes(
+  { count, hasHistory }: { readonly count: number; readonly hasHistory: boolean },
+  { crew, folder }: { readonly crew: Crew; readonly folder: string },
+): Promise<Nodes> {
+  const [ports, mqttPorts] = [await freePorts(count), await freePorts(count)];
+  const add = async (index: number): Promise<Agent> => {
+    const name = `n${index}`;
+    const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name), hasHistory };
+    const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
+    return (await crew.add(spec)).agent;
+  };
+  const keepers = (await Promise.all(ports.map((_, index) => add(index)))) as [Agent, ...Agent[]];
+  await keepers[0].ask('apply');
+  const isSettled = async (): Promise<boolean> =>
+    (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
+  const untilSettled = (): Promise<void> => until('the copies', isSettled, 120_000, settlePollMs);
+  await untilSettled();
+  const findHome = async (): Promise<number> => {
+    const home = await keepers[0].ask<string>('home');
+    return keepers.findIndex(({ name }) => name === home);
+  };
+  const restartHome = async (): Promise<string> => {
+    const index = await findHome();
+    const startMs = performance.now();
+    const since = (): string => `${((performance.now() - startMs) / 1000).toFixed(1)} s`;
+    await keepers[index]?.ask('leave', undefined, 120_000);
+    const stopped = since();
+    await keepers[index]?.stop();
+    keepers[index] = await add(index);
+    const started = since();
+    await untilSettled();
+    return `n${index}, the home of the stream, stopped after ${stopped}, ran again after ${started}, and had its copies after ${since()}`;
+  };
+  const wipeHome = async (awayMs: number): Promise<void> => {
+    const index = await findHome();
+    keepers[index]?.signal('SIGKILL');
+    await pause(awayMs);
+    rmSync(join(folder, `n${index}`), { recursive: true });
+    keepers[index] = await add(index);
+  };
+  return { ports: mqttPorts, keepers, restartHome, wipeHome, untilSettled, pids: () => keepers.map(({ pid }) => pid) };
+}
