@@ -59,7 +59,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const { clock, logger, metrics, access } = node.parts;
   const { sample, fleet, schemas } = serveConsole(node);
   const audit = auditOf(node);
-  followLabels(node);
+  await followLabels(node);
   const logins = openLogins(node, options);
   // It never turns false: deleting the last account must not open the console.
   let needsLogin = hasLogin(options, access);

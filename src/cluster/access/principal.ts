@@ -54,6 +54,7 @@ export class Principal {
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
   readonly #token: PrincipalFacts['token'];
+  #withoutTopics: Principal | undefined;
 
   constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked, token }: PrincipalFacts) {
     this.name = name;
@@ -76,6 +77,20 @@ export class Principal {
     const inner = tenant === undefined ? subject : tenantLimits[action](subject, tenant.name);
     const own = inner === undefined ? undefined : limits[action](inner, this);
     return own !== undefined && grant(own);
+  }
+
+  /** Like `allows`, for a message whose device the gateway checks with `speak`. So it does not count which devices may have the topic. */
+  allowsAtGateway(action: 'mqtt-publish' | 'mqtt-read', topic: string): boolean {
+    if (this.allows(action, topic)) return true;
+    const { name, scope, revoked } = this;
+    if (scope.devices === undefined) return false;
+    this.#withoutTopics ??= new Principal({
+      name,
+      grants: this.#grants,
+      scope: { ...scope, topics: undefined },
+      revoked,
+    });
+    return this.#withoutTopics.allows(action, topic);
   }
 
   /** Throws `unauthorized` unless it has the right. */

@@ -138,8 +138,9 @@ export function findOwnFilter(
 }
 
 function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: Scope['topics']): boolean {
-  const named = topics?.protocols.flatMap((protocol) => protocol.listDevices(levels.join('/'))) ?? [];
-  if (!named.every((device) => devices.has(device))) return false;
+  const [filter, protocols] = [levels.join('/'), topics?.protocols ?? []];
+  if (!protocols.every((protocol) => protocol.listDevices(filter).every((device) => devices.has(device)))) return false;
+  if (!levels.includes('#') && protocols.some((protocol) => protocol.claims(filter))) return true;
   const kind = levels.includes('#') && levels.length <= 3 ? '+' : (levels[2] ?? '');
   return (kind !== '+' && !deviceLevels.has(kind)) || devices.has(`${levels[0]}/${levels[1]}`);
 }
@@ -151,5 +152,6 @@ function hasMqttTopic({ topics }: Scope, devices: DeviceSet, topic: string): boo
     if (device !== undefined && !devices.has(device)) return false;
   }
   const [product, id, kind = ''] = topic.split('/', 3);
-  return !deviceLevels.has(kind) || devices.has(`${product}/${id}`);
+  if (!deviceLevels.has(kind) || devices.has(`${product}/${id}`)) return true;
+  return topics?.protocols.some((protocol) => protocol.claims(topic)) === true;
 }

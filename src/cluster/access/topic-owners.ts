@@ -9,6 +9,8 @@ export interface TopicOwner {
   readonly device: string;
   /** The devices that may publish there, in the same form. @defaultValue the device, if the topic names one */
   readonly senders?: readonly string[] | undefined;
+  /** @internal The product whose devices may send there for a child, if the directory names them as its parent. */
+  readonly parentProduct?: string | undefined;
 }
 
 /** An entry with its patterns. */
@@ -22,11 +24,19 @@ interface Entry {
 
 type Names = Readonly<Record<string, string | undefined>>;
 
+/** What the entries say about one topic. */
+interface Found {
+  readonly topic: string;
+  readonly entry: Entry | undefined;
+  readonly names: Names;
+  readonly device: string | undefined;
+}
+
 /** The topics of one protocol. The first entry that matches a topic decides. */
 export class TopicOwners {
   readonly #entries: readonly Entry[];
   /** A message for many subscribers asks about its topic for each of them. */
-  #last: { readonly topic: string; readonly entry: Entry | undefined; readonly names: Names } | undefined;
+  #last: Found | undefined;
 
   constructor(owners: readonly TopicOwner[]) {
     this.#entries = owners.map((owner) => {
@@ -38,8 +48,30 @@ export class TopicOwners {
 
   /** `product/id`. The id, or both parts, are empty if the topic does not name them. `undefined` if it is no topic of this protocol. */
   findDevice(topic: string): string | undefined {
+    return this.#find(topic).device;
+  }
+
+  /** Whether the entry of a topic names one device, and begins with a fixed level. A wider entry may match the topics of others by chance. */
+  claims(topic: string): boolean {
+    const { entry } = this.#find(topic);
+    return entry?.device.isOne === true && !/^[+#]/.test(entry.filter);
+  }
+
+  /** Whether a topic names no single device, and all devices or one that `has` accepts may publish there. */
+  isSharedWith(has: (device: string) => boolean, topic: string): boolean {
     const { entry, names } = this.#find(topic);
-    return entry?.device.write(names);
+    return entry?.device.isOne === false && entry.senders.some((one) => !one.isOne || has(one.write(names)));
+  }
+
+  /** The device of a topic, if `parent` has the product of its parents and is not its sender. */
+  findChild(parent: string, topic: string): string | undefined {
+    const { entry, device } = this.#find(topic);
+    return entry !== undefined && takesParent(entry, parent) && !this.mayPublish(parent, topic) ? device : undefined;
+  }
+
+  /** Whether `findChild` can give a child for this device. */
+  mayBeParent(device: string): boolean {
+    return this.#entries.some((entry) => takesParent(entry, device));
   }
 
   /** Like `findDevice`, for all topics of a filter. */
@@ -75,6 +107,7 @@ export class TopicOwners {
   /** Whether a filter has a topic that may be for the device. `mayRead` then holds back the others. */
   maySubscribe(device: string, filter: string): boolean {
     if (/^[+#]/.test(filter)) return false;
+    if (this.#entries.some((entry) => takesParent(entry, device) && filtersOverlap(entry.filter, filter))) return true;
     return this.#entries.some((entry) =>
       [entry.device, ...entry.senders].some((one) => {
         const names = one.match(device);
@@ -83,12 +116,19 @@ export class TopicOwners {
     );
   }
 
-  #find(topic: string): { readonly entry: Entry | undefined; readonly names: Names } {
+  #find(topic: string): Found {
     if (this.#last?.topic === topic) return this.#last;
     const entry = this.#entries.find(({ pattern }) => pattern.test(topic));
-    this.#last = { topic, entry, names: entry?.pattern.exec(topic)?.groups ?? {} };
+    const names = entry?.pattern.exec(topic)?.groups ?? {};
+    this.#last = { topic, entry, names, device: entry?.device.write(names) };
     return this.#last;
   }
+}
+
+function takesParent({ owner: { parentProduct }, device }: Entry, parent: string): boolean {
+  return (
+    parentProduct !== undefined && device.isOne && (parentProduct === '*' || parent.startsWith(`${parentProduct}/`))
+  );
 }
 
 /** The topics of the protocols that the brokers of the cluster speak. They change without a revocation, so code that keeps a decision MUST listen. */

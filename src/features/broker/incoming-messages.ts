@@ -115,7 +115,7 @@ export class IncomingMessages {
 
   #take(packet: PublishPacket, topic: string): 'more' | 'wait' {
     if (this.#deps.context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
-    const refusal = this.#findRefusal(packet, topic);
+    const refusal = this.#findRefusal(packet, topic, this.#deps.device);
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
     return this.#accept(packet, topic);
   }
@@ -242,10 +242,11 @@ export class IncomingMessages {
     return undefined;
   }
 
-  /** Finds why the message cannot be accepted. */
-  #findRefusal(packet: PublishPacket, topic: string): number | undefined {
+  /** Finds why the message cannot be accepted. `device` is set if the gateway gets it. */
+  #findRefusal(packet: PublishPacket, topic: string, device?: DeviceView): number | undefined {
     this.#validTopic = topic;
-    if (!this.#deps.principal.allows('mqtt-publish', topic)) return codes.notAuthorized;
+    const isAllowed = this.#deps.principal.allows('mqtt-publish', topic) || device?.mayOffer(topic) === true;
+    if (!isAllowed) return codes.notAuthorized;
     if (packet.payload.length > this.#deps.context.limits.payloadBytesMax) return codes.implementation;
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;

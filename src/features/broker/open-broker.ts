@@ -14,7 +14,8 @@ import { copiesOf } from '../../host/copies.js';
 import type { HostNode } from '../../host/host-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.js';
-import { offerTopics } from '../devices/api/protocol-topics.js';
+import { TopicOwners } from '../../cluster/access/topic-owners.js';
+import { listBrokerTopics, offerTopics } from '../devices/api/protocol-topics.js';
 import { serveBroker } from './broker-service.js';
 import type { BrokerSettings } from './broker-settings.js';
 import { type OpenListener, openListener } from './open-listener.js';
@@ -135,6 +136,7 @@ async function openDevices(
       devices = {
         ...createBrokerDevices(accept, protocol, node.parts.logger),
         acknowledgeTimeoutMs,
+        owners: new TopicOwners(listBrokerTopics(protocol)),
         publisherHeader: settings.options.publisherHeader,
       };
     },

@@ -83,7 +83,7 @@ function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHo
 
 function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, codec: LaneCodec): void {
   const { rpc } = host.clusterParts;
-  followLabels(host);
+  void followLabels(host);
   rpc.register(edgeContract, edgeHandlers(host, streams, paths, codec), { id: 'node' });
   const checkLinks = (edge: string): void => closeSilentLinks(host, edge);
   rpc.register(edgeOffersContract, { list: () => [...paths.offers], checkLinks }, { id: 'node' });

@@ -11,6 +11,7 @@ import type {
   CloseReason,
   DeviceClient,
   DeviceClientHandlers,
+  DeviceOrigin,
   DeviceRef,
   MessageOutcome,
   RetainedWish,
@@ -20,7 +21,10 @@ import { isAnswerFilter } from '../../devices/api/answer-filter.js';
 import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
-import { copierIdStart } from '../../../cluster/access/system-names.js';
+import { copierIdStart, isSystemMqttTopic } from '../../../cluster/access/system-names.js';
+import type { TopicOwners } from '../../../cluster/access/topic-owners.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import type { LoginPass } from '../../devices/api/login-pass.js';
 import { findPass } from '../access/admitted.js';
 import { toPublisher } from '../api/event-message.js';
 import type { ClientReports } from '../client-reports.js';
@@ -39,6 +43,8 @@ export interface BrokerDevices {
   readonly isPrivateTopic?: (topic: string) => boolean;
   /** The option of the gateway. The broker waits at least this long for the outcome of a message. */
   readonly acknowledgeTimeoutMs?: number | undefined;
+  /** The topics of its protocol. */
+  readonly owners?: TopicOwners;
   /** The option of the broker. */
   readonly publisherHeader?: boolean;
   readonly replay?: RetainedReplay;
@@ -82,6 +88,7 @@ export class DeviceView implements DeviceClient {
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
   readonly #isEnrolling: boolean;
+  readonly #findChild: LoginPass['findChild'];
   #hasGotCommand = false;
   #hasEnded = false;
 
@@ -94,6 +101,7 @@ export class DeviceView implements DeviceClient {
     this.#client = client;
     this.#principal = principal;
     this.#isEnrolling = this.pass?.enrol !== undefined;
+    this.#findChild = this.pass?.findChild;
     this.#devices = devices;
     this.#reports = reports;
   }
@@ -174,7 +182,21 @@ export class DeviceView implements DeviceClient {
 
   #mayGet(topic: string): boolean {
     if (this.pass?.readsCommands === true) return !this.#principal.revoked.cancelled;
-    return this.#principal.allows('mqtt-read', this.#root + topic);
+    return this.#principal.allowsAtGateway('mqtt-read', this.#root + topic);
+  }
+
+  /** Whether the client may publish on a topic that is not its own, because `onMessage` checks the device. Wills and delayed messages have no such check. */
+  mayOffer(topic: string): boolean {
+    const principal = this.#principal;
+    if (this.#findChild?.(topic) !== undefined) return !principal.revoked.cancelled && !isSystemMqttTopic(topic);
+    const { devices } = principal.scope;
+    const isShared = devices !== undefined && this.#devices.owners?.isSharedWith((one) => devices.has(one), topic);
+    return isShared === true && principal.allowsAtGateway('mqtt-publish', topic);
+  }
+
+  #findOrigin(topic: string): DeviceOrigin | undefined {
+    const child = this.#findChild?.(topic);
+    return child === undefined ? undefined : { device: nameToRef(child), via: nameToRef(this.user ?? '') };
   }
 
   findSubscription(topic: string): 'plain' | 'shared' | 'none' {
@@ -228,10 +250,11 @@ export class DeviceView implements DeviceClient {
     const given = properties?.userProperties;
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = given === undefined ? noHeaders : toHeaders(given, publisher);
-    const live = { topic, payload, qos, headers, id, publisher };
+    const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
     // The flag alone says nothing: devices set it on live messages, and bridges pass those on with it.
     const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdStart);
-    const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? 'retry';
+    const unchecked = live.child === undefined ? 'retry' : 'not-authorized';
+    const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? unchecked;
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
     if (this.#filters !== undefined) this.#onOwnTopic(topic);
     if (given?.some(([name]) => !Object.hasOwn(headers, name)) === true) {

@@ -49,20 +49,27 @@ export class DeviceRights {
     const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
     // Most devices use the same topic again.
     let allowed: string | undefined;
+    const findChild =
+      owners?.mayBeParent(device) === true
+        ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(device, topic))
+        : undefined;
     return {
-      pass: owners === undefined ? pass : { ...pass, readsCommands: true },
+      pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
         if (topic === allowed || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
-        if (owners?.mayPublish(device, topic) !== true) return this.#refuseTopic(device, 'publish on', topic);
-        allowed = topic;
-        return true;
+        if (owners?.mayPublish(device, topic) === true) {
+          allowed = topic;
+          return true;
+        }
+        // The gateway decides about the topic of a child, and logs its refusal.
+        return findChild?.(topic) === undefined && this.#refuseTopic(device, 'publish on', topic, owners);
       },
       maySubscribe: (filter, group) =>
         isBelow(filter) ||
         shared?.maySubscribe(filter, group) === true ||
         // The member of a group would take the messages of other devices.
         (group === undefined && owners?.maySubscribe(device, filter) === true) ||
-        this.#refuseTopic(device, 'subscribe to', filter),
+        this.#refuseTopic(device, 'subscribe to', filter, owners),
       mayRead: (topic) => isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(device, topic) === true,
     };
   }
@@ -84,9 +91,13 @@ export class DeviceRights {
     };
   }
 
-  #refuseTopic(device: string, use: string, topic: string): false {
-    const remedy = findTenant(device) === undefined ? ', or map this one to it in a profile' : '';
-    this.#log(device, use, `it may not ${use} ${topic.slice(0, shownMax)}; use a topic below its product/id${remedy}`);
+  #refuseTopic(device: string, use: string, topic: string, owners: TopicOwners | undefined): false {
+    const other = findTenant(device) === undefined ? ', or map this one to it in a profile' : '';
+    const remedy =
+      owners?.claims(topic) === true
+        ? 'it is for another device, and a parent needs viaProduct in the profile'
+        : `use a topic below its product/id${other}`;
+    this.#log(device, use, `it may not ${use} ${topic.slice(0, shownMax)}; ${remedy}`);
     return false;
   }
 

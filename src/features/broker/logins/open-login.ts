@@ -42,7 +42,7 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
     return rights.withClientIds(withTenantDevices(createDeviceLogin(devices, rights), devices.authenticate, ofTenants));
   }
   if (login.kind === 'certificate') return byCertificate;
-  followLabels(deps.node);
+  await followLabels(deps.node);
   onStop(parts.access.revocations.listen(revoke));
   return byAccount(parts.access, passwordsOf(deps.node));
 }

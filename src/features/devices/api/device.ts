@@ -178,6 +178,8 @@ export interface TransportMessage {
   readonly isCopy?: boolean | undefined;
   /** With `isRetained`: only the states of the children of this device count. */
   readonly parent?: DeviceRef | undefined;
+  /** @internal The topic names only this child of the client. The message is refused unless the directory confirms the parent. */
+  readonly child?: DeviceOrigin | undefined;
   /** It is read only to find its device, and then once more. So a protocol MUST NOT take the second reading for a repetition. */
   readonly isPreview?: boolean | undefined;
   /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */
@@ -410,7 +412,7 @@ export interface DeviceProtocol {
   readonly name: string;
   /** The MQTT topic filters that a client of another broker subscribes to. With them, frames of TCP, UDP and WebSocket are `TOPIC PAYLOAD`. */
   readonly filters?: readonly string[] | undefined;
-  /** Which device each of its MQTT topics belongs to; the first entry that matches counts. @defaultValue the topics of `filters` may belong to any device */
+  /** Which device each of its MQTT topics belongs to; the first entry that matches counts. */
   readonly topics?: readonly TopicOwner[] | undefined;
   /** How TCP bytes are cut, if the listener does not say it. */
   readonly frame?: Framing | undefined;

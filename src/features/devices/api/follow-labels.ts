@@ -14,11 +14,11 @@ import { followTopics } from './protocol-topics.js';
 
 /**
  * Keeps the labels that the rights of accounts name on this node, because the check of a message cannot wait for the directory. It does nothing while no account
- * names a label. It also keeps the topics of protocols. Every way in for accounts calls it.
+ * names a label. It also keeps the topics of protocols, and resolves when it has asked for them. Every way in for accounts calls it.
  */
-export function followLabels(node: HostNode): void {
+export async function followLabels(node: HostNode): Promise<void> {
   followerOf(node);
-  followTopics(node);
+  await followTopics(node).firstRound;
 }
 
 /** False until the labels that accounts name have been read. Until then a device may seem to be outside of a scope that has it. */

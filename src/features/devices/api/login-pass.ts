@@ -8,6 +8,8 @@ export interface LoginPass {
   readonly showsSecret?: ((text: string) => boolean) | undefined;
   /** @internal The client is a device, so it gets what the gateway sends it, also on a topic that it shares with others. */
   readonly readsCommands?: true;
+  /** @internal For a topic of another device that may be its child: that device, as `product/id`. */
+  readonly findChild?: ((topic: string) => string | undefined) | undefined;
   /** When the connection ends, in milliseconds since 1970. */
   readonly untilMs?: number;
 }

@@ -7,14 +7,9 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { DeviceProtocol } from './device.js';
 
-/** What a protocol says about its topics. If it names only its filters, their topics may belong to any device. */
-export function listTopicOwners({ topics, filters = [] }: DeviceProtocol): readonly TopicOwner[] {
-  return topics ?? filters.map((topic) => ({ topic, device: '*' }));
-}
-
-/** The same for the protocol of a broker. It is empty for JSON alone, whose topics every node knows. */
+/** The topics that the protocol of a broker declares. It is empty for JSON alone, whose topics every node knows. */
 export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly TopicOwner[] {
-  return protocol === undefined || protocol.name === 'json' ? [] : listTopicOwners(protocol);
+  return protocol === undefined || protocol.name === 'json' ? [] : (protocol.topics ?? []);
 }
 
 /** Tells all nodes the topics of a broker, until the returned function is called. Its messages reach the accounts at each node. */
@@ -37,28 +32,32 @@ const contract = defineService('scalebus.device-topics', {
   methods: { read: call<undefined, NodeTopics>({ idempotent: true }) },
 });
 
-/** Until a node has answered, each topic may belong to any device. */
+/** While a node fails to answer, each topic may belong to any device. */
 const unread = [new TopicOwners([{ topic: '#', device: '*' }])];
 const retryMs = 2000;
 
 class TopicFollower {
+  /** Resolves when the brokers that ran before this node have answered or failed to. */
+  readonly firstRound: Promise<unknown>;
   readonly #node: HostNode;
   readonly #own = new Set<{ readonly owners: readonly TopicOwner[] }>();
   /** By hash. An entry stays until the next broker starts, because messages of its broker may still be on their way. */
   readonly #known = new Map<string, readonly TopicOwners[]>();
+  /** The hashes whose node has failed to answer. */
+  readonly #failed = new Set<string>();
   #registration: { readonly id: string; stop(): void } | undefined;
   #stopRetries: Unlisten | undefined;
 
   constructor(node: HostNode) {
     this.#node = node;
     const unlisten = hostOf(node).clusterParts.rpc.listen(({ kind, instance }) => {
-      if (kind === 'added' && instance.service.name === contract.name) this.#follow();
+      if (kind === 'added' && instance.service.name === contract.name) void this.#follow();
     });
     node.parts.onStop('topics of protocols', async () => {
       unlisten();
       this.#stopRetries?.();
     });
-    this.#follow();
+    this.firstRound = this.#follow();
   }
 
   offer(owners: readonly TopicOwner[]): Unlisten {
@@ -82,33 +81,37 @@ class TopicFollower {
       this.#registration = { id, stop: () => registration.stop() };
     }
     earlier?.stop();
-    this.#follow();
+    void this.#follow();
   }
 
-  #follow(): void {
+  /** Never rejects. */
+  #follow(): Promise<unknown> {
     const { rpc } = hostOf(this.#node).clusterParts;
     const instances = rpc.instances(contract);
     const ids = new Set([...instances.map(({ id }) => id), this.#registration?.id]);
     for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
+    for (const id of this.#failed) if (!ids.has(id)) this.#failed.delete(id);
+    this.#apply();
     const missing = instances.filter(({ id }) => !this.#known.has(id));
-    const { access, clock, logger } = this.#node.parts;
-    access.topics.set([...[...this.#known.values()].flat(), ...(missing.length > 0 ? unread : [])]);
+    const { clock, logger } = this.#node.parts;
     this.#stopRetries?.();
-    this.#stopRetries = missing.length > 0 ? every(clock, retryMs, () => this.#follow()) : undefined;
-    for (const { node } of missing) {
-      this.#read(node).catch((error: unknown) => {
+    this.#stopRetries = missing.length > 0 ? every(clock, retryMs, () => void this.#follow()) : undefined;
+    const reads = missing.map(async ({ id, node }) => {
+      try {
+        const topics = await rpc.client(contract).read(undefined, { node, timeoutMs: retryMs });
+        this.#known.set(toHash(topics), compile(topics));
+      } catch (error) {
+        this.#failed.add(id);
         logger.info('the topics of a broker were not read; a later round tries again', { node, error });
-      });
-    }
+      }
+      this.#apply();
+    });
+    return Promise.all(reads);
   }
 
-  async #read(node: string): Promise<void> {
-    const { rpc } = hostOf(this.#node).clusterParts;
-    const topics = await rpc.client(contract).read(undefined, { node, timeoutMs: retryMs });
-    const id = toHash(topics);
-    if (this.#known.has(id) || !rpc.instances(contract).some((instance) => instance.id === id)) return;
-    this.#known.set(id, compile(topics));
-    this.#follow();
+  #apply(): void {
+    const isUnread = [...this.#failed].some((id) => !this.#known.has(id));
+    this.#node.parts.access.topics.set([...[...this.#known.values()].flat(), ...(isUnread ? unread : [])]);
   }
 }
 
@@ -117,6 +120,6 @@ function compile(topics: NodeTopics): readonly TopicOwners[] {
 }
 
 function toHash(topics: NodeTopics): string {
-  const fields = topics.map((owners) => owners.map(({ topic, device, senders }) => [topic, device, senders]));
+  const fields = topics.map((owners) => owners.map((one) => [one.topic, one.device, one.senders, one.parentProduct]));
   return (hashText(JSON.stringify(fields)) >>> 0).toString(16);
 }

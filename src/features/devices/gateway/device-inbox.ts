@@ -155,7 +155,19 @@ export class DeviceInbox {
     return this.#waiting.hold(read, kept.topic.length + kept.payload.length).then(({ outcome }) => outcome);
   }
 
+  /** The parent is checked first, because a broker also passes on a message that cannot be read. The payload of a broker stays valid. */
   #read(message: TransportMessage): Outcome {
+    const { child } = message;
+    if (child === undefined) return this.#decode(message);
+    const take = (verdict: DeviceVerdict): Outcome =>
+      verdict === 'admitted' ? this.#decode(message) : this.#refuseVerdict(verdict, child.device, message);
+    const verdict = this.allows(child) ? this.#admit(child) : 'not-authorized';
+    if (typeof verdict === 'string') return take(verdict);
+    this.#delays += 1;
+    return this.#waiting.tail === undefined ? this.#waiting.hold(verdict.then(take)) : verdict.then(take);
+  }
+
+  #decode(message: TransportMessage): Outcome {
     const refusal = this.#deps.shares.takeMessage(this.#client, message.payload.length);
     if (refusal !== undefined) {
       return this.#refuse(message, refusal.limit === 'messageBytesMax' ? 'payload-invalid' : 'overloaded', refusal.why);
@@ -168,7 +180,7 @@ export class DeviceInbox {
       }
       if (first?.kind !== 'login') return this.#turnAway(message, 'its first message is no login');
     }
-    return this.#onDecoded(decoded, message);
+    return this.#onDecoded(message.child === undefined ? decoded : withParent(decoded, message.child), message);
   }
 
   #onDecoded(decoded: Decoded, message: TransportMessage): Outcome {
@@ -490,6 +502,12 @@ export class DeviceInbox {
 /** Bytes in the item may be a part of the payload, which is valid only during the call that brought it. */
 function toKept<Item extends DecodedItem>(item: Item): Item {
   return findDataFault(item) === undefined ? Object.assign({}, item, cloneData(item)) : item;
+}
+
+function withParent(decoded: Decoded, { device, via }: DeviceOrigin): Decoded {
+  if ('fault' in decoded) return decoded;
+  const isChild = (item: DecodedItem): boolean => 'device' in item && isSameDevice(item.device, device);
+  return [decoded].flat().map((item) => (isChild(item) ? Object.assign({}, item, { via }) : item));
 }
 
 function isStateOfChild({ kind, via }: DeviceOrigin & { readonly kind: string }, parent: DeviceRef): boolean {

@@ -11,10 +11,16 @@ export function profileToOwners(profile: Profile): readonly TopicOwner[] {
   );
   // The one bridge of a profile also has the topics of its children that do not name it.
   const bridge = parents.size === 1 ? [...parents].filter((parent) => !/[{*]/.test(parent)) : [];
+  const parentProduct = profile.viaProduct ?? (parents.size === 0 ? undefined : (profile.product ?? '*'));
   const ofTopic = (topic: TopicTemplate): TopicOwner => {
     const device = `${productOf(profile, topic)}/${topic.names.includes('device') ? '{device}' : '*'}`;
     const parent = topic.names.includes('via') ? [nameParent(profile, topic, '{via}')] : bridge;
-    return { topic: topic.text, device, senders: [device, ...parent].filter(isOne) };
+    return {
+      topic: topic.text,
+      device,
+      senders: [device, ...parent].filter(isOne),
+      ...(parent.length === 0 && { parentProduct }),
+    };
   };
   const skipped = topics.filter(({ isSkipped, topic }) => isSkipped && !topic.names.includes('device'));
   const isSkipped = ({ topic }: Pick<TopicEntry, 'topic'>): boolean =>
@@ -25,24 +31,25 @@ export function profileToOwners(profile: Profile): readonly TopicOwner[] {
     ...commands.filter(isSkipped).map(({ topic }) => ofTopic(topic)),
     ...topics
       .filter((entry) => !skipped.includes(entry))
-      .map((entry) => (entry.isSkipped ? ofTopic(entry.topic) : ofEntry(profile, entry))),
+      .map((entry) => (entry.isSkipped ? ofTopic(entry.topic) : ofEntry(profile, entry, parentProduct))),
     ...commands.filter((entry) => !isSkipped(entry)).map(({ topic }) => ofTopic(topic)),
     ...skipped.map(({ topic }) => ofTopic(topic)),
-    // No topic gets this far. These entries let a parent subscribe to commands whose topics name only the child.
-    ...(parents.size === 0 ? [] : commands)
-      .filter(({ topic }) => bridge.length === 0 && !topic.names.includes('via'))
-      .map(({ topic }) => ({ topic: topic.text, device: nameParent(profile, topic, '*') })),
     ...ignore.map((topic) => ({ topic, device: any })),
   ];
 }
 
-function ofEntry(profile: Profile, { topic, deviceId, viaId, isCommon }: TopicEntry): TopicOwner {
+function ofEntry(
+  profile: Profile,
+  { topic, deviceId, viaId, isCommon }: TopicEntry,
+  parentProduct: string | undefined,
+): TopicOwner {
   const product = productOf(profile, topic);
   const device = `${product}/${deviceId}`;
   const parent = viaId === undefined ? [] : [nameParent(profile, topic, viaId)];
   const named = [device, ...parent].filter(isOne);
   // The gateway checks the device that the payload names.
-  return { topic: topic.text, device, senders: named.length === 0 && isCommon ? [device, ...parent] : named };
+  const senders = named.length === 0 && isCommon ? [device, ...parent] : named;
+  return { topic: topic.text, device, senders, ...(!parent.some(isOne) && { parentProduct }) };
 }
 
 function productOf({ product = '*' }: Profile, topic: TopicTemplate): string {

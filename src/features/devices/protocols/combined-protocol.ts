@@ -14,7 +14,6 @@ import type {
   RequestRoute,
   TransportMessage,
 } from '../api/device.js';
-import { listTopicOwners } from '../api/protocol-topics.js';
 import { ClientMemory } from './client-memory.js';
 
 /** Several protocols on one listener. The first that knows a topic reads it, and also writes the commands of that device. */
@@ -48,10 +47,7 @@ export class CombinedProtocol implements DeviceProtocol {
     this.#protocols = protocols;
     this.#first = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
     this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
-    // An entry for all topics would hide those of the later protocols.
-    this.topics = this.#yielded
-      .flatMap(listTopicOwners)
-      .toSorted((one, other) => Number(one.topic === '#') - Number(other.topic === '#'));
+    this.topics = this.#yielded.flatMap(({ topics = [] }) => topics);
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
   }
 

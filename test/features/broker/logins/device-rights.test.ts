@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createMqttBroker } from '../../../../src/features/broker/mqtt-broker.js';
 import { statusToLine } from '../../../../src/features/devices/commands/device-lines.js';
 import { loadDeviceProtocol } from '../../../../src/features/devices/products/load-protocol.js';
+import { hostOf } from '../../../../src/host/host-of.js';
 import { allRights, key, publish, subscribe, TenantSite } from '../../../cluster/access/tenant-site.js';
 import { message } from '../broker-fixture.js';
 import type { RawClient } from '../gateway/mqtt-fixture.js';
@@ -11,6 +12,7 @@ product: meter
 viaProduct: gateway
 topics:
   - { topic: 'plant/{device}/data', report: value }
+  - { topic: 'plant/{device}/report', report: value }
   - { topic: 'gw/{via}/{device}', report: value }
   - { topic: 'all/data', device: value.id, report: value }
 commands:
@@ -37,11 +39,19 @@ describe('devices with topics of their own', function suite() {
     site = await TenantSite.start();
     await site.plant.apply(
       `{ kind: account, name: north, ${allRights}, devices: [meter/m1] }`,
+      `{ kind: account, name: b1, ${allRights}, devices: [thingsboard/b1] }`,
       "{ kind: product, name: gateway, registersChildren: meter, clientIds: 'gw-{device}*' }",
     );
-    const protocol = await loadDeviceProtocol(['json', { file: 'meter.yaml', text }]);
+    const protocol = await loadDeviceProtocol([{ file: 'meter.yaml', text }, 'json', 'thingsboard']);
     const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
-    const options = { listen: '0.0.0.0:1900', logins, devices: { protocol }, slots: 4, publisherHeader: true };
+    const options = {
+      listen: '0.0.0.0:1900',
+      logins,
+      devices: { protocol },
+      slots: 4,
+      delayed: true,
+      publisherHeader: true,
+    };
     const node = await site.plant.add('c', { data: 'data' });
     await site.loading(createMqttBroker(node, options).start());
     for (const name of ['meter/m1', 'meter/m2', 'gateway/g1', 'gateway/g2']) {
@@ -66,7 +76,10 @@ describe('devices with topics of their own', function suite() {
     }
     assert.equal(await send(meter, 'plant/m2/data'), 'puback 1 0x87');
     assert.deepEqual(reports, ['device/meter/m1 by any-id']);
-    assert.match(await listed('meter/m1'), /refused .*may not publish on plant\/m2\/data; .*in a profile/);
+    assert.match(
+      await listed('meter/m1'),
+      /refused .*may not publish on plant\/m2\/data; .*another device.*viaProduct/,
+    );
     await site.plant.pass(3_600_000);
     assert.doesNotMatch(await listed('meter/m1'), /refused/);
   });
@@ -92,6 +105,55 @@ describe('devices with topics of their own', function suite() {
     assert.match(gateway.take().join(), /plant\/c1\/do\/relay/);
     assert.deepEqual([other.take(), reports], [[], ['device/meter/c1 by gw-g1']]);
     assert.match(await listed('gateway/g2'), /its child meter\/c1: gateway\/g2 is not its parent; .*--parent/);
+  });
+
+  it('let a gateway use the topics that name only its children', async () => {
+    const [gateway, other] = [await connect('gateway/g1', 'gw-g1'), await connect('gateway/g2', 'gw-g2')];
+    const watcher = await connect('root');
+    await subscribe(watcher, 'plant/+/data');
+    await site.plant.settle(site.node.devices.put('meter/c2', { parent: 'gateway/g1' }));
+    assert.deepEqual(await subscribe(gateway, 'plant/c2/do/+'), ['suback 1']);
+    for (const payload of ['{"v":1}', 'unreadable', '']) {
+      for (const topic of ['plant/c2/data', 'plant/m1/data', 'plant/c2/do/relay']) {
+        assert.equal(await send(other, topic, payload), 'puback 1 0x87', `${topic} ${payload}`);
+      }
+    }
+    assert.equal(await send(other, '$delayed/1/plant/c2/data'), 'puback 1 0x87');
+    assert.deepEqual([watcher.take(), gateway.take(), reports], [[], [], []]);
+    for (const id of ['c2', 'c2', 'c3']) assert.equal(await send(gateway, `plant/${id}/data`), 'puback 1 0x0');
+    assert.deepEqual(reports, ['device/meter/c2 by gw-g1', 'device/meter/c2 by gw-g1', 'device/meter/c3 by gw-g1']);
+    assert.equal(watcher.take().length, 3);
+    assert.equal((await site.plant.settle(site.node.devices.get('meter/c3'))).parent, 'gateway/g1');
+    await site.plant.settle(site.node.devices.command('meter/c2', 'relay', true));
+    await gateway.turn(100);
+    assert.match(gateway.take().join(), /plant\/c2\/do\/relay/);
+    assert.equal(await send(other, 'plant/c2/data'), 'puback 1 0x87');
+  });
+
+  it('are open to their account, also where a topic looks like one of JSON', async () => {
+    const [meter, reader] = [await connect('meter/m1'), await site.connect('north', 'reports')];
+    assert.deepEqual(await subscribe(reader, '$share/g/plant/m1/report'), ['suback 1']);
+    assert.deepEqual(await subscribe(reader, '$share/g/plant/+/report'), ['suback 135']);
+    assert.equal(await send(meter, 'plant/m1/report'), 'puback 1 0x0');
+    assert.match(reader.take().join(), /plant\/m1\/report/);
+    assert.equal(await send(reader, 'plant/m2/report'), 'puback 1 0x87');
+  });
+
+  it('let an account send for its devices where the payload names them', async () => {
+    const sender = await connect('north');
+    assert.equal(await send(sender, 'all/data', '{"id":"m2"}'), 'puback 1 0x87');
+    assert.equal(await send(sender, 'gw/g1/m2'), 'puback 1 0x87');
+    assert.equal(await send(sender, 'all/data', '{"id":"m1"}'), 'puback 1 0x0');
+    assert.deepEqual(reports.toSorted(), ['device/meter/m1 by north', 'mqtt/all/data by north']);
+  });
+
+  it('let an account be its device of ThingsBoard', async () => {
+    const client = await connect('b1');
+    await subscribe(client, 'v1/devices/me/rpc/request/+');
+    assert.equal(await send(client, 'v1/devices/me/telemetry'), 'puback 1 0x0');
+    void site.node.devices.command('thingsboard/b1', 'relay', true).catch(String);
+    await client.turn(500);
+    assert.match(client.take().join(), /rpc\/request/);
   });
 
   it('need a client id that their product allows', async () => {
@@ -127,5 +189,16 @@ describe('devices with topics of their own', function suite() {
     assert.deepEqual(await subscribe(reader, '$share/g/plant/+/data'), ['suback 135']);
     for (const topic of ['plant/m1/data', 'chat/room']) await publish(sender, topic, '{}');
     assert.match(reader.take().join(), /plant\/m1\/data.*chat\/room/);
+  });
+
+  it('close no other topic while a node reads the topics of a new broker', async () => {
+    const { access } = hostOf(site.node).parts;
+    const [north, answers] = [access.principalOf('north'), new Set<boolean>()];
+    access.topics.changed.add(() => void answers.add(north.allows('mqtt-read', 'meter/m1/report')));
+    const devices = { protocol: await loadDeviceProtocol('tasmota') };
+    const node = await site.plant.add('d', { data: 'data' });
+    await site.loading(createMqttBroker(node, { listen: '0.0.0.0:1900', insecure: true, devices, slots: 4 }).start());
+    await site.plant.pass(6000);
+    assert.deepEqual([[...answers], north.allows('mqtt-read', 'tele/plug/SENSOR')], [[true], false]);
   });
 });

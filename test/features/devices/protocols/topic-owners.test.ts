@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createDeviceSet, findOwnFilter, findOwnMqttTopic, hasTopic } from '../../../../src/cluster/access/scope.js';
 import { TopicOwners } from '../../../../src/cluster/access/topic-owners.js';
 import { must } from '../../../../src/core/assert.js';
-import { listTopicOwners } from '../../../../src/features/devices/api/protocol-topics.js';
+import { listBrokerTopics } from '../../../../src/features/devices/api/protocol-topics.js';
 import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.js';
 import { loadDeviceProtocol, type ProtocolSource } from '../../../../src/features/devices/products/load-protocol.js';
 import { protocolNames } from '../../../../src/features/devices/products/open-protocols.js';
@@ -35,7 +35,7 @@ const samples: Readonly<Record<string, readonly Sample[]>> = {
   chirpstack: [['application/a/device/d1/event/up', 'chirpstack/d1', 'chirpstack/d1']],
   homeassistant: [
     ['homeassistant/sensor/esp/t/config', 'homeassistant/*', 'homeassistant/esp'],
-    ['any/announced/topic', 'homeassistant/*'],
+    ['homeassistant/esp/state', 'homeassistant/*'],
   ],
   jetlinks: [
     ['/pump/p1/properties/report', 'pump/p1', 'pump/p1'],
@@ -54,7 +54,8 @@ const samples: Readonly<Record<string, readonly Sample[]>> = {
 };
 
 async function open(source: ProtocolSource | readonly ProtocolSource[]): Promise<TopicOwners> {
-  return new TopicOwners(listTopicOwners(await loadDeviceProtocol(source)));
+  const protocol = await loadDeviceProtocol(source);
+  return new TopicOwners(source === 'json' ? (protocol.topics ?? []) : listBrokerTopics(protocol));
 }
 
 function check(owners: TopicOwners, [topic, selector, sender]: Sample): void {
@@ -124,9 +125,20 @@ commands:
     assert.deepEqual(owners.listDevices('site/north/+'), ['meter/']);
   });
 
-  it('is any device for the filters of a protocol that declares nothing else', async () => {
+  it('is none for a plain topic, whatever protocols a broker has', async () => {
+    assert.equal((await open(protocolNames)).findDevice('chat/room'), undefined);
+  });
+
+  it('stays that of JSON beside a profile whose topics begin with anything', async () => {
+    const text = "{ product: meter, topics: [{ topic: '{site}/{device}/{what}', report: value }] }";
+    const topics = { protocols: [await open({ file: 'meter.yaml', text })] };
+    const scope = { devices: createDeviceSet(['meter/*'], () => ({})), topics };
+    assert.equal(findOwnMqttTopic(scope, 'boiler/b1/report'), undefined);
+  });
+
+  it('is what a protocol of a program declares', async () => {
     const definition = { filters: ['raw/+'], decode: () => undefined };
-    check(await open(defineDeviceProtocol(definition)), ['raw/m1', '*']);
+    assert.equal((await open(defineDeviceProtocol(definition))).findDevice('raw/m1'), undefined);
     const topics = [{ topic: 'raw/{id}', device: 'meter/{id}' }];
     check(await open(defineDeviceProtocol({ ...definition, topics })), ['raw/m1', 'meter/m1', 'meter/m1']);
   });

@@ -58,7 +58,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     this.topics = [
       { topic: `${prefix}/+/{id}/+/config`, device, senders: [`${product}/{id}`] },
       { topic: `${prefix}/+/{id}/config`, device, senders: [`${product}/{id}`] },
-      { topic: '#', device },
+      { topic: `${prefix}/#`, device },
     ];
     const filters = [`${prefix}/+/+/config`, `${prefix}/+/+/+/config`];
     this.#announcements = { topics: filters.map((filter) => ({ filter, match: () => true })) };
