@@ -58,6 +58,12 @@ export class ByteWriter {
 
   /** Writes a whole number from 0 to 2^53 - 1 as LEB128. Throws `RangeError` for any other, because infinity would never end. */
   varint(value: number): void {
+    if ((value & 0x7f) === value) this.u8(value);
+    else this.#longVarint(value);
+  }
+
+  /** Not a part of `varint`, which V8 then inlines. */
+  #longVarint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) refuseVarint(value);
     this.#reserve(8);
     let rest = value;
@@ -266,9 +272,15 @@ export class ByteReader {
   }
 
   varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let count = 0; count < 8; count += 1) {
+    const first = this.u8();
+    return first < 0x80 ? first : this.#longVarint(first);
+  }
+
+  /** Not a part of `varint`, which V8 then inlines. */
+  #longVarint(first: number): number {
+    let value = first & 0x7f;
+    let scale = 0x80;
+    for (let count = 1; count < 8; count += 1) {
       const byte = this.u8();
       if (!this.#ok) return 0;
       value += (byte & 0x7f) * scale;

@@ -32,8 +32,8 @@ export class SubscriberState {
   queue: BoundedQueue<Waiting> | undefined;
   /** Handlers in progress. */
   running = 0;
-  /** Ends each event for which no publisher waits, so that those need no closure for it. */
-  onHandled: (() => void) | undefined;
+  /** That of the last event for which no publisher waits. Further ones of its topic need no closures. */
+  ending: Ending | undefined;
   /** What the last handler has returned, until any result settles. */
   lastResult: unknown;
   /** The events that wait for `lastResult` together. */
@@ -44,6 +44,13 @@ export class SubscriberState {
   warnedAt: MonotonicMs | undefined;
   roomWaiters: (() => void)[] | undefined;
   idleWaiters: (() => void)[] | undefined;
+}
+
+/** What is called when the promise of a handler has settled. */
+export interface Ending {
+  readonly topic: string;
+  readonly onHandled: () => void;
+  readonly onFailed: (error: unknown) => void;
 }
 
 /** Events whose handlers have returned the same promise, as those of a stream do for one write. */

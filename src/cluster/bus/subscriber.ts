@@ -18,7 +18,7 @@ import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
-import { type Sharing, SubscriberState, type Waiting } from './subscriber-state.js';
+import { type Ending, type Sharing, SubscriberState, type Waiting } from './subscriber-state.js';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
 import { isThenable } from '../../core/thenable.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
@@ -244,7 +244,7 @@ export class Subscriber implements SubscriptionStats {
     const { state } = this;
     state.running += 1;
     // `#await` wraps the promise of a subclass, so its first event would end after the others.
-    if (result === state.lastResult && result instanceof Promise && result.constructor === Promise) {
+    if (result === state.lastResult && isNativePromise(result)) {
       const sharing = (state.sharing ??= this.#share(result));
       sharing.topics.push(event.topic);
       sharing.barriers.push(done);
@@ -256,16 +256,29 @@ export class Subscriber implements SubscriptionStats {
     const { state } = this;
     state.lastResult = result;
     state.sharing = undefined;
-    const onHandled = barrier === undefined ? (state.onHandled ??= this.#toOnHandled()) : this.#toOnHandled(barrier);
+    const { onHandled, onFailed } =
+      barrier === undefined && state.ending?.topic === topic ? state.ending : this.#createEnding(topic, barrier);
     // A promise of another library may throw in `then`, or settle twice.
-    void Promise.resolve(result).then(onHandled, (error: unknown) => {
-      this.#forget();
-      this.#finish();
-      this.#fail(topic, error, barrier);
-    });
+    void (isNativePromise(result) ? result : Promise.resolve(result)).then(onHandled, onFailed);
   }
 
-  #toOnHandled(barrier?: Barrier): () => void {
+  #createEnding(topic: string, barrier: Barrier | undefined): Ending {
+    const { state } = this;
+    const onHandled = barrier === undefined ? state.ending?.onHandled : undefined;
+    const ending: Ending = {
+      topic,
+      onHandled: onHandled ?? this.#toOnHandled(barrier),
+      onFailed: (error) => {
+        this.#forget();
+        this.#finish();
+        this.#fail(topic, error, barrier);
+      },
+    };
+    if (barrier === undefined) state.ending = ending;
+    return ending;
+  }
+
+  #toOnHandled(barrier: Barrier | undefined): () => void {
     return () => {
       this.#forget();
       this.#succeed(barrier);
@@ -382,16 +395,12 @@ export class Subscriber implements SubscriptionStats {
       if (next.arrivedAt !== undefined) state.meter?.waited(next.arrivedAt);
       state.running += 1;
       try {
-        next.context.runInAsyncScope(Subscriber.#runWaiting, undefined, this, next);
+        next.context.runInAsyncScope(this.#run, this, next.event, next.done);
       } finally {
         state.running -= 1;
       }
     }
   }
-
-  /** Spares each event a closure. */
-  static readonly #runWaiting = (subscriber: Subscriber, { event, done }: Waiting): void =>
-    subscriber.#run(event, done);
 
   #isStale(waiting: Waiting): boolean {
     if (waiting.expiresAt !== undefined && this.#host.clock.now() > waiting.expiresAt) return true;
@@ -454,6 +463,10 @@ export class Subscriber implements SubscriptionStats {
     state.roomWaiters = undefined;
     for (const run of waiters) run();
   }
+}
+
+function isNativePromise(value: unknown): value is Promise<unknown> {
+  return value instanceof Promise && value.constructor === Promise;
 }
 
 function takesShared({ decode }: ResolvedSubscribeOptions, { hasCaptures }: SubscriptionFilter): boolean {

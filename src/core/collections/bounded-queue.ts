@@ -17,7 +17,7 @@ export class BoundedQueue<T> {
   push(item: T): boolean {
     if (this.#size >= this.max) return false;
     if (this.#size === this.#items.length) this.#grow();
-    this.#items[(this.#head + this.#size) % this.#items.length] = item;
+    this.#items[this.#placeOf(this.#size)] = item;
     this.#size += 1;
     return true;
   }
@@ -27,7 +27,7 @@ export class BoundedQueue<T> {
     if (this.#size === 0) return undefined;
     const item = this.#items[this.#head];
     this.#items[this.#head] = undefined;
-    this.#head = (this.#head + 1) % this.#items.length;
+    this.#head = this.#placeOf(1);
     this.#size -= 1;
     return item;
   }
@@ -38,7 +38,7 @@ export class BoundedQueue<T> {
 
   /** A copy of the items, the oldest first. */
   toArray(): (T | undefined)[] {
-    return Array.from({ length: this.#size }, (_, index) => this.#items[(this.#head + index) % this.#items.length]);
+    return Array.from({ length: this.#size }, (_, index) => this.#items[this.#placeOf(index)]);
   }
 
   clear(): void {
@@ -47,12 +47,18 @@ export class BoundedQueue<T> {
     this.#size = 0;
   }
 
+  /** A remainder would take a division. */
+  #placeOf(index: number): number {
+    const place = this.#head + index;
+    return place < this.#items.length ? place : place - this.#items.length;
+  }
+
   #grow(): void {
     const grown: (T | undefined)[] = Array.from({
       length: Math.min(this.max, this.#items.length * 2),
     });
     for (let index = 0; index < this.#size; index += 1) {
-      grown[index] = this.#items[(this.#head + index) % this.#items.length];
+      grown[index] = this.#items[this.#placeOf(index)];
     }
     this.#items = grown;
     this.#head = 0;

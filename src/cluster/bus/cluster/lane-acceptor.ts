@@ -70,7 +70,7 @@ export class LaneAcceptor {
       clock,
       slices: this.#slices,
       decodeAhead: (event: ArrivedEvent) => deliverer.decodeAhead(peer, lossless, event),
-      onEvent: (_: InLane, event: ArrivedEvent) => deliverer.deliver(peer, lossless, event),
+      onEvent: (event: ArrivedEvent) => deliverer.deliver(peer, lossless, event),
       onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),
       onMalformed: () => this.#deps.onMalformed(peer),
       onError: (error: unknown) => this.#onError(peer, error),

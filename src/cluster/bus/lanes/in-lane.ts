@@ -6,7 +6,10 @@ import type { Sliced, SliceQueue } from '../../../core/time/slices.js';
 import { findTopicFault } from '../../../core/topic.js';
 import {
   beginFrame,
+  findPlainTopicId,
   handledCode,
+  plainHead,
+  plainHeadBytes,
   readEventHead,
   readFrame,
   recordKind,
@@ -57,7 +60,7 @@ export interface InLaneHost {
    * Delivers to subscriptions of this node. Returns the `handledCode`, or a barrier that opens when the handlers are
    * done.
    */
-  onEvent(lane: InLane, event: ArrivedEvent): Barrier | number;
+  readonly onEvent: (event: ArrivedEvent) => Barrier | number;
   onGap(lane: InLane, missing: MissingRange): void;
   /** A frame or record that no correct peer sends: the link should be closed. */
   onMalformed(lane: InLane): void;
@@ -89,8 +92,6 @@ export class InLane {
   readonly #results = new ByteWriter(64);
   #isSendingLater = false;
   #isOpen = true;
-  /** The value of the next event, if it is long. */
-  #decoded: DecodedValue | undefined;
   received = 0;
 
   constructor(host: InLaneHost, setup: InLaneSetup) {
@@ -191,21 +192,12 @@ export class InLane {
     const isSound = readFrame(bytes, 0, bytes.length, { ...this.#records, record });
     for (const [kind, start, end] of records) {
       if (end - start >= longValueBytes && (kind === recordKind.event || kind === recordKind.won)) {
-        this.#decoded = yield* this.#decodeAhead(kind, bytes, new ByteReader(bytes, start, end), end);
-        this.#event(kind, bytes, start, end);
+        const event = this.#readEvent(kind, bytes, start, end);
+        // The window does not count the event yet, so it is not acknowledged before it is delivered.
+        this.#event(event && { ...event, decoded: yield* this.#host.decodeAhead(event) });
       } else if (!this.#record(kind, bytes, start, end)) return false;
     }
     return isSound;
-  }
-
-  /** The window does not count the event yet, so it is not acknowledged before it is delivered. */
-  *#decodeAhead(kind: number, bytes: Uint8Array, reader: ByteReader, end: number): Sliced<DecodedValue | undefined> {
-    const won = kind === recordKind.won ? readWon(reader) : noGroups;
-    const head = readEventHead(reader);
-    const topic = head === undefined ? undefined : this.#topicOf(head);
-    if (head === undefined || topic === undefined) return undefined;
-    const event = { topic, head, won, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
-    return yield* this.#host.decodeAhead(event);
   }
 
   #endFrame(isSound: boolean): void {
@@ -220,7 +212,7 @@ export class InLane {
 
   #record(kind: number, bytes: Uint8Array, start: number, end: number): boolean {
     if (kind === recordKind.event || kind === recordKind.won) {
-      this.#event(kind, bytes, start, end);
+      this.#event(this.#readEvent(kind, bytes, start, end));
       return true;
     }
     const reader = new ByteReader(bytes, start, end);
@@ -266,30 +258,39 @@ export class InLane {
     return true;
   }
 
-  #event(kind: number, bytes: Uint8Array, start: number, end: number): void {
+  /** Returns `undefined` if the event cannot be read. */
+  #readEvent(kind: number, bytes: Uint8Array, start: number, end: number): ArrivedEvent | undefined {
+    const topic =
+      kind === recordKind.event ? this.#vocabulary.topics.get(findPlainTopicId(bytes, start, end)) : undefined;
+    if (topic === undefined) return this.#readAnyEvent(kind, bytes, start, end);
+    const valueStart = start + plainHeadBytes;
+    return { topic, head: plainHead, won: noGroups, bytes, valueStart, valueEnd: end, decoded: undefined };
+  }
+
+  #readAnyEvent(kind: number, bytes: Uint8Array, start: number, end: number): ArrivedEvent | undefined {
     const reader = new ByteReader(bytes, start, end);
-    const decoded = this.#decoded;
-    this.#decoded = undefined;
     const won = kind === recordKind.won ? readWon(reader) : noGroups;
     const head = readEventHead(reader);
     const topic = head === undefined ? undefined : this.#topicOf(head);
+    if (head === undefined || topic === undefined) return undefined;
+    return { topic, head, won, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
+  }
+
+  #event(event: ArrivedEvent | undefined): void {
     const number = this.window.event();
     if (number === undefined) return;
     this.received += 1;
-    if (head === undefined || topic === undefined) {
+    if (event === undefined) {
       this.#skip(number);
       return;
     }
-    if (head.confirm > 0) this.#ackNow = true;
-    const event = { topic, head, won, bytes, valueStart: reader.offset, valueEnd: end, decoded };
+    const { confirm } = event.head;
+    if (confirm > 0) this.#ackNow = true;
     // A connection keeps the stores of the request that has opened it, and `enterWith` in a handler must not reach the next event.
-    const done = createEmptyContext().runInAsyncScope(this.#deliver, undefined, event);
-    if (head.confirm === 2) this.#reportLater(number, done);
+    const done = createEmptyContext().runInAsyncScope(this.#host.onEvent, undefined, event);
+    if (confirm === 2) this.#reportLater(number, done);
     else if (done === handledCode.refused || done === handledCode.partial) this.#reportGroupLoss(number, done);
   }
-
-  /** Spares each event a closure. */
-  readonly #deliver = (event: ArrivedEvent): Barrier | number => this.#host.onEvent(this, event);
 
   #topicOf(head: EventHead): string | undefined {
     const topic = head.topicId === 0 ? head.topic : this.#vocabulary.topics.get(head.topicId);

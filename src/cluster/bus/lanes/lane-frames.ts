@@ -14,7 +14,8 @@ export class LaneFrames {
   readonly #batchMax: number;
   readonly #onResent: (event: OutEvent) => void;
   #definitionsSent = 0;
-  #topicsSent = new Set<number>();
+  /** One bit for each number of a topic. A set would cost each event a search. */
+  #topicsSent: number[] = [];
   /** The wire version of the current link. */
   wireVersion: number = wireVersionMin;
   /** The last number that this connection mentioned, in an event or a `base` record. */
@@ -29,7 +30,7 @@ export class LaneFrames {
   /** A new connection has carried no definitions and no topics. */
   forget(): void {
     this.#definitionsSent = 0;
-    this.#topicsSent = new Set();
+    this.#topicsSent = [];
   }
 
   /** Sends one frame with waiting events; false when there is nothing to send. */
@@ -75,8 +76,7 @@ export class LaneFrames {
   }
 
   #writeEvent(event: OutEvent, number: number, isFirst: boolean): void {
-    const isKnown = event.topicId === 0 || this.#topicsSent.has(event.topicId);
-    if (!isKnown || event.definitions > this.#definitionsSent) this.#introduce(event);
+    if (!this.#isKnown(event.topicId) || event.definitions > this.#definitionsSent) this.#introduce(event);
     if (isFirst || number !== this.toldTo + 1) {
       frameRun.write();
       writeNumberRecord(frameWriter, recordKind.base, number);
@@ -95,6 +95,10 @@ export class LaneFrames {
     this.toldTo = number;
   }
 
+  #isKnown(topicId: number): boolean {
+    return topicId === 0 || ((this.#topicsSent[topicId >>> 4] ?? 0) & (1 << (topicId & 15))) !== 0;
+  }
+
   /**
    * Writes definitions and topics that the event needs and this connection has not carried. They may come before events
    * that still wait in the run; that is harmless.
@@ -108,8 +112,10 @@ export class LaneFrames {
       writeRecord(frameWriter, recordKind.definition, bodyWriter.view());
       this.#definitionsSent += 1;
     }
-    if (event.topicId === 0 || this.#topicsSent.has(event.topicId)) return;
-    this.#topicsSent.add(event.topicId);
+    if (this.#isKnown(event.topicId)) return;
+    const word = event.topicId >>> 4;
+    while (this.#topicsSent.length <= word) this.#topicsSent.push(0);
+    this.#topicsSent[word] = (this.#topicsSent[word] ?? 0) | (1 << (event.topicId & 15));
     bodyWriter.reset();
     bodyWriter.varint(event.topicId);
     bodyWriter.text(event.topic);

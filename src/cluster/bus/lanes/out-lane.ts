@@ -115,7 +115,7 @@ export class OutLane implements LaneStreamOwner {
    * False while as many events are on their way as the window can hold, because more could not be sent again after a lost
    * link. Events lost with an earlier connection do not count.
    */
-  get #mayBeHeld(): boolean {
+  #mayBeHeld(): boolean {
     return this.#frames.toldTo - this.#window.acked < Math.max(this.#options.window.eventsMax, unansweredMin);
   }
 
@@ -335,7 +335,7 @@ export class OutLane implements LaneStreamOwner {
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
     if (channel === undefined) return;
-    while (channel.credit > 0 && this.#mayBeHeld && this.#frames.writeEvents(channel)) {
+    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel)) {
       // Each call writes one frame.
     }
   }

@@ -153,6 +153,26 @@ export function writeEventHead(writer: ByteWriter, head: EventHead): void {
   if (head.ttlMs !== undefined) writer.varint(Math.max(0, Math.ceil(head.ttlMs)));
 }
 
+/** The head of most events, without its topic: no options, and a number of one byte. They need no reader and no object of their own. */
+export const plainHead: EventHead = {
+  topicId: 0,
+  topic: '',
+  broadcast: false,
+  headers: undefined,
+  key: undefined,
+  ttlMs: undefined,
+  confirm: 0,
+};
+
+/** The length of `plainHead` in a record. */
+export const plainHeadBytes = 2;
+
+/** The number of the topic if the body of an event begins with `plainHead`, otherwise 0. */
+export function findPlainTopicId(bytes: Uint8Array, start: number, end: number): number {
+  const topicId = end - start >= plainHeadBytes && bytes[start] === 0 ? (bytes[start + 1] ?? 0) : 0;
+  return topicId < 0x80 ? topicId : 0;
+}
+
 /** Reads what `writeEventHead` wrote; `undefined` if it is malformed. The value begins at `reader.offset`. */
 export function readEventHead(reader: ByteReader): EventHead | undefined {
   const flags = reader.u8();

@@ -64,8 +64,10 @@ export class SendWindow<T> {
   /** Numbers an event; `undefined` when it was dropped because too many wait. */
   accept(item: T, bytes: number): number | undefined {
     this.#last += 1;
-    while (this.#isFull(bytes) && this.#head < this.#next) this.#forgetOldest();
-    if (this.#isFull(bytes)) return undefined;
+    while (this.#isFull(bytes)) {
+      if (this.#head >= this.#next) return undefined;
+      this.#forgetOldest();
+    }
     if (this.#tail - this.#head > this.#mask) this.#grow();
     const place = this.#tail & this.#mask;
     this.#items[place] = item;
