@@ -44,12 +44,12 @@ export class SlotCalls {
     if (state === undefined) return;
     const mayRun = !this.#draining.has(slot) && this.#parts.machine.isServing(slot, now);
     if (!mayRun && this.#isComing(state)) {
-      this.#hold(slot, call);
+      this.#hold(state, call);
       return;
     }
     // Calls that came earlier go first.
     if (this.#held.size > 0) this.check(slot);
-    if (mayRun && this.#held.has(slot)) this.#holdBehind(slot, call);
+    if (mayRun && this.#held.has(slot)) this.#holdBehind(state, call);
     else if (mayRun) this.#run(state, call, now);
     else call.moved(this.#parts.machine.findOwner(slot));
   }
@@ -84,11 +84,11 @@ export class SlotCalls {
   }
 
   /** Earlier calls of the same size run in its place. Otherwise a slot that gets more than the limit of a turn would never catch up. */
-  #holdBehind(slot: number, call: ArrivedCall): void {
-    this.#hold(slot, call);
+  #holdBehind(state: SlotState, call: ArrivedCall): void {
+    this.#hold(state, call);
     if (call.body.length < largeCallBytes) return;
     this.#releasedBytes -= call.body.length;
-    this.check(slot);
+    this.check(state.index);
   }
 
   #postpone(slot: number, held: ArrivedCall[], from: number): void {
@@ -164,11 +164,11 @@ export class SlotCalls {
     return directory.ownerOf(index) === undefined && ranking.orderOf(index)[0]?.name === self;
   }
 
-  #hold(slot: number, call: ArrivedCall): void {
-    const held = this.#held.get(slot);
+  #hold(state: SlotState, call: ArrivedCall): void {
+    const held = this.#held.get(state.index);
     if (held === undefined) {
-      this.#parts.machine.context.pace.want(slot);
-      this.#held.set(slot, [call]);
+      this.#parts.machine.want(state);
+      this.#held.set(state.index, [call]);
       return;
     }
     if (held.length >= heldMax) {

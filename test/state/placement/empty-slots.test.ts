@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { KeyPlacement } from '../../../src/state/placement/api.js';
 import { OwnerDirectory } from '../../../src/state/placement/machine/owner-directory.js';
 import type { SlotMessage } from '../../../src/state/placement/machine/placement-messages.js';
 import { PeerChannels } from '../../../src/state/placement/peer-channels.js';
@@ -14,11 +15,13 @@ describe('the work for thousands of empty slots', () => {
     methods: Object.getOwnPropertyDescriptors(prototype),
   }));
   let looks = 0;
+  const senders = new Set<PeerChannels>();
   let sent: SlotMessage[] = [];
   const countSent = (kind: SlotMessage['kind']): number => sent.filter((one) => one.kind === kind).length;
 
   beforeEach(() => {
     [looks, sent] = [0, []];
+    senders.clear();
     // oxlint-disable-next-line typescript/unbound-method -- Both are called with their object.
     const [ownerOf, sendSlot] = [OwnerDirectory.prototype.ownerOf, PeerChannels.prototype.sendSlot];
     OwnerDirectory.prototype.ownerOf = function (slot) {
@@ -27,6 +30,7 @@ describe('the work for thousands of empty slots', () => {
     };
     PeerChannels.prototype.sendSlot = function (node, role, message) {
       sent.push(message);
+      senders.add(this);
       sendSlot.call(this, node, role, message);
     };
   });
@@ -45,7 +49,7 @@ describe('the work for thousands of empty slots', () => {
   it('is linear at the start, and a stop moves the slots with records first and the others in few rounds', async () => {
     const nodes = await join();
     await nodes.calm();
-    assert.ok(looks < 80 * slots, `${looks / slots} looks at each slot`);
+    assert.ok(looks < 40 * slots, `${looks / slots} looks at each slot`);
     await nodes.fill(30, 1);
     const role = nodes.role('c');
     const keys = Array.from({ length: 30 }, (_, index) => `k${index}`).filter((key) => role.owns(key));
@@ -65,6 +69,34 @@ describe('the work for thousands of empty slots', () => {
     const moved = sent.filter(({ kind }) => kind === 'take').map(({ slot }) => slot);
     assert.deepEqual(new Set(moved.slice(0, filled.size)), filled);
     assert.ok(rounds.size <= 12, `${rounds.size} rounds`);
+  });
+
+  it('looks at no other slot while one is wanted or changed', async () => {
+    const nodes = await join();
+    await nodes.calm();
+    await nodes.cluster.pass(1000);
+    looks = 0;
+    for (const sender of senders) sender.sendSlot('a', 'words', { kind: 'want', slot: 7 });
+    await nodes.fill(3, 1);
+    await nodes.cluster.pass(500);
+    assert.ok(looks < slots / 10, `${looks} looks`);
+  });
+
+  it('lets the slot of a call pass those that wait for their turn', async () => {
+    const nodes = await join();
+    await nodes.cluster.simulator.runUntil(() => countSent('ask') > 0, 10_000);
+    nodes.cluster.network.machine('b').loop.pause(1200);
+    await nodes.cluster.pass(400);
+    const keys = Array.from({ length: 999 }, (_, index) => `k${index}`);
+    const isLate = ({ slot, ranked }: KeyPlacement): boolean => slot > 3500 && ranked[0] === 'a';
+    const key = keys.find((one) => isLate(nodes.placement('a').explain('words', one))) ?? assert.fail('no key');
+    const isAsked = (): boolean =>
+      sent.some(({ kind, slot }) => kind === 'ask' && slot === nodes.role('a').slotOf(key));
+    assert.equal(isAsked(), false);
+    const answer = nodes.placement('a').call({ role: 'words', key, body: new Uint8Array(1) });
+    await nodes.cluster.pass(300);
+    assert.equal(isAsked(), true);
+    await nodes.cluster.settle(answer);
   });
 
   for (const kind of ['ask', 'follow'] as const) {

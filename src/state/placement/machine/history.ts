@@ -57,8 +57,10 @@ export class History {
 
   /** Adds changes of a term. */
   with(term: Term, last: number): History {
-    const newest = this.newest;
-    if (newest !== undefined && compareTerms(newest.term, term) === 0) {
+    const { newest } = this;
+    const order = newest === undefined ? -1 : compareTerms(newest.term, term);
+    // A later term replaces one without a change.
+    if (order === 0 || (order < 0 && (newest?.last ?? 0) === 0)) {
       return new History([...this.entries.slice(0, -1), { term, last }]);
     }
     return this.join(new History([{ term, last }]));

@@ -12,10 +12,13 @@ export class OwnerDirectory {
   readonly #owners: (readonly KnownOwner[])[];
   /** The highest counter that was seen for each slot, also of nodes that are gone. */
   readonly #highest: Float64Array;
+  /** The revision at which the owners of each slot last changed. */
+  readonly #changedAt: Float64Array;
 
   constructor(slots: number) {
     this.#owners = Array.from({ length: slots }, () => noOwners);
     this.#highest = new Float64Array(slots);
+    this.#changedAt = new Float64Array(slots);
   }
 
   /** A part of a node's table: the counters of its terms for the slots from `start` on; 0 for slots that it does not own. */
@@ -27,17 +30,25 @@ export class OwnerDirectory {
       const known = this.#owners[slot];
       if (known === undefined) return;
       this.#highest[slot] = Math.max(this.#highest[slot] ?? 0, counter);
-      if (counter === counterOf(known, node)) continue;
-      const others = known.filter((one) => one.node !== node);
-      this.#owners[slot] = counter === 0 ? others : [...others, { node, counter }];
+      if (counter !== counterOf(known, node)) this.#replace(slot, node, counter);
     }
   }
 
   remove(node: string): void {
     this.revision += 1;
-    for (const [slot, known] of this.#owners.entries()) {
-      if (known.some((one) => one.node === node)) this.#owners[slot] = known.filter((one) => one.node !== node);
+    for (let slot = 0; slot < this.#owners.length; slot += 1) {
+      if (counterOf(this.#owners[slot] ?? noOwners, node) > 0) this.#replace(slot, node, 0);
     }
+  }
+
+  /** The slots that have other owners than at a revision. */
+  changedSince(revision: number): readonly number[] {
+    const slots: number[] = [];
+    if (revision === this.revision) return slots;
+    for (let slot = 0; slot < this.#changedAt.length; slot += 1) {
+      if ((this.#changedAt[slot] ?? 0) > revision) slots.push(slot);
+    }
+    return slots;
   }
 
   /** The owner with the latest term among the other nodes. */
@@ -52,6 +63,12 @@ export class OwnerDirectory {
 
   highestOf(slot: number): number {
     return this.#highest[slot] ?? 0;
+  }
+
+  #replace(slot: number, node: string, counter: number): void {
+    const owners = (this.#owners[slot] ?? noOwners).filter((one) => one.node !== node);
+    this.#owners[slot] = counter === 0 ? owners : [...owners, { node, counter }];
+    this.#changedAt[slot] = this.revision;
   }
 }
 

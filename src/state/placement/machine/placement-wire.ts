@@ -249,7 +249,8 @@ function readRecords(reader: ByteReader): Omit<RecordsMessage, 'kind' | 'slot' |
   const number = reader.varint();
   const flags = reader.u8();
   const termCount = readCount(reader, 3);
-  const terms = Array.from({ length: termCount }, () => readTerm(reader));
+  const terms: Term[] = [];
+  while (terms.length < termCount) terms.push(readTerm(reader));
   const count = readCount(reader, 4);
   const records: (readonly [string, StoredRecord])[] = [];
   for (let at = 0; at < count && reader.ok; at += 1) {
@@ -260,7 +261,8 @@ function readRecords(reader: ByteReader): Omit<RecordsMessage, 'kind' | 'slot' |
     if (term === undefined) reader.fail();
     else records.push([key, { term, number: version, value }]);
   }
-  const unchanged = Array.from({ length: readCount(reader, 1) }, () => reader.text(wireKeyBytesMax));
+  const unchanged: string[] = [];
+  for (let left = readCount(reader, 1); left > 0; left -= 1) unchanged.push(reader.text(wireKeyBytesMax));
   const history = (flags & flagLast) === 0 ? undefined : readHistory(reader);
   return { index, number, records, unchanged, history, keep: (flags & flagKeep) !== 0 };
 }

@@ -75,7 +75,7 @@ export class RoleContext {
   now: MonotonicMs;
   /** Grows when a slot that was in order may need a change. */
   revision = 0;
-  /** No slot needs a look before this time. */
+  /** Before this time, only the slots that are due need a look. */
   idleUntil: number = 0;
   /** This node waits for the nodes that its data folder names, because they may have newer records. */
   isRestoring = false;
@@ -176,10 +176,15 @@ export class RoleContext {
     return partialAt !== undefined && this.now - partialAt > this.limits.partialMs && this.standing !== 'minority';
   }
 
-  /** An input has come. */
+  /** An input has come that may concern every slot. */
   wake(now: MonotonicMs): void {
-    this.now = now;
     this.idleUntil = 0;
+    this.stayAwake(now);
+  }
+
+  /** An input has come that concerns only the slots that are due. */
+  stayAwake(now: MonotonicMs): void {
+    this.now = now;
     this.effects.woken?.();
   }
 

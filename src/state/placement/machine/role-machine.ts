@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { RateLimit } from '../../../core/time/rate-limit.js';
 import { isComplete } from './confirmations.js';
@@ -29,10 +30,12 @@ export class RoleMachine {
   readonly #handovers: Handovers;
   readonly #turns: TakeoverTurns;
   readonly #step = new StepBudget(() => this.context.effects.paused());
-  /** Slots with changes since the last tick. While all else is in order, a tick looks only at these. */
-  readonly #changed = new Set<SlotState>();
+  /** Slots that had an input since the last tick, or wait for something. Unless the whole role is concerned, a tick looks only at these. */
+  #due: SlotState[] = [];
   #directoryRevision = 0;
   #session: string | undefined;
+  /** The settings that came with the last candidates, as JSON. */
+  #settings = '';
 
   constructor(context: RoleContext, budget: RateLimit) {
     this.context = context;
@@ -50,15 +53,19 @@ export class RoleMachine {
 
   /** True if the last tick has left nothing to do. */
   get isIdle(): boolean {
-    return this.context.now < this.context.idleUntil && this.#changed.size === 0 && this.#transfers.isIdle;
+    return this.context.now < this.context.idleUntil && this.#due.length === 0 && this.#transfers.isIdle;
   }
 
   /** The nodes that can own slots have changed. */
   setCandidates(candidates: readonly Candidate[], now: MonotonicMs): void {
     const { context } = this;
-    context.wake(now);
-    if (!context.ranking.isOf(candidates)) context.ranking = new Ranking(candidates);
-    context.revision += 1;
+    const isSame = context.ranking.isOf(candidates);
+    const settings = JSON.stringify(context.settings);
+    if (!isSame) context.ranking = new Ranking(candidates);
+    // Most news of other nodes change neither. A strict slot also depends on their epochs and stances.
+    if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
+    else this.review(now);
+    this.#settings = settings;
     // This tick also ranks the nodes for every slot, so it begins fewer copies.
     this.tick(now, context.limits.startsMax / 5);
   }
@@ -86,26 +93,27 @@ export class RoleMachine {
     this.#transfers.tick();
     this.#handovers.tick();
     this.#turns.tick();
-    const session = context.ledger?.session;
-    const isSame = this.#directoryRevision === context.directory.revision && this.#session === session;
-    if (isSame && now < context.idleUntil) return this.#careChanged();
-    this.#changed.clear();
-    this.#directoryRevision = context.directory.revision;
-    this.#session = session;
-    context.idleUntil = now + context.limits.copyOfferMs / 2;
+    const slots = this.#takeDue();
     // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
     // A node that leaves has no time for that.
-    if (context.ranking.has(context.self)) this.#careInTurns(copiesMax);
-    else this.#careFilledFirst();
-    if (context.memory.compact(context.slots)) context.idleUntil = 0;
+    if (context.ranking.has(context.self)) this.#careInTurns(slots, copiesMax);
+    else this.#careFilledFirst(slots);
+    this.#turns.proceed();
+    if (slots.length > 0 && context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
   /** Goes on after the effect `paused`. Slots without an owner come first, because calls wait for them. */
   proceed(now: MonotonicMs): void {
-    this.context.wake(now);
+    this.context.stayAwake(now);
     this.#step.beginStep();
     this.#turns.proceed();
     this.#transfers.tick();
+  }
+
+  /** A call waits for a slot, so it does not wait for its turn. */
+  want(slot: SlotState): void {
+    this.context.pace.want(slot.index);
+    this.#lookAgain(slot);
   }
 
   /** A call has come to a node that leaves. If the slot can move now, it does, and the call runs on the next owner. */
@@ -113,7 +121,8 @@ export class RoleMachine {
     const { context } = this;
     const slot = context.slots[index];
     if (slot === undefined || context.isClosing) return;
-    context.wake(now);
+    context.stayAwake(now);
+    this.#lookAgain(slot);
     this.#handovers.hurry(slot);
   }
 
@@ -226,7 +235,7 @@ export class RoleMachine {
 
   /** No call of this slot runs any more. */
   drained(index: number, now: MonotonicMs): void {
-    this.context.wake(now);
+    this.context.stayAwake(now);
     const slot = this.context.slots[index];
     if (slot?.ownership?.handover === undefined) return;
     slot.ownership.handover.isDrained = true;
@@ -237,10 +246,7 @@ export class RoleMachine {
     const slot = this.context.slots[message.slot];
     if (slot === undefined) return;
     this.context.now = now;
-    if (message.kind === 'change' || message.kind === 'held') this.#changed.add(slot);
-    // Copies say regularly what they hold. That must not keep a node awake.
-    else if (message.kind === 'holding') this.context.idleUntil = 0;
-    else this.context.wake(now);
+    this.#lookAgain(slot);
     const { following, ownership } = slot;
     if (message.kind === 'change') {
       if (following?.owner !== from || following.attempt !== message.attempt) return;
@@ -250,9 +256,11 @@ export class RoleMachine {
       this.#copies.onHeld(slot, ownership, from, message);
       if (ownership.quietSince !== this.context.revision) this.#care(slot);
     } else if (message.kind === 'holding') {
+      // Copies say regularly what they hold. That must not keep a node awake.
       if (ownership === undefined || this.#copies.onHolding(slot, ownership, from, message)) return;
       this.#handovers.renew(slot, ownership);
     } else {
+      this.context.stayAwake(now);
       this.#receiveRare(slot, from, message);
       this.#turns.received(slot);
     }
@@ -290,7 +298,7 @@ export class RoleMachine {
         this.#onTake(slot);
         return;
       case 'want':
-        this.context.pace.want(slot.index);
+        this.want(slot);
         return;
       case 'collect':
         this.#onCollect(slot, from, message.attempt);
@@ -309,47 +317,52 @@ export class RoleMachine {
     }
   }
 
-  /** Does what a slot needs now. Returns true if it needs nothing until something happens. */
-  #care(slot: SlotState): boolean {
-    const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
-    return slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet;
+  /** The slots that this tick must look at. */
+  #takeDue(): readonly SlotState[] {
+    const { slots, directory, ledger, limits, now, idleUntil } = this.context;
+    for (const index of directory.changedSince(this.#directoryRevision)) this.#lookAgain(must(slots[index], 'a slot'));
+    this.#directoryRevision = directory.revision;
+    const due = this.#due;
+    this.#due = [];
+    for (const slot of due) slot.isDue = false;
+    if (now < idleUntil && this.#session === ledger?.session) return due;
+    this.#session = ledger?.session;
+    this.context.idleUntil = now + limits.copyOfferMs / 2;
+    return slots;
   }
 
-  #careInTurns(startsMax: number): void {
+  #lookAgain(slot: SlotState): void {
+    if (!slot.isDue) this.#due.push(slot);
+    slot.isDue = true;
+  }
+
+  /** Does what a slot needs now. It stays due until it needs nothing more. */
+  #care(slot: SlotState): void {
+    const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
+    if (!(slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet)) this.#lookAgain(slot);
+  }
+
+  #careInTurns(slots: readonly SlotState[], startsMax: number): void {
     const { context } = this;
     let starts = 0;
-    for (const slot of context.slots) {
+    for (const slot of slots) {
       const mayWait = this.#mayStartLater(slot);
       const isPaced = mayWait && context.isPaced(slot.index);
-      if (isPaced ? !context.pace.mayStart() : mayWait && starts >= startsMax) context.idleUntil = 0;
-      else if (!this.#care(slot)) this.#lookAgain(slot);
+      if (isPaced ? !context.pace.mayStart() : mayWait && starts >= startsMax) this.#lookAgain(slot);
+      else this.#care(slot);
       if (!mayWait || slot.ownership?.quietSince !== undefined) continue;
       if (isPaced) context.pace.started();
       else starts += 1;
     }
   }
 
-  #careFilledFirst(): void {
+  #careFilledFirst(slots: readonly SlotState[]): void {
     const empty: SlotState[] = [];
-    for (const slot of this.context.slots) {
+    for (const slot of slots) {
       if (slot.contents.records.size === 0) empty.push(slot);
-      else if (!this.#care(slot)) this.#lookAgain(slot);
+      else this.#care(slot);
     }
-    for (const slot of empty) if (!this.#care(slot)) this.#lookAgain(slot);
-  }
-
-  #careChanged(): void {
-    if (this.#changed.size === 0) return;
-    const slots = [...this.#changed];
-    this.#changed.clear();
-    for (const slot of slots) if (!this.#care(slot)) this.#lookAgain(slot);
-    if (this.context.memory.compact(this.context.slots)) this.context.idleUntil = 0;
-  }
-
-  /** A slot that only waits for a confirmation concerns no other one. */
-  #lookAgain(slot: SlotState): void {
-    if (slot.ownership?.quietSince === this.context.revision) this.#changed.add(slot);
-    else this.context.idleUntil = 0;
+    for (const slot of empty) this.#care(slot);
   }
 
   /** True for an owned slot that was in order until the nodes changed, and for which no change waits. */
@@ -417,23 +430,23 @@ export class RoleMachine {
     const owner = directory.ownerOf(slot.index);
     if (owner === undefined || slot.isOffered) {
       const isMine = slot.isOffered || ranking.firstOf(slot.index) === self;
-      if (isMine && now >= slot.askAt && this.context.mayOwn) this.#takeOver(slot);
-      return !isMine;
+      return !isMine || (now >= slot.askAt && this.context.mayOwn && this.#takeOver(slot));
     }
     if (slot.contents.isEmpty && slot.following === undefined) return true;
     this.#followings.offer(slot, owner.node);
     return slot.following?.owner === owner.node;
   }
 
-  /** Handovers have a limit of their own. */
-  #takeOver(slot: SlotState): void {
+  /** Returns true if the slot waits for its turn, which needs no further look. Handovers have a limit of their own. */
+  #takeOver(slot: SlotState): boolean {
     const { pace, directory } = this.context;
     // At the first start, nobody is served yet.
     const isPaced = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isPaced(slot.index);
-    if ((isPaced && !pace.mayStart()) || !this.#takeovers.mayBegin(slot)) return;
-    if (!slot.isOffered && !this.#turns.take(slot)) return;
+    if ((isPaced && !pace.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
+    if (!slot.isOffered && !this.#turns.take(slot)) return true;
     if (isPaced) pace.started();
     this.#takeovers.begin(slot);
+    return false;
   }
 
   #lose(slot: SlotState, ownership: Ownership): void {

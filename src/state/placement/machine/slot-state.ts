@@ -8,7 +8,7 @@ import { SlotContents } from './slot-contents.js';
 import type { LedgerEntry } from './strict-ledger.js';
 import type { Term } from './term.js';
 
-/** What a node knows of one slot. */
+/** What a node knows of one slot. Its times do not begin as 0, because V8 would rebuild every slot at the first time with a fraction. */
 export class SlotState {
   readonly index: number;
   contents: SlotContents = new SlotContents();
@@ -22,8 +22,10 @@ export class SlotState {
   following: Following | undefined;
   /** Changes of the last term of this node that nobody has confirmed yet. They are confirmed in its next term. */
   carried: WaitingChange[] = [];
+  /** The next tick looks at it. */
+  isDue: boolean = false;
   /** Not before this time does the node ask whether it may own the slot. */
-  askAt: number = 0;
+  askAt: number = Number.NEGATIVE_INFINITY;
   /** This node takes the slot, whatever its rank: another node said so, or it owned the slot until now. */
   isOffered: boolean = false;
   /** This node has left the slot to a node with more records. The next time it collects them itself. */
@@ -31,7 +33,7 @@ export class SlotState {
   /** The node that probably owns the slot while no table says so. */
   givenTo: string | undefined;
   /** Not before this time does the node offer records again that it need not keep. */
-  offerAt: number = 0;
+  offerAt: number = Number.NEGATIVE_INFINITY;
   /** Since when this node has records that began without earlier ones. */
   partialAt: MonotonicMs | undefined;
   /** The holders that the last question of this node lacked; see `findAwaitedHolders`. */

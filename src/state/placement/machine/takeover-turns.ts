@@ -21,7 +21,7 @@ export class TakeoverTurns {
     this.#care = care;
   }
 
-  /** Returns true if the takeover may begin now. */
+  /** Returns true if the takeover may begin now. Otherwise `care` is called for the slot when it may have its turn. */
   take(slot: SlotState): boolean {
     const { view, limits } = this.#context;
     const isAlone = view.present.size === 0;
@@ -41,6 +41,7 @@ export class TakeoverTurns {
   /** A new step has begun. */
   proceed(): void {
     this.#resume('step');
+    this.#resume('answer');
   }
 
   /** If a message has ended the question for a slot, the next one takes its place, and its share of a step. */
@@ -64,6 +65,8 @@ export class TakeoverTurns {
       const slot = slots[index];
       if (slot === undefined) return;
       if ((slot.ownership ?? slot.question ?? directory.ownerOf(index)) === undefined) this.#care(slot);
+      // The next step goes on from there.
+      if (first.step <= index) return;
     }
   }
 }

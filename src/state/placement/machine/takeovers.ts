@@ -3,7 +3,7 @@ import { findAwaitedHolders } from './awaited-holders.js';
 import { addPiece } from './following.js';
 import type { History } from './history.js';
 import { findAhead, type Outsiders } from './outsiders.js';
-import { staysPartial } from './partial-terms.js';
+import { endsPartial, staysPartial } from './partial-terms.js';
 import type { RecordsMessage } from './placement-messages.js';
 import { isStranger, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
 import type { RoleContext } from './role-context.js';
@@ -391,7 +391,8 @@ export class Takeovers {
   /** True if the changes of the new term must give way to those of a node that returns with the records. */
   #yields(slot: SlotState, question: Question, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
-    if (staysPartial(this.#withoutStrangers(slot, question))) return !this.#context.hasOutgrown(slot);
+    const stays = histories.some(endsPartial) && staysPartial(this.#withoutStrangers(slot, question));
+    if (stays) return !this.#context.hasOutgrown(slot);
     // A holder is back after a restart of all nodes. What a late node has beyond them is probably a change that was never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;

@@ -63,7 +63,9 @@ export class SlotTables {
   load(context: RoleContext, plan: WritePlan): number {
     const filled = new Set(this.#state.tables());
     let damaged = 0;
-    for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) damaged += 1;
+    // A damaged store may have records without any head.
+    const isNew = ![...filled].some((name) => this.#format.isOwnTable(name));
+    if (!isNew) for (const slot of context.slots) if (!this.#loadSlot(slot, context, filled, plan)) damaged += 1;
     const table = this.#format.sharedTable;
     for (const [key] of this.#state.table(table).entries()) if (!this.#references.has(key)) plan.add([{ table, key }]);
     return damaged;

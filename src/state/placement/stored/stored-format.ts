@@ -51,6 +51,11 @@ export class StoredFormat {
     return `placement/${slot}.${side}/${this.#role}`;
   }
 
+  /** False for a table that surely is not one of this role. */
+  isOwnTable(table: string): boolean {
+    return table.endsWith(`/${this.#role}`);
+  }
+
   writeFacts({ slots, format, members }: RoleFacts): Uint8Array {
     const writer = this.#begin();
     writer.u8(storedVersion);
