@@ -395,6 +395,7 @@ export class Subscriber implements SubscriptionStats {
       if (next.arrivedAt !== undefined) state.meter?.waited(next.arrivedAt);
       state.running += 1;
       try {
+        // oxlint-disable-next-line typescript/unbound-method -- Its object is the next argument.
         next.context.runInAsyncScope(this.#run, this, next.event, next.done);
       } finally {
         state.running -= 1;
