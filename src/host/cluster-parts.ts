@@ -1,3 +1,4 @@
+import type { ZoneOf } from './zones.js';
 import type { FeatureBus } from '../cluster/bus/built-in-bus.js';
 import type { LinkManager } from '../cluster/link/link-manager.js';
 import type { Membership } from '../cluster/membership/api.js';
@@ -25,6 +26,7 @@ export interface ClusterParts {
   readonly streamTable: SharedTable;
   /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */
   readonly placementTable: SharedTable;
+  readonly zoneOf: ZoneOf;
   /** Where the voters of the registry are. */
   readonly registryTable: SharedTable;
 }

@@ -269,6 +269,8 @@ export interface RoleInfo {
   readonly records: number;
   /** How the role is kept now. That differs from its definition while other nodes have another one, or an earlier release. */
   readonly kept: { readonly copies: number; readonly strict: boolean; readonly isLossless: boolean };
+  /** Set if all nodes of the role have the same tag `zone`. */
+  readonly zone?: string;
   /** Strict slots that have stopped, and the nodes whose records they wait for. */
   readonly waiting: { readonly slots: number; readonly nodes: readonly string[] };
 }

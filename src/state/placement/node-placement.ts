@@ -1,3 +1,4 @@
+import type { ZoneOf } from '../../host/zones.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ByteReader } from '../../core/bytes.js';
 import type { Clock, MonotonicMs } from '../../core/clock.js';
@@ -50,6 +51,7 @@ export interface NodePlacementDeps {
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
   readonly folders: MemberFolders;
+  readonly zoneOf: ZoneOf;
   /** The switch of the node. */
   readonly copies: Copies | undefined;
   /** Called only for strict roles. */
@@ -205,6 +207,7 @@ export class NodePlacement implements Placement {
       copies,
       machine: this.#machine,
       hostOf: (node) => this.#hostOf(node),
+      zoneOf: this.#deps.zoneOf,
       count: (event) => {
         this.#count(event);
         this.#warn(name, event);

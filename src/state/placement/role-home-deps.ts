@@ -1,3 +1,4 @@
+import type { ZoneOf } from '../../host/zones.js';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { SharedTable } from '../../cluster/table/api.js';
@@ -26,6 +27,7 @@ export interface RoleHomeDeps {
   readonly copies: Copies | undefined;
   /** Where a node runs: copies are kept on other hosts. */
   readonly hostOf: (node: string) => string;
+  readonly zoneOf: ZoneOf;
   readonly count: (event: PlacementEvent) => void;
   /** This node owns more slots. */
   readonly moved: () => void;

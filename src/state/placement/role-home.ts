@@ -259,7 +259,7 @@ export class RoleHome implements PlacedRole {
 
   /** Other nodes joined or left the role, or are in another phase. */
   nodesChanged(): void {
-    const { self, view, hostOf, clock, machine } = this.#deps;
+    const { self, view, hostOf, zoneOf, clock, machine } = this.#deps;
     const candidates: Candidate[] = [];
     const own = { phase: this.#rows.phase, stance: this.#stance('unknown') };
     for (const [name, { phase, stance }] of [[self, own] as const, ...view.nodes]) {
@@ -268,6 +268,7 @@ export class RoleHome implements PlacedRole {
       candidates.push({
         name,
         host: hostOf(name),
+        zone: zoneOf(name),
         isSettled: phase === 'settled',
         isCopyOnly: stance?.isCopyOnly === true,
       });
@@ -303,7 +304,9 @@ export class RoleHome implements PlacedRole {
     const { context } = this.#machine;
     const { isLossless = false } = this.#definition;
     const kept = { copies: context.settings.copies, strict: this.isStrict, isLossless };
-    return { ...this.countSlots(), records: countRecords(context), kept, waiting: this.#concerns.findWaiting(context) };
+    const zone = context.ranking.onlyZone;
+    const waiting = this.#concerns.findWaiting(context);
+    return { ...this.countSlots(), records: countRecords(context), kept, waiting, ...(zone !== undefined && { zone }) };
   }
 
   countSlots(): SlotCounts {

@@ -42,6 +42,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     ...shared,
     concerns: concernsOf(host),
     copies: copiesOf(host),
+    zoneOf: host.clusterParts.zoneOf,
     state,
     folders: {
       members: () => findStoringMembers({ membership, links }),

@@ -68,6 +68,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           ...shared,
           concerns: concernsOf(host),
           ownCopies: copiesOf(host),
+          zoneOf: host.clusterParts.zoneOf,
           storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),
           local,

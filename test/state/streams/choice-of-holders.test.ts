@@ -43,10 +43,17 @@ describe('three holders with the same records', () => {
 });
 
 describe('the copies of a stream at node a1, whose host is a', () => {
-  function choose(nodes: readonly string[], active: readonly string[]): readonly string[] {
+  function choose(
+    nodes: readonly string[],
+    active: readonly string[],
+    zones: Record<string, string> = {},
+  ): readonly string[] {
     const dataNodes = () =>
       nodes.map((name) => ({ name, epoch: 1, copies: undefined, isLeaving: false, isCurrent: true }));
-    const choice = new CopyChoice({ row }, { self: 'a1', dataNodes, hostOf: (name) => name[0] });
+    const choice = new CopyChoice(
+      { row },
+      { self: 'a1', dataNodes, hostOf: (name) => name[0], zoneOf: (name) => zones[name] },
+    );
     const names = [...active];
     for (let node = choice.findNext(names, 2); node !== undefined; node = choice.findNext(names, 2)) {
       names.push(node.name);
@@ -64,6 +71,17 @@ describe('the copies of a stream at node a1, whose host is a', () => {
 
   it('share hosts if there are too few', () => {
     assert.deepEqual(choose(['a2', 'a3', 'b1'], []), ['a', 'b']);
+  });
+
+  it('get a zone each, also if they have a host each already', () => {
+    const zones = { a1: 'x', b1: 'x', c1: 'y', d1: 'z', e1: 'x' };
+    for (const active of [[], ['b1'], ['b1', 'e1'], ['e1', 'c1']]) {
+      assert.deepEqual(choose(['b1', 'c1', 'd1', 'e1', 'f1'], active, zones), ['c', 'd']);
+    }
+  });
+
+  it('use the second of two zones, and then another host', () => {
+    assert.deepEqual(choose(['a2', 'b1', 'c1'], ['a2', 'b1'], { a1: 'x', a2: 'x', b1: 'x', c1: 'y' }), ['b', 'c']);
   });
 
   it('leave a shared host when another one comes', () => {

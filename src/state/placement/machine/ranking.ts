@@ -1,9 +1,11 @@
 import { addHash, hashText } from '../../../core/hash.js';
+import { findOnlyZone, spreadOverZones } from '../../../host/zones.js';
 
 /** A node that can own slots of a role. */
 export interface Candidate {
   readonly name: string;
   readonly host: string;
+  readonly zone?: string | undefined;
   /** False while it has just joined: then it keeps copies if nobody else can, and owns slots if no other node is settled. */
   readonly isSettled: boolean;
   /** It keeps copies, and owns no slot. */
@@ -28,9 +30,10 @@ export class Ranking {
     // The name decides between equal scores.
     this.#candidates = candidates
       .toSorted((left, right) => (left.name < right.name ? -1 : 1))
-      .map(({ name, host, isSettled, isCopyOnly = false }) => ({
+      .map(({ name, host, zone, isSettled, isCopyOnly = false }) => ({
         name,
         host,
+        zone,
         isSettled,
         isCopyOnly,
         hash: hashText(name),
@@ -50,6 +53,11 @@ export class Ranking {
 
   get size(): number {
     return this.#candidates.length;
+  }
+
+  /** The zone that all nodes are in. */
+  get onlyZone(): string | undefined {
+    return findOnlyZone(this.#candidates.map(({ zone }) => zone));
   }
 
   /** The node that should own a slot. Each node needs it for every slot, so it does not sort. */
@@ -102,16 +110,16 @@ export class Ranking {
 
   /** False if both nodes run on one host although there are others. */
   areApart(left: string, right: string): boolean {
-    const host = this.#hostOf(left);
-    return host !== this.#hostOf(right) || this.#candidates.every((one) => one.host === host);
+    const host = this.#find(left)?.host;
+    return host !== this.#find(right)?.host || this.#candidates.every((one) => one.host === host);
   }
 
-  /** Nodes that can keep a copy beside `owner`, the best one first: one of each other host, then the rest of these hosts, then its own host. */
+  /** Nodes that can keep a copy beside `owner`, the best one first: one of each other zone, then of each other host, then the rest of these hosts, then its own host. */
   copiesOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
     const known = this.#copies.get(order);
     if (known?.owner === owner) return known.nodes;
-    const host = this.#hostOf(owner);
+    const { host, zone } = this.#find(owner) ?? {};
     const hosts = new Set<string>();
     const groups: [Candidate[], Candidate[], Candidate[]] = [[], [], []];
     for (const one of order) {
@@ -121,13 +129,13 @@ export class Ranking {
       hosts.add(one.host);
     }
     // `flat` is much slower.
-    const nodes = groups[0].concat(groups[1], groups[2]);
+    const nodes = spreadOverZones(groups[0], zone, (one) => one.zone).concat(groups[1], groups[2]);
     this.#copies.set(order, { owner, nodes });
     return nodes;
   }
 
-  #hostOf(node: string): string | undefined {
-    return this.#byName.get(node)?.host;
+  #find(node: string): Candidate | undefined {
+    return this.#byName.get(node);
   }
 }
 

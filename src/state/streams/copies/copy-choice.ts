@@ -1,13 +1,14 @@
 import type { ErrorCode } from '../../../core/errors.js';
 import { findRendezvous } from '../../../core/rendezvous.js';
+import { spreadOverZones } from '../../../host/zones.js';
 import { holdersOfTerm } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldStream } from './held-stream.js';
 
-type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'dataNodes'>;
+type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
-/** Chooses the nodes for the copies of a stream. Each holder gets a host of its own if there are that many. */
+/** Chooses the nodes for the copies of a stream. Each holder gets a zone and a host of its own if there are that many. */
 export class CopyChoice {
   readonly #held: Pick<HeldStream, 'row'>;
   readonly #parts: ChoiceParts;
@@ -41,24 +42,31 @@ export class CopyChoice {
     this.#failed.delete(node);
   }
 
-  /** The same copies, with those first that share their host with no holder before them. */
+  /** The same copies, with those first that share their zone, or at least their host, with no holder before them. */
   spread<T extends { readonly name: string }>(copies: readonly T[]): readonly T[] {
-    const hosts = [this.#parts.self, ...copies.map(({ name }) => name)].map(this.#parts.hostOf);
+    const { self, hostOf, zoneOf } = this.#parts;
+    const hosts = [self, ...copies.map(({ name }) => name)].map(hostOf);
     const apart = copies.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
-    return [...apart, ...copies.filter((copy) => !apart.includes(copy))];
+    return [
+      ...spreadOverZones(apart, zoneOf(self), ({ name }) => zoneOf(name)),
+      ...copies.filter((copy) => !apart.includes(copy)),
+    ];
   }
 
-  /** The node for one more copy, or for one that replaces a copy on a shared host. */
+  /** The node for one more copy, or for one that replaces a copy on a shared host or in a shared zone. */
   findNext(active: readonly string[], wanted: number): DataNode | undefined {
-    const { self, hostOf } = this.#parts;
+    const { self, hostOf, zoneOf } = this.#parts;
     const all = this.candidates();
     const staying = active.filter((name) => all.some((node) => node.name === name));
     const hosts = new Set([self, ...staying].map(hostOf));
-    if (hosts.size > wanted) return undefined;
+    const zones = new Set([zoneOf(self), ...staying.flatMap((name) => zoneOf(name) ?? [])]);
+    if (hosts.size > wanted && zones.size > wanted) return undefined;
     const free = all.filter(({ name }) => !active.includes(name));
     const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
+    const inNewZone = distant.filter(({ name }) => zoneOf(name) !== undefined && !zones.has(zoneOf(name)));
+    if (hosts.size > wanted) return this.#findAny(inNewZone);
     const usable = staying.length < wanted ? free : distant;
-    return this.#findUntried(distant) ?? this.#findAny(usable);
+    return this.#findUntried(inNewZone) ?? this.#findUntried(distant) ?? this.#findAny(usable);
   }
 
   /** One of these nodes, unless one of them is active already. */

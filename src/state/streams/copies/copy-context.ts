@@ -1,3 +1,4 @@
+import type { ZoneOf } from '../../../host/zones.js';
 import type { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { Copies } from '../../../host/copies.js';
@@ -25,6 +26,7 @@ export interface CopyParts extends Pick<
   readonly namedNodeCount: () => number;
   /** The host in the address of a member. */
   readonly hostOf: (node: string) => string | undefined;
+  readonly zoneOf: ZoneOf;
   /** The option `copies` of this node. */
   readonly ownCopies: Copies | undefined;
   /** Looks at the disk of this node. Only a data folder has it. */
