@@ -37,6 +37,7 @@ import { type NodePorts, openNodePorts } from './node-ports.js';
 import { createMembership, type NodeMembership } from './node-membership.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
 import { StopSteps } from '../host/stop-steps.js';
+import { announceZone, createZoneOf } from '../host/zones.js';
 import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from '../core/collections/undo-stack.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
@@ -107,7 +108,7 @@ export async function startParts(
     const tables = new SharedTables(shared);
     const foreignCodecs = [jsonCodec, createPlainMsgpackCodec()];
     const tags = { ...environment.hostTags, ...options.tags };
-    const opened = openTables(tables);
+    const opened = openTables(tables, membership, options.tags);
     const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
     const rpc = new NodeRpc(
       { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, accounts, usage, tags, readHeapLimit },
@@ -186,12 +187,17 @@ function createViews(
   return { bus, builtInBus: createBuiltInBus(bus), programBus, contexts };
 }
 
-function openTables(tables: SharedTables): Pick<RunningParts, 'streamTable' | 'registryTable' | 'placementTable'> {
+function openTables(
+  tables: SharedTables,
+  membership: NodeMembership,
+  tags: Readonly<Record<string, string>>,
+): Pick<RunningParts, 'streamTable' | 'registryTable' | 'placementTable' | 'zoneOf'> {
   const streamTable = tables.open('streams');
   const registryTable = tables.open('registry');
   const placementTable = tables.open('placement');
+  announceZone(placementTable, tags);
   placementTable.set(nodeRow, nodeRowValue(false));
-  return { streamTable, registryTable, placementTable };
+  return { streamTable, registryTable, placementTable, zoneOf: createZoneOf(membership, placementTable, tags) };
 }
 
 function chooseBusCodec(base: LaneCodec, { codec = 'msgpack' }: NodeBusOptions): LaneCodec {
