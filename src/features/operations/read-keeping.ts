@@ -3,6 +3,7 @@ import { after } from '../../core/clock.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { findOnlyZone } from '../../host/zones.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
@@ -43,6 +44,7 @@ export function logWrongSwitch(node: FeatureHost): void {
 function readKeeping(node: FeatureHost): Keeping {
   const directory = node.find(streams)?.directory;
   const { voters, isPresent } = node.api(registry);
+  const { zoneOf, membership } = node.clusterParts;
   const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOf(node) }];
   const members = new Set([node.name, ...node.clusterParts.membership.members().map(({ name }) => name)]);
   const places = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
@@ -56,11 +58,18 @@ function readKeeping(node: FeatureHost): Keeping {
       name,
       copies,
       machine: findAddress(node.clusterParts.membership.findMember(name)?.address ?? '')?.host ?? name,
+      zone: zoneOf(name),
     })),
     hasRegistry: isPresent,
     voters,
+    voterZones: voters.map((voter) => {
+      const member = [membership.self, ...membership.members()].find(({ address }) => address === voter);
+      return member && zoneOf(member.name);
+    }),
     streams: places.flatMap(({ name, place: { home, definition, copies = [] } }) =>
-      home === node.name ? { name, definition, holders: 1 + copies.length } : [],
+      home === node.name
+        ? { name, definition, holders: 1 + copies.length, zone: findOnlyZone([home, ...copies].map(zoneOf)) }
+        : [],
     ),
     homeless: places.flatMap(({ name, place: { home } }) => (members.has(home) ? [] : { name, home })),
     roles: node.find(placement)?.placement.info() ?? [],

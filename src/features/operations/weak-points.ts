@@ -1,5 +1,6 @@
 import { listNames, type WeakPoint } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
+import { findOnlyZone } from '../../host/zones.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import { awaitsStrict } from '../../state/streams/api/first-copy.js';
 import { hubCopyStreamStart } from '../files/api/hub-copy-streams.js';
@@ -10,6 +11,7 @@ export interface DataNode {
   readonly name: string;
   /** The host of its address. */
   readonly machine: string;
+  readonly zone?: string | undefined;
   /** Its switch. */
   readonly copies: Copies | undefined;
 }
@@ -19,9 +21,11 @@ interface KeptStream {
   readonly definition: StreamDefinition;
   /** The nodes that have every confirmed record, with the home. */
   readonly holders: number;
+  /** Set if they are all in one zone. */
+  readonly zone?: string | undefined;
 }
 
-type KeptRole = Pick<RoleInfo, 'role' | 'kept' | 'incomplete'>;
+type KeptRole = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
 
 /** How one node keeps its data. */
 export interface Keeping {
@@ -32,6 +36,8 @@ export interface Keeping {
   readonly hasRegistry: boolean;
   /** All voters, if this node is one. */
   readonly voters: readonly string[];
+  /** The zone of each of them. */
+  readonly voterZones?: readonly (string | undefined)[];
   /** The streams whose home this node is. */
   readonly streams: readonly KeptStream[];
   /** The streams whose last home is no member. */
@@ -50,6 +56,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
   return [
     ...judgeSwitch(keeping),
     ...judgeMachines(keeping),
+    ...judgeZones(keeping),
     ...judgeRegistry(keeping),
     ...keeping.streams.flatMap((stream) => judgeStream(stream, keeping.copies)),
     ...keeping.roles.flatMap((role) => judgeRole(role)),
@@ -94,6 +101,31 @@ function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly
   if (dataNodes.length === 1) return [{ subject, message: `only ${names} has a data folder and runs`, remedy }];
   if (new Set(dataNodes.map(({ machine }) => machine)).size > 1) return [];
   return [{ subject, message: `the nodes with a data folder (${names}) run on one machine`, remedy }];
+}
+
+/** Data with one holder, and a cluster on one machine, are named for that already. */
+function judgeZones({ dataNodes, streams, roles, voterZones = [] }: Keeping): readonly WeakPoint[] {
+  if (new Set(dataNodes.map(({ machine }) => machine)).size < 2) return [];
+  const remedy = 'run nodes that can keep it in three zones, each with the tag `zone`';
+  const judge = (subject: string, zone: string | undefined): readonly WeakPoint[] =>
+    zone === undefined ? [] : [{ subject, message: `all its copies are in the zone ${zone}`, remedy }];
+  const only = findOnlyZone(dataNodes.map(({ zone }) => zone));
+  if (only !== undefined) return judge('all stored data', only);
+  return [
+    ...judgeVoterZones(voterZones),
+    ...streams.flatMap(({ name, holders, zone }) => (holders > 1 ? judge(`stream ${name}`, zone) : [])),
+    ...roles.flatMap(({ role, kept, zone }) => (kept.copies > 1 ? judge(describeRole(role), zone) : [])),
+  ];
+}
+
+function judgeVoterZones(zones: readonly (string | undefined)[]): readonly WeakPoint[] {
+  const count = (zone: string | undefined): number => zones.filter((one) => one === zone).length;
+  const zone = zones.find((one) => one !== undefined && 2 * count(one) >= zones.length);
+  if (zone === undefined || zones.length === 1) return [];
+  const message = `${count(zone)} of its ${zones.length} voters are in the zone ${zone}, so all strict data stops with that zone`;
+  return [
+    { subject: 'registry', message, remedy: 'spread the voters over three zones with `scalebus registry voters`' },
+  ];
 }
 
 function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
