@@ -5,46 +5,35 @@ import { bytesToText, textToBytes } from '../core/text.js';
 /** Unlike the tags of a node, a row of the table `placement` is known before the node takes part in a role. Earlier releases ignore it. */
 const zoneRow = 'zone';
 
-/** Gives the zone of a member; `undefined` if it has no tag `zone`, or an earlier release. */
+/** Gives the zone of a member; `undefined` if it has no tag `zone`, and for all members while one of them has an earlier release. */
 export type ZoneOf = (node: string) => string | undefined;
 
-/** Tells the other nodes the zone of this one. */
-export function announceZone(table: SharedTable, tags: Readonly<Record<string, string>>): void {
-  const { zone = '' } = tags;
-  if (zone !== '') table.set(zoneRow, textToBytes(zone));
+/** Tells the other nodes the zone of this one, or that it has none. It MUST be the first row of the table. */
+export function announceZone(table: SharedTable, { zone = '' }: Readonly<Record<string, string>>): void {
+  table.set(zoneRow, textToBytes(zone));
 }
 
-/** `tags` are those of this node. */
+/**
+ * `tags` are those of this node. A node of an earlier release cannot tell its zone. If zones counted beside it, the first upgraded nodes would get
+ * all copies.
+ */
 export function createZoneOf(
   membership: Pick<Membership, 'self' | 'findMember'>,
-  table: SharedTable,
+  table: Pick<SharedTable, 'rowsOf' | 'nodes'>,
   { zone: own = '' }: Readonly<Record<string, string>>,
 ): ZoneOf {
-  return (node) => {
-    if (node === membership.self.name) return own === '' ? undefined : own;
+  const read = (node: string): string => {
     const member = membership.findMember(node);
     const row = member && table.rowsOf(member).get(zoneRow);
-    return row && bytesToText(row);
+    return row === undefined ? '' : bytesToText(row);
   };
-}
-
-/** The zone that all of these are in. */
-export function findOnlyZone(zones: readonly (string | undefined)[]): string | undefined {
-  return zones.every((zone) => zone === zones[0]) ? zones[0] : undefined;
-}
-
-/** Moves those to the front, in their order, whose zone is neither `own` nor that of an earlier one. Without zones, nothing moves. */
-export function spreadOverZones<T>(
-  all: readonly T[],
-  own: string | undefined,
-  zoneOf: (one: T) => string | undefined,
-): T[] {
-  const seen = new Set([undefined, own]);
-  const [first, rest]: [T[], T[]] = [[], []];
-  for (const one of all) {
-    const zone = zoneOf(one);
-    (seen.has(zone) ? rest : first).push(one);
-    seen.add(zone);
-  }
-  return first.concat(rest);
+  const hasOldNode = (): boolean =>
+    table.nodes().some((node) => {
+      const rows = table.rowsOf(node);
+      return rows.size > 0 && !rows.has(zoneRow);
+    });
+  return (node) => {
+    const zone = node === membership.self.name ? own : read(node);
+    return zone === '' || hasOldNode() ? undefined : zone;
+  };
 }

@@ -3,7 +3,7 @@ import { after } from '../../core/clock.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { findOnlyZone } from '../../host/zones.js';
+import { findOnlyZone } from '../../core/zone-spread.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';

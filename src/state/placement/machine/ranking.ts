@@ -1,5 +1,5 @@
 import { addHash, hashText } from '../../../core/hash.js';
-import { findOnlyZone, spreadOverZones } from '../../../host/zones.js';
+import { findOnlyZone, spreadOverZones } from '../../../core/zone-spread.js';
 
 /** A node that can own slots of a role. */
 export interface Candidate {
@@ -44,9 +44,11 @@ export class Ranking {
 
   /** True if a ranking of these nodes would be the same. */
   isOf(candidates: readonly Candidate[]): boolean {
-    const isKnown = ({ name, host, isSettled, isCopyOnly = false }: Candidate): boolean => {
+    const isKnown = ({ name, host, zone, isSettled, isCopyOnly = false }: Candidate): boolean => {
       const known = this.#byName.get(name);
-      return known?.host === host && known.isSettled === isSettled && known.isCopyOnly === isCopyOnly;
+      return (
+        known?.host === host && known.zone === zone && known.isSettled === isSettled && known.isCopyOnly === isCopyOnly
+      );
     };
     return candidates.length === this.size && candidates.every(isKnown);
   }

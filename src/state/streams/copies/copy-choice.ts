@@ -1,6 +1,6 @@
 import type { ErrorCode } from '../../../core/errors.js';
 import { findRendezvous } from '../../../core/rendezvous.js';
-import { spreadOverZones } from '../../../host/zones.js';
+import { spreadOverZones } from '../../../core/zone-spread.js';
 import { holdersOfTerm } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import type { CopyParts } from './copy-context.js';
