@@ -55,6 +55,8 @@ export interface NodeEnvironment {
   readonly processFacts?: ProcessFacts;
   /** Memory and CPU time of this process, for the console. */
   readonly processUsage?: () => ProcessUsage;
+  /** True if a test sets the wall clock, so that the node believes its jumps unless other machines disagree. */
+  readonly isTimeFake?: () => boolean;
   /** Reads the heap of this process. Without it a node refuses nothing for its heap. */
   readonly readHeap?: () => HeapReading;
   /** Reads all memory of the process. Without it, only quotas limit the payloads that wait for MQTT clients. */

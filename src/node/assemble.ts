@@ -15,6 +15,7 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.js';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
+import { clockCapability } from '../host/clock-watch.js';
 import { copiesCapability, folderCapability, objectHeadersCapability } from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
 import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/placement-rows.js';
@@ -258,6 +259,7 @@ function createLinks(
         idempotencyCapability,
         placementCapability,
         relayCapability,
+        clockCapability,
         objectHeadersCapability,
         ...(options.data === undefined ? [] : [folderCapability]),
         ...(options.copies === undefined ? [] : [copiesCapability]),

@@ -12,7 +12,7 @@ import type { NodeEnvironment } from '../host/environment.js';
 import { chooseLogger } from '../io/nodejs/choose-logger.js';
 import { readFolderName } from '../io/nodejs/folder-name.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
-import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
+import { holdProcess, NodeClock, wasDateFake } from '../io/nodejs/node-clock.js';
 import { NodeResolver } from '../io/nodejs/node-resolver.js';
 import { createNodeRandom } from '../io/nodejs/node-random.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
@@ -41,6 +41,7 @@ export function createCoreEnvironment(given: CoreNodeOptions, options: ResolvedC
   return {
     clock,
     callClock: holdProcess(clock),
+    isTimeFake: wasDateFake,
     random: createNodeRandom(),
     secrets: new NodeSecrets(),
     cipher: new NodeCipher(),

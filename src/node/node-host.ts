@@ -8,6 +8,7 @@ import { type MembersEvent, membersStream, partitionStream } from '../cluster/me
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import { CancelSource } from '../core/cancel.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
+import { ClockWatch } from '../host/clock-watch.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
 import { concernsOf } from '../host/concerns.js';
 import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
@@ -48,6 +49,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   #featureParts: ClusterParts | undefined;
   #meter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
+  #clockWatch: ClockWatch | undefined;
   /** Why this node stopped by itself; later calls say it. */
   #endReason: string | undefined;
   #starting: Promise<void> | undefined;
@@ -200,8 +202,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       // First, so that two nodes with one folder never meet in the cluster.
       this.#storage = await this.environment.openStorage?.();
       this.#reportLoss(this.#storage?.loss);
+      this.#clockWatch = new ClockWatch(this, this.environment);
       const parts = await startParts(this.environment, this.options, this.stopAsked, usageOf(this));
       this.#parts = parts;
+      this.#clockWatch.start(parts.links, parts.address);
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateConcerns(parts, concernsOf(this));
@@ -253,6 +257,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.#parts = undefined;
     if (parts !== undefined) await Promise.allSettled([stopParts(parts, 0, logger)]);
     this.#features.close();
+    this.#clockWatch?.stop();
     await steps.step('storage', async () => this.#storage?.close());
     this.#storage = undefined;
   }
@@ -316,6 +321,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       if (parts !== undefined) await stopParts(parts, drainMs, logger, end);
     } finally {
       this.#features.close();
+      this.#clockWatch?.stop();
       await steps.step('storage', async () => this.#storage?.close());
       this.#state = 'stopped';
       this.#ended.next();

@@ -45,6 +45,8 @@ export class SimCluster {
   deviceSlots = 8;
   /** @internal The same for each type of keyed objects that has no `slots`. */
   objectSlots: number | undefined;
+  /** @internal Nodes doubt a jump of their own clock, as real ones do. Without it, a test can move time on, and only other machines raise a doubt. */
+  doubtsJumps = false;
   /** The heap that nodes count with; they have none without it. Set it before the first node starts. */
   readHeap: NodeEnvironment['readHeap'];
   /** The same for all memory of their processes. It counts only together with `readHeap`. */
@@ -164,6 +166,7 @@ export class SimCluster {
     const random = this.simulator.random.fork(`${name} life ${life}`);
     return {
       clock: machine.clock,
+      isTimeFake: () => !this.doubtsJumps,
       random,
       secrets: seededSecrets(random.fork('secrets')),
       cipher: new NodeCipher(),

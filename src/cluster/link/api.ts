@@ -34,7 +34,7 @@ export interface ExchangeRequest {
 }
 
 /** The module that a stream belongs to. It travels as a number, see `cluster/link/stream-kinds.ts`. */
-export type StreamKind = 'rpc' | 'bus' | 'table' | 'swim' | 'placement' | 'mqtt' | 'registry' | 'relay';
+export type StreamKind = 'rpc' | 'bus' | 'table' | 'swim' | 'placement' | 'mqtt' | 'registry' | 'relay' | 'clock';
 
 /**
  * `peer`: a node of the cluster. `guest`: a scalebus program that is no member. `stock`: any other RSocket client; it opens

@@ -10,6 +10,7 @@ export const kindBytes: Readonly<Record<StreamKind, number>> = {
   mqtt: 6,
   registry: 7,
   relay: 8,
+  clock: 9,
 };
 
 /** The kind byte of hello. Nothing else is accepted before hello has ended. */

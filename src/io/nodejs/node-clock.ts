@@ -44,6 +44,17 @@ function isTimeFake(): boolean {
   return setTimeout !== findRealTimers().setTimeout && Reflect.get(performance, 'now') !== realNow;
 }
 
+let hasSeenFakeDate = false;
+let checkedDateNow: unknown;
+
+/** True once a test has replaced `Date.now`. It stays so, because the return to the real date is a jump too. */
+export function wasDateFake(): boolean {
+  const dateNow: unknown = Reflect.get(Date, 'now');
+  if (dateNow !== checkedDateNow) hasSeenFakeDate ||= !String(dateNow).includes('[native code]');
+  checkedDateNow = dateNow;
+  return hasSeenFakeDate;
+}
+
 function readNow(): number {
   return setTimeout === real.setTimeout ? performance.now() : findFakeTime().aheadMs + performance.now();
 }

@@ -2,6 +2,7 @@ import type { CancelTimer } from '../../core/clock.js';
 import { errorText, withoutCode } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
+import { clockTable } from '../../host/clock-watch.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -53,7 +54,7 @@ export class SecretConverter {
     this.#erased = erased && bytesToText(erased);
     // A node of `scalebus/core` has no feature that could hold a secret.
     const isCore = host.environment.hostTags?.[coreTag.name] === coreTag.value;
-    const isEmpty = isCore || [...(host.storage?.state.tables() ?? [])].length === 0;
+    const isEmpty = isCore || [...(host.storage?.state.tables() ?? [])].every((name) => name === clockTable);
     this.#isClean = (isEmpty || this.#erased === parts.key) && parts.keys.ids.length === 1;
     if (this.#erased !== undefined) parts.agreement.onCompleted(this.#erased);
     parts.keys.isNew = this.#erased !== parts.key;

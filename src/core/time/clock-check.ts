@@ -1,0 +1,194 @@
+import type { Clock } from '../clock.js';
+
+/** Clocks that are closer than this agree, and a smaller step is no jump. */
+const toleranceMs = 60_000;
+/** A clock that has jumped is believed when it has stayed for this long. The time of another machine counts as long after it was read. */
+export const probationMs = 3_600_000;
+/** The same while half of all clocks are earlier: nobody knows which half is right, so the operator gets time. */
+const disputedProbationMs = 86_400_000;
+/** A longer time between two runs of a node counts as a jump. */
+const downtimeMsMax = 86_400_000;
+/** A jump beyond this is hardly a suspend or a downtime. */
+export const farMs: number = 90 * 86_400_000;
+/** The start of 2025. A clock before it was never set, so it gives no vote, and setting it is no jump. */
+const unsetMs = 1_735_689_600_000;
+
+/** Why a clock is not believed. */
+export interface ClockFault {
+  /**
+   * `outvoted`: most machines have an earlier time, or most a later one. `disputed`: half of them have. `jumped`: it has moved against the monotonic
+   * clock. `downtime`: it has moved while the node was off.
+   */
+  readonly kind: 'outvoted' | 'disputed' | 'jumped' | 'downtime';
+  /** How far it is ahead of that other time; negative if it is behind. */
+  readonly aheadMs: number;
+}
+
+/** What a node keeps for its next start. All but `servedMs` are wall times of the same moment. */
+export interface ClockMemory {
+  readonly wallMs: number;
+  readonly believedMs: number;
+  /** The time that is believed next, and for how much of its probation it has stayed. */
+  readonly nextMs: number;
+  readonly servedMs: number;
+}
+
+/**
+ * Compares the wall clock of a node with its monotonic clock, its last run and other machines. It changes no time, and only says by how much
+ * the clock may be wrong. A *base* is a wall time minus the monotonic time, so it is constant until its clock jumps. See docs/internals/clocks.md.
+ */
+export class ClockCheck {
+  readonly #clock: Pick<Clock, 'now' | 'wallMs'>;
+  readonly #isTimeFake: () => boolean;
+  readonly #onJump: () => void;
+  readonly #votes = new Map<string, { readonly baseMs: number; readonly at: number }>();
+  /** The bases of the votes in their order, and when the first of them ends. */
+  #bases: readonly number[] = [];
+  #votesEndAt = Infinity;
+  #ownMs: number;
+  #believedMs: number;
+  /** A jump whose probation runs. Later jumps ahead wait behind it, so that a machine that often sleeps still gets on. */
+  #next: { readonly baseMs: number; readonly since: number } | undefined;
+  #hasJumped = false;
+  #checkedAt: number;
+  /** The times that the clock has shown while it was last behind, and by how much. `untilMs` is missing until it returns. */
+  #dip: { readonly fromMs: number; readonly untilMs?: number; readonly lagMs: number } | undefined;
+
+  /** While `isTimeFake`, a test sets the clock, so its jumps are believed at once. `onJump` is called inside the call that notices one. */
+  constructor(clock: Pick<Clock, 'now' | 'wallMs'>, isTimeFake: () => boolean, onJump: () => void) {
+    this.#clock = clock;
+    this.#isTimeFake = isTimeFake;
+    this.#onJump = onJump;
+    this.#checkedAt = clock.now();
+    this.#ownMs = this.#believedMs = clock.wallMs() - this.#checkedAt;
+  }
+
+  get fault(): ClockFault | undefined {
+    this.#check();
+    const own = this.#ownMs;
+    const [low, high] = [this.#findMedian('low'), this.#findMedian('high')];
+    const toFault = (kind: ClockFault['kind'], baseMs: number): ClockFault => ({ kind, aheadMs: own - baseMs });
+    if (isLater(own, high)) return toFault('outvoted', high);
+    if (isLater(low, own)) return toFault('outvoted', low);
+    if (differ(own, this.#believedMs) && this.#hasJumped) return toFault('jumped', this.#believedMs);
+    if (differ(own, low) || differ(own, high)) return toFault('disputed', differ(own, low) ? low : high);
+    return differ(own, this.#believedMs) ? toFault('downtime', this.#believedMs) : undefined;
+  }
+
+  get memory(): ClockMemory {
+    const aheadMs = this.aheadMs();
+    const now = this.#checkedAt;
+    const { baseMs, since } = this.#next ?? { baseMs: this.#ownMs, since: now };
+    const wallMs = this.#ownMs + now;
+    const believedMs = aheadMs > 0 ? wallMs - aheadMs : this.#believedMs + now;
+    return { wallMs, believedMs, nextMs: baseMs + now, servedMs: now - since };
+  }
+
+  /** How far the clock may be ahead of the true time; never negative. */
+  aheadMs(): number {
+    this.#check();
+    const earliestMs = Math.min(this.#believedMs, this.#findMedian('high'));
+    return isLater(this.#ownMs, earliestMs) ? this.#ownMs - earliestMs : 0;
+  }
+
+  /** How far it may be behind; never negative. */
+  behindMs(): number {
+    this.#check();
+    const latestMs = Math.max(this.#believedMs, this.#findMedian('low'));
+    return isLater(latestMs, this.#ownMs) ? latestMs - this.#ownMs : 0;
+  }
+
+  /** By how much something with the time `sinceMs` may look older than it is. */
+  doubtMs(sinceMs: number): number {
+    const aheadMs = this.aheadMs();
+    const dip = this.#dip;
+    if (dip?.untilMs !== undefined && sinceMs >= dip.fromMs && sinceMs <= dip.untilMs) return aheadMs + dip.lagMs;
+    // What got its time after the jump ages by the same clock.
+    return isLater(sinceMs, this.#ownMs + this.#checkedAt - aheadMs) ? 0 : aheadMs;
+  }
+
+  /** Goes on from the `memory` of the last run. */
+  restore({ wallMs, believedMs, nextMs, servedMs }: ClockMemory): void {
+    const now = this.#clock.now();
+    const gapMs = this.#clock.wallMs() - wallMs;
+    // The downtime is unknown after a jump, so the old times go on from where they were.
+    const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
+    this.#believedMs = believedMs + shiftMs;
+    if (!differ(wallMs, believedMs)) return;
+    // Downtime counts, or a program that runs for seconds would never get on. But one start alone ends no probation.
+    const since = now - servedMs - Math.min(Math.max(gapMs, 0), probationMs / 2);
+    this.#next = { baseMs: nextMs + shiftMs, since };
+  }
+
+  /** Takes the present wall time of another machine. */
+  hear(machine: string, wallMs: number): void {
+    this.#check();
+    const at = this.#checkedAt;
+    if (wallMs < unsetMs) this.#votes.delete(machine);
+    else this.#votes.set(machine, { baseMs: wallMs - at, at });
+    this.#count();
+    if (this.#next !== undefined && this.fault?.kind === 'outvoted') this.#next = { baseMs: this.#ownMs, since: at };
+  }
+
+  #check(): void {
+    const now = this.#clock.now();
+    const ownMs = this.#clock.wallMs() - now;
+    const hasJumped = differ(ownMs, this.#ownMs);
+    if (hasJumped && !this.#isTimeFake()) this.#noteJump(ownMs, now);
+    this.#ownMs = ownMs;
+    this.#checkedAt = now;
+    if (now >= this.#votesEndAt) this.#count();
+    this.#believe(now);
+    if (hasJumped) this.#onJump();
+  }
+
+  #noteJump(ownMs: number, now: number): void {
+    const lagMs = this.#ownMs - ownMs;
+    const dip = this.#dip;
+    this.#hasJumped = true;
+    if (lagMs < 0 && dip !== undefined && dip.untilMs === undefined) {
+      this.#dip = { ...dip, untilMs: this.#ownMs + now + 1, lagMs: Math.min(dip.lagMs, -lagMs) };
+    } else if (lagMs > 0 && isLater(this.#believedMs, ownMs)) {
+      this.#dip = { fromMs: ownMs + this.#checkedAt - 1, lagMs };
+    }
+  }
+
+  #count(): void {
+    for (const [machine, { at }] of this.#votes) if (this.#checkedAt >= at + probationMs) this.#votes.delete(machine);
+    const votes = [...this.#votes.values()];
+    this.#bases = votes.map(({ baseMs }) => baseMs).toSorted((left, right) => left - right);
+    this.#votesEndAt = Math.min(...votes.map(({ at }) => at)) + probationMs;
+  }
+
+  /** The median of all clocks, with the own one. An even number of clocks has two. */
+  #findMedian(which: 'low' | 'high'): number {
+    const index = (this.#bases.length + (which === 'low' ? 0 : 1)) >> 1;
+    return Math.min(Math.max(this.#ownMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
+  }
+
+  #believe(now: number): void {
+    const own = this.#ownMs;
+    const { baseMs = own } = this.#next ?? {};
+    // A clock that has gone back, or has returned from behind, has not stayed.
+    if (isLater(baseMs, own) || (isLater(own, baseMs) && baseMs < this.#believedMs)) this.#next = undefined;
+    const next = this.#next;
+    const isDisputed = isLater(own, this.#findMedian('low'));
+    if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
+      this.#believedMs = next.baseMs;
+      this.#next = undefined;
+    }
+    if (!differ(own, this.#believedMs) || this.#believedMs + now < unsetMs || this.#isTimeFake()) {
+      this.#believedMs = own;
+      this.#next = undefined;
+      this.#hasJumped = false;
+    } else this.#next ??= { baseMs: own, since: now };
+  }
+}
+
+function isLater(leftMs: number, rightMs: number): boolean {
+  return leftMs - rightMs > toleranceMs;
+}
+
+function differ(leftMs: number, rightMs: number): boolean {
+  return Math.abs(leftMs - rightMs) > toleranceMs;
+}

@@ -1,0 +1,176 @@
+import { type IncomingStream, type Link, type Links, streamErrorCodes, type StreamSink } from '../cluster/link/api.js';
+import { ignoringSink } from '../cluster/link/machine/ignoring-sink.js';
+import { findAddress } from '../core/address.js';
+import { emptyBytes } from '../core/bytes.js';
+import { after, type Clock } from '../core/clock.js';
+import { bytesToText, textToBytes } from '../core/text.js';
+import { Alarm } from '../core/time/alarm.js';
+import { clockChecks } from '../core/time/cautious-time.js';
+import { ClockCheck, type ClockFault, farMs, probationMs } from '../core/time/clock-check.js';
+import { nextOnGrid } from '../core/time/grid.js';
+import { clockMetrics } from './clock-metrics.js';
+import { type Concern, concernsOf } from './concerns.js';
+import type { NodeEnvironment } from './environment.js';
+import type { FeatureHost } from './feature.js';
+
+/** Says in hello that a node tells its time. */
+export const clockCapability = 'clock';
+/** The table of the state in which a node keeps the time for its next start. */
+export const clockTable = 'clock';
+
+/** With its own, a node knows five clocks, of which two may be wrong. */
+const machinesMax = 4;
+const calmMs = 600_000;
+/** The pause while a clock is in doubt or an answer is missing, and the time that an answer may take. */
+const soonMs = 5000;
+const remedy = 'check the time on all machines, and run NTP on them';
+
+type WatchParts = Pick<NodeEnvironment, 'clock' | 'logger' | 'metrics' | 'isTimeFake'>;
+
+/** Gives the `ClockCheck` of a node the time of its last run and those of other machines, and reports what it finds. */
+export class ClockWatch {
+  readonly #host: FeatureHost;
+  readonly #parts: WatchParts;
+  readonly #clock: Clock;
+  readonly #check: ClockCheck;
+  readonly #alarm: Alarm;
+  #cluster: { readonly links: Links; readonly machine: string } | undefined;
+  #stored: { readonly wallMs: number; readonly doubtMs: number } | undefined;
+  #reportedKind: ClockFault['kind'] | undefined;
+  #isStopped = false;
+
+  /** The storage of the node MUST be open, and none of its logs yet. */
+  constructor(host: FeatureHost, parts: WatchParts) {
+    const { clock, isTimeFake = () => false } = parts;
+    this.#host = host;
+    this.#parts = parts;
+    this.#clock = clock.background ?? clock;
+    this.#alarm = new Alarm(this.#clock, () => this.#round());
+    this.#check = new ClockCheck(clock, isTimeFake, () => this.#alarm.set(clock.now()));
+    const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
+    const [wallMs = 0, believedMs = 0, nextMs = 0, servedMs] = stored;
+    if (servedMs !== undefined) this.#check.restore({ wallMs, believedMs, nextMs, servedMs });
+    clockChecks.set(clock, this.#check);
+  }
+
+  /** `address` is that of this node. */
+  start(links: Links, address: string): void {
+    this.#cluster = { links, machine: addressToMachine(address) };
+    links.serve('clock', (incoming) => this.#answer(incoming));
+    links.listen(({ kind, link }) => {
+      if (kind === 'up' && link.peer.role === 'peer' && this.#choose().includes(link)) this.#ask(link);
+    });
+    concernsOf(this.#host).addCheck(() => this.#findConcerns());
+    this.#round();
+  }
+
+  /** The storage of the node MUST still be open. */
+  stop(): void {
+    if (!this.#isStopped && this.#cluster !== undefined) this.#store(true);
+    this.#isStopped = true;
+    this.#alarm.stop();
+  }
+
+  #round(): void {
+    for (const link of this.#choose()) this.#ask(link);
+    this.#store(false);
+    this.#report();
+    this.#alarm.set(nextOnGrid(this.#clock, calmMs));
+  }
+
+  /** One link for each machine. Nodes on one machine have one clock, so they cannot confirm each other. */
+  #choose(): readonly Link[] {
+    const chosen = new Map<string, Link>();
+    const able = this.#cluster?.links.links().filter(({ peer }) => peer.capabilities.has(clockCapability)) ?? [];
+    for (const link of able.toSorted((left, right) => (left.peer.name < right.peer.name ? -1 : 1))) {
+      const machine = addressToMachine(link.peer.address);
+      const isNew = link.peer.role === 'peer' && machine !== this.#cluster?.machine && !chosen.has(machine);
+      if (isNew && chosen.size < machinesMax) chosen.set(machine, link);
+    }
+    return [...chosen.values()];
+  }
+
+  #ask({ peer: { name, address } }: Link): void {
+    const clock = this.#clock;
+    const askedAt = clock.now();
+    this.#cluster?.links.exchange({ name, address, kind: 'clock', data: emptyBytes, timeoutMs: soonMs }, (answer) => {
+      if (this.#isStopped) return;
+      const [wallMs] = bytesToTimes(answer);
+      // After a pause of this process, an old answer can come before its deadline is noticed.
+      if (wallMs === undefined || clock.now() - askedAt > soonMs) return this.#alarm.set(after(clock.now(), soonMs));
+      this.#check.hear(addressToMachine(address), wallMs);
+      this.#report();
+    });
+  }
+
+  #answer({ stream, interaction }: IncomingStream): StreamSink {
+    if (interaction === 'response') stream.nextAndComplete(emptyBytes, timesToBytes([this.#clock.wallMs()]));
+    else stream.fail(streamErrorCodes.rejected, emptyBytes);
+    return ignoringSink;
+  }
+
+  /** It writes each hour, in doubt each ten minutes, and when the doubt changes. */
+  #store(isLast: boolean): void {
+    if (this.#parts.isTimeFake?.() === true) return;
+    const { wallMs, believedMs, nextMs, servedMs } = this.#check.memory;
+    const doubtMs = wallMs - believedMs;
+    const stored = this.#stored ?? { wallMs: -Infinity, doubtMs };
+    const isRecent = Math.abs(wallMs - stored.wallMs) < (doubtMs === 0 ? probationMs : calmMs);
+    if (isRecent && Math.abs(doubtMs - stored.doubtMs) < soonMs && !isLast) return;
+    try {
+      this.#host.storage?.state.table(clockTable).put('times', timesToBytes([wallMs, believedMs, nextMs, servedMs]));
+      this.#stored = { wallMs, doubtMs };
+    } catch (error) {
+      // The storage reports its faults itself. An older time only makes the next start more careful.
+      this.#parts.logger.debug('the time was not stored', { error });
+    }
+  }
+
+  /** Nobody must act because a machine was off for a weekend. */
+  #findFault(): ClockFault | undefined {
+    const { fault } = this.#check;
+    return fault?.kind === 'downtime' && fault.aheadMs > 0 && fault.aheadMs <= farMs ? undefined : fault;
+  }
+
+  #findConcerns(): readonly Concern[] {
+    const fault = this.#findFault();
+    if (fault === undefined) return [];
+    return [{ kind: 'at-risk', subject: `clock of node ${this.#host.name}`, message: describeFault(fault), remedy }];
+  }
+
+  #report(): void {
+    const { logger, metrics } = this.#parts;
+    const fault = this.#findFault();
+    if (fault !== undefined) this.#alarm.set(after(this.#clock.now(), soonMs));
+    const isNew = fault?.kind !== this.#reportedKind;
+    this.#reportedKind = fault?.kind;
+    clockMetrics.error.in(metrics).set(Math.round((fault?.aheadMs ?? 0) / 1000));
+    if (fault === undefined || !isNew) return;
+    // A machine that was asleep looks as if it had jumped.
+    logger[fault.kind === 'jumped' ? 'info' : 'warn'](`this clock may be wrong: ${remedy}`, { ...fault });
+  }
+}
+
+function describeFault({ kind, aheadMs }: ClockFault): string {
+  const minutes = Math.round(Math.abs(aheadMs) / 60_000);
+  const amount = minutes < 2880 ? `${minutes} min` : `${Math.round(minutes / 1440)} days`;
+  const distance = `it is ${amount} ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
+  if (kind === 'disputed') return `${distance} half of the machines, and no majority decides which time is right`;
+  const other = kind === 'outvoted' ? 'most machines' : 'the last time that the node knew';
+  const until = kind === 'outvoted' ? '' : ' for now';
+  return `${distance} ${other}, so old data is deleted later${until}, and the disk can fill`;
+}
+
+function addressToMachine(address: string): string {
+  return findAddress(address)?.host ?? address;
+}
+
+function timesToBytes(times: readonly number[]): Uint8Array {
+  return textToBytes(times.map((timeMs) => Math.round(timeMs)).join(' '));
+}
+
+/** Empty if it cannot be read. */
+function bytesToTimes(bytes: Uint8Array | undefined): readonly number[] {
+  const times = bytes === undefined ? [] : bytesToText(bytes).split(' ').map(Number.parseFloat);
+  return times.every(Number.isFinite) ? times : [];
+}

@@ -1,0 +1,160 @@
+import assert from 'node:assert/strict';
+import { toMonotonicMs, toWallMs } from '../../../src/core/clock.js';
+import { ClockCheck, probationMs } from '../../../src/core/time/clock-check.js';
+
+const minuteMs = 60_000;
+const hourMs = 3_600_000;
+const dayMs = 86_400_000;
+const yearMs = 365 * dayMs;
+
+/** A machine whose wall clock is `offsetMs` ahead of the true time. */
+class Machine {
+  trueMs = Date.UTC(2030, 0, 1);
+  offsetMs: number;
+  check: ClockCheck;
+  #upMs = 0;
+
+  constructor(offsetMs = 0) {
+    this.offsetMs = offsetMs;
+    this.check = this.#createCheck();
+  }
+
+  get wallMs(): number {
+    return this.trueMs + this.offsetMs;
+  }
+
+  /** Returns `aheadMs` afterwards. Other machines with these offsets vote each ten minutes. */
+  run(durationMs: number, ...others: readonly number[]): number {
+    for (let leftMs = durationMs; ; leftMs -= 10 * minuteMs) {
+      for (const [index, offsetMs] of others.entries()) this.check.hear(`m${index}`, this.trueMs + offsetMs);
+      const aheadMs = this.check.aheadMs();
+      if (leftMs <= 0) return aheadMs;
+      this.trueMs += Math.min(leftMs, 10 * minuteMs);
+      this.#upMs += Math.min(leftMs, 10 * minuteMs);
+    }
+  }
+
+  restart(downMs: number, offsetMs = this.offsetMs): void {
+    const { memory } = this.check;
+    [this.trueMs, this.offsetMs, this.#upMs] = [this.trueMs + downMs, offsetMs, 0];
+    this.check = this.#createCheck();
+    this.check.restore(memory);
+  }
+
+  #createCheck(): ClockCheck {
+    const clock = { now: () => toMonotonicMs(this.#upMs), wallMs: () => toWallMs(this.wallMs) };
+    return new ClockCheck(
+      clock,
+      () => false,
+      () => undefined,
+    );
+  }
+}
+
+describe('the check of a clock', () => {
+  it('doubts a jump ahead for an hour, and no longer when the clock returns', () => {
+    const [stays, returns] = [new Machine(), new Machine()];
+    stays.offsetMs = returns.offsetMs = yearMs;
+    assert.deepEqual([stays.run(probationMs - 1), stays.check.fault?.kind, stays.run(1)], [yearMs, 'jumped', 0]);
+    returns.run(minuteMs);
+    returns.offsetMs = 0;
+    assert.deepEqual([returns.run(0), returns.check.fault], [0, undefined]);
+  });
+
+  it('goes on with that hour after a restart, and one long downtime does not end it', () => {
+    const machine = new Machine();
+    machine.offsetMs = yearMs;
+    machine.run(10 * minuteMs);
+    machine.restart(10 * hourMs);
+    assert.deepEqual([machine.run(19 * minuteMs), machine.run(minuteMs)], [yearMs, 0]);
+  });
+
+  it('doubts a clock that has jumped while the node was off, but not a night', () => {
+    const machine = new Machine();
+    machine.restart(12 * hourMs);
+    assert.equal(machine.run(0), 0);
+    machine.restart(0, yearMs);
+    assert.deepEqual([machine.run(59 * minuteMs), machine.check.fault?.kind], [yearMs, 'downtime']);
+  });
+
+  it('doubts a clock for as long as most machines are earlier, and for an hour after they are gone', () => {
+    const machine = new Machine(yearMs);
+    assert.deepEqual([machine.run(3 * dayMs, 0, 0), machine.run(probationMs - 1)], [yearMs, yearMs]);
+    machine.restart(minuteMs);
+    assert.deepEqual([machine.run(50 * minuteMs), machine.run(10 * minuteMs)], [yearMs, 0]);
+  });
+
+  it('doubts a jump for a day if the only other machine is earlier', () => {
+    const machine = new Machine();
+    machine.offsetMs = yearMs;
+    assert.deepEqual([machine.run(23 * hourMs, 0), machine.run(hourMs, 0)], [yearMs, 0]);
+  });
+
+  it('believes two right clocks after a weekend, and names the third one that has stood still', () => {
+    const [right, wrong] = [new Machine(), new Machine()];
+    right.restart(3 * dayMs);
+    wrong.restart(3 * dayMs, -3 * dayMs);
+    assert.deepEqual([right.run(probationMs, 0, -3 * dayMs), right.check.fault], [0, undefined]);
+    assert.deepEqual([wrong.run(0, 0, 0), wrong.check.fault], [0, { kind: 'outvoted', aheadMs: -3 * dayMs }]);
+  });
+
+  it('lets no other machines make anything look older', () => {
+    const machine = new Machine();
+    assert.deepEqual([machine.run(dayMs, 30 * dayMs, yearMs), machine.check.doubtMs(0)], [0, 0]);
+  });
+
+  it('is held back neither by one machine that is behind, nor by clocks that were never set', () => {
+    for (const others of [[-yearMs], [-yearMs, 0], [-50 * yearMs, -50 * yearMs]]) {
+      assert.equal(new Machine().run(minuteMs, ...others), 0);
+    }
+  });
+
+  it('ends its doubt an hour after a suspend, whatever machines have said before', () => {
+    const machine = new Machine();
+    machine.run(0, 0, 0);
+    machine.trueMs += 8 * hourMs;
+    assert.deepEqual([machine.run(0), machine.run(probationMs), machine.check.fault], [8 * hourMs, 0, undefined]);
+  });
+
+  it('keeps up on a machine that sleeps each twenty minutes', () => {
+    const machine = new Machine();
+    for (let round = 0; round < 100; round += 1) {
+      machine.trueMs += hourMs;
+      assert.ok(machine.run(20 * minuteMs) <= 6 * hourMs);
+    }
+  });
+
+  it('keeps up in a program that runs for seconds', () => {
+    for (const downMs of [dayMs - hourMs, 2 * dayMs]) {
+      const machine = new Machine();
+      machine.restart(3 * dayMs);
+      const doubts = Array.from({ length: 30 }, () => (machine.restart(downMs), machine.run(5000)));
+      assert.ok(Math.max(...doubts.slice(5)) <= (downMs < dayMs ? 0 : 4 * downMs), doubts.join());
+    }
+  });
+
+  it('takes the earlier time at once when a clock is corrected backwards', () => {
+    const machine = new Machine(2 * hourMs);
+    machine.offsetMs = 0;
+    assert.deepEqual([machine.run(0), machine.run(probationMs), machine.check.fault], [0, 0, undefined]);
+  });
+
+  it('believes at once a clock that is set for the first time', () => {
+    const machine = new Machine(-50 * yearMs);
+    machine.offsetMs = 0;
+    assert.equal(machine.run(0), 0);
+  });
+
+  it('counts the true age of what got its time during a jump in either direction', () => {
+    const machine = new Machine();
+    const before = machine.wallMs;
+    machine.offsetMs = -yearMs;
+    const behind = machine.wallMs;
+    machine.run(minuteMs);
+    assert.equal(machine.check.behindMs(), yearMs);
+    machine.offsetMs = 0;
+    assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(behind)], [0, yearMs]);
+    machine.offsetMs = yearMs;
+    assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(machine.wallMs)], [yearMs, 0]);
+  });
+});
