@@ -17,6 +17,7 @@ import { hashText } from '../../core/hash.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { retryDelayMs } from '../../core/time/backoff.js';
 import { sleep } from '../../core/time/waiting.js';
+import { cautiousMs } from '../../core/time/cautious-time.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Registry } from '../../state/registry/api.js';
@@ -115,7 +116,7 @@ export class KeptAnswers {
     const { registry, clock } = this.#parts;
     const folder = path.slice(0, path.lastIndexOf('/'));
     const { entries } = await registry.list(folder);
-    return new Bucket(folder, entries, clock.wallMs());
+    return new Bucket(folder, entries, clock.wallMs(), cautiousMs(clock));
   }
 
   async #begin(attempt: Attempt, bucket: Bucket): Promise<boolean> {

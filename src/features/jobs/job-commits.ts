@@ -1,3 +1,4 @@
+import { dueNowMs, isFarAhead } from '../../core/time/cautious-time.js';
 import type {
   RegistryCommit,
   RegistryCondition,
@@ -44,6 +45,8 @@ export function findCommit(job: JobContext, board: JobBoard, session: string): J
 export function dueAtMs({ settings, clock }: JobContext, board: JobBoard): number {
   const record = board.schedule && findSchedule(board.schedule.value);
   if (settings.schedule === undefined || record === undefined || board.runs.has(scheduledKey)) return Infinity;
+  // A schedule never goes back, so one run by a wrong clock would stop it until that time.
+  if (isFarAhead(clock)) return Infinity;
   return settings.schedule.dueAtMs(record, clock.wallMs() - settings.lateMsMax);
 }
 
@@ -74,7 +77,7 @@ function findFullMark(path: string, mark: RegistryEntry | undefined, share: numb
 
 /** A commit ends a delay, so the assignment depends on no clock, and nodes of earlier releases can take the run too. */
 function findDue({ paths, clock }: JobContext, board: JobBoard): RegistryCommit | undefined {
-  const due = board.findDue(clock.wallMs()).slice(0, claimsMax);
+  const due = board.findDue(dueNowMs(clock)).slice(0, claimsMax);
   if (due.length === 0) return undefined;
   return {
     conditions: due.map(({ key, revision }) => ({ path: paths.run(key), revision })),

@@ -2,6 +2,7 @@ import type { Subscription } from 'rxjs';
 import { after, type CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { endsInTime, sleep } from '../../core/time/waiting.js';
+import { cautiousMs, dueNowMs } from '../../core/time/cautious-time.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { CommitResult } from '../../state/registry/api/registry-backend.js';
 import { abortMs, JobAttempt } from './job-attempt.js';
@@ -92,7 +93,7 @@ export class JobWorker {
       if (commit === undefined) {
         const nextMs = Math.min(dueAtMs(this.#job, this.#board), this.#board.firstDueAtMs);
         clock.expect?.(nextMs, tickMs);
-        return Math.max(1, Math.min(tickMs, nextMs - clock.wallMs()));
+        return Math.max(1, Math.min(tickMs, nextMs - dueNowMs(clock)));
       }
       const result = await this.#commit(commit);
       this.#hasWarned = false;
@@ -233,7 +234,7 @@ const writesMax = 50;
 /** Deletes the runs of one shard that ended more than `keepMs` ago. The last run by the schedule stays. */
 async function deleteOldRuns({ registry, paths, clock, settings }: JobContext, shard: number): Promise<void> {
   const { entries } = await registry.list(paths.shard(shard));
-  const oldestMs = clock.wallMs() - settings.keepMs;
+  const oldestMs = cautiousMs(clock) - settings.keepMs;
   const kept = paths.ended(scheduledKey);
   const old = entries.filter(
     ({ path, value }) => path !== kept && (findEnded(value)?.endedAtMs ?? Infinity) < oldestMs,

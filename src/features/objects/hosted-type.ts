@@ -4,6 +4,7 @@ import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import { TimerWheel } from '../../core/time/timer-wheel.js';
+import { dueNowMs } from '../../core/time/cautious-time.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
 import { isSchema } from '../../cluster/rpc/contract.js';
@@ -86,7 +87,7 @@ export class HostedType implements TypeContext {
     this.timers = new Alarms({ clock, nowMs: () => clock.now(), ring: (key) => this.#ring(key, 'timer') });
     this.reminders = new Alarms({
       clock: clock.background ?? clock,
-      nowMs: () => clock.wallMs(),
+      nowMs: () => dueNowMs(clock),
       ring: (key) => this.#ring(key, 'reminder'),
     });
     this.role = placement.join({

@@ -3,6 +3,7 @@ import { after, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
 import { isThenable } from '../../core/thenable.js';
 import type { WheelEntry } from '../../core/time/timer-wheel.js';
+import { dueNowMs } from '../../core/time/cautious-time.js';
 import { noTexts, withMeta } from '../../cluster/rpc/context-meta.js';
 import type { WorkLimit } from '../../cluster/rpc/open-context.js';
 import { type AsyncContext, createEmptyContext } from '../../io/nodejs/async-context.js';
@@ -117,7 +118,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
 
   #runReminder(): CallResult | Promise<CallResult> {
     const [due] = this.reminders;
-    const nowMs = this.type.clock.wallMs();
+    const nowMs = dueNowMs(this.type.clock);
     if (due === undefined || due.atMs > nowMs) {
       this.#setReminders(this.reminders);
       return { answer: emptyBytes };
@@ -264,7 +265,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     if (run.reminder === undefined) throw toMethodError(error);
     type.report('a reminder failed and will run again', this.key, error);
     this.#load();
-    this.#setReminders(afterFailure(this.reminders, run.reminder, type.clock.wallMs()));
+    this.#setReminders(afterFailure(this.reminders, run.reminder, dueNowMs(type.clock)));
     return { answer: emptyBytes, change: { value: type.wire.writeRecord(this) } };
   }
 

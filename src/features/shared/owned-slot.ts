@@ -2,6 +2,7 @@ import { emptyBytes } from '../../core/bytes.js';
 import { after, type Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import { textToBytes } from '../../core/text.js';
+import { cautiousMs } from '../../core/time/cautious-time.js';
 import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
 import { deleteSome, operations, type Outcome } from './changes.js';
@@ -89,7 +90,7 @@ export class OwnedSlot {
     const writes: RecordWrite[] = [];
     for (const collection of this.#expiring) {
       clock.expect?.(collection.expiries.findNextMs(), 0);
-      const deletions = deleteSome(collection, collection.expiries.due(clock.wallMs()));
+      const deletions = deleteSome(collection, collection.expiries.due(cautiousMs(clock)));
       if (deletions.length === 0) continue;
       this.#watched.get(collection)?.followers.wakeAll();
       this.#tidy(collection);

@@ -1,3 +1,5 @@
+import type { MonotonicMs } from '../../core/clock.js';
+import { behindMs, cautiousMs } from '../../core/time/cautious-time.js';
 import type { LogWriter } from './machine/log-writer.js';
 import { type KeptSegment, retainedFrom } from './machine/retention.js';
 import type { LogHold, LogRetention } from './log.js';
@@ -6,6 +8,8 @@ import type { LogContext } from './storage-context.js';
 
 /** The shortest time for which a file takes records, however small `ageMs` is. */
 const fileMsMin = 5000;
+/** A time that is further in the future comes from a wrong clock. */
+const aheadMsMax = 60_000;
 /** A log with this many files ends none for its age, because small files would pile up behind a hold. */
 const agedFilesMax = 32;
 
@@ -19,6 +23,10 @@ export class LogKeeper {
   #holds: Set<Hold> | undefined;
   /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
   #endedMs: WeakMap<Segment, number> | undefined;
+  /** When a time in the future was seen first: by a header for its own, by a file for that of its newest record. It is at least that old. */
+  #seenAt: WeakMap<object, { readonly at: MonotonicMs; readonly bytes: number }> | undefined;
+  /** When each file last took records while the clock was behind. It is at most that old, whatever their times say. */
+  #writtenAt: WeakMap<Segment, MonotonicMs> | undefined;
   #first: number;
   #isFull = false;
 
@@ -74,21 +82,30 @@ export class LogKeeper {
     if (this.#files.all.length >= agedFilesMax) return false;
     // A file is at least as old as its newest record. That time is used until its header is read.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
-    if (this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
+    const nowMs = this.#log.shared.clock.wallMs();
+    if (nowMs - this.#toPast(last.head, createdMs, nowMs) < Math.max(ageMs / 8, fileMsMin)) return false;
     if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);
     return true;
+  }
+
+  /** Records were written, and may have begun a new file. */
+  noteWrite(): void {
+    const { clock } = this.#log.shared;
+    if (this.#retention.ageMs === undefined || behindMs(clock) === 0) return;
+    for (const segment of this.#files.all.slice(-2)) (this.#writtenAt ??= new WeakMap()).set(segment, clock.now());
   }
 
   /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. `newestMs` is 0 if it is unknown. */
   retain(next: number, isSpaceShort: boolean, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
+    const nowMs = cautiousMs(this.#log.shared.clock);
     const state = {
-      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs)),
+      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs, nowMs)),
       first: this.#first,
       next,
       heldFrom: this.heldFrom,
-      nowMs: this.#log.shared.clock.wallMs(),
+      nowMs,
     };
     let from = retainedFrom(limits, state);
     // A hold may lie before the first record.
@@ -130,10 +147,25 @@ export class LogKeeper {
   }
 
   /** A segment's newest record is older than the next segment. That of the last segment is the newest of the log. */
-  #toKept(segment: Segment, next: Segment | undefined, logMs: number): KeptSegment {
+  #toKept(segment: Segment, next: Segment | undefined, logMs: number, nowMs: number): KeptSegment {
     const { first, bytes } = segment;
-    if (next === undefined) return { first, bytes, newestMs: logMs > 0 ? logMs : undefined };
-    return { first, bytes, newestMs: this.#endedMs?.get(segment) ?? this.#findCreatedMs(next) };
+    const lastMs = logMs > 0 ? logMs : undefined;
+    const storedMs = next === undefined ? lastMs : (this.#endedMs?.get(segment) ?? this.#findCreatedMs(next));
+    if (storedMs === undefined) return { first, bytes, newestMs: undefined };
+    const writtenAt = this.#writtenAt?.get(segment);
+    const writtenMs = writtenAt === undefined ? 0 : nowMs - (this.#log.shared.clock.now() - writtenAt);
+    return { first, bytes, newestMs: Math.max(this.#toPast(segment, storedMs, nowMs, bytes), writtenMs) };
+  }
+
+  /** The time of a log never goes back. After a clock has jumped ahead and returned, its files would be kept until that time. */
+  #toPast(owner: object | undefined, timeMs: number, nowMs: number, bytes = 0): number {
+    if (timeMs <= nowMs + aheadMsMax || owner === undefined) return timeMs;
+    const now = this.#log.shared.clock.now();
+    const seen = this.#seenAt?.get(owner);
+    if (seen?.bytes === bytes) return nowMs - (now - seen.at);
+    // A file that has grown has a newer record.
+    (this.#seenAt ??= new WeakMap()).set(owner, { at: now, bytes });
+    return nowMs;
   }
 
   /** The header is read when it is needed first. */

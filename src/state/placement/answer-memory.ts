@@ -6,6 +6,7 @@
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { cautiousMs } from '../../core/time/cautious-time.js';
 import { valueBytesMax } from './machine/placement-wire.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { RecordChange, RecordSide } from './api.js';
@@ -91,8 +92,8 @@ export class AnswerSweep {
       this.#due.delete(key);
       const state = this.#machine.context.slots[slot];
       if (state?.ownership === undefined) continue;
-      const wallMs = this.#clock.wallMs();
-      const isNeeded = readAnswers(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > wallMs);
+      const nowMs = cautiousMs(this.#clock);
+      const isNeeded = readAnswers(state.contents.records.get(key)?.value).some(({ untilMs }) => untilMs > nowMs);
       if (isNeeded || state.ownership.handover !== undefined) this.written(slot, key);
       else this.#machine.write(slot, [{ key, value: undefined }], () => undefined, now);
     }

@@ -3,6 +3,7 @@ import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
 import { TimerQueue } from '../../core/time/timer-queue.js';
+import { dueNowMs } from '../../core/time/cautious-time.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.js';
 import type { Takers } from '../takers/api.js';
 import {
@@ -93,13 +94,13 @@ export class CopiedScheduler {
     if (this.#waiting.size === 0) return;
     const { clock } = this.#parts;
     clock.expect?.(this.#waiting.nextMs, lookMs);
-    this.#alarm.set(after(clock.now(), Math.min(lookMs, Math.max(leastMs, this.#waiting.nextMs - clock.wallMs()))));
+    this.#alarm.set(after(clock.now(), Math.min(lookMs, Math.max(leastMs, this.#waiting.nextMs - dueNowMs(clock)))));
   }
 
   #publishDue(): void {
     const role = this.#role;
     if (role?.isServing(0) !== true) return this.#setAlarm(retryMs);
-    const nowMs = this.#parts.clock.wallMs();
+    const nowMs = dueNowMs(this.#parts.clock);
     for (let key = this.#waiting.take(nowMs); key !== undefined; key = this.#waiting.take(nowMs)) {
       void this.#publish(role, key);
     }

@@ -3,6 +3,7 @@ import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { TimerQueue } from '../../core/time/timer-queue.js';
+import { dueNowMs } from '../../core/time/cautious-time.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
 import { PatientTable } from './patient-table.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
@@ -83,12 +84,12 @@ export class Scheduler {
     if (this.#isStopped || this.#waiting.size === 0) return;
     const { clock } = this.#parts;
     clock.expect?.(this.#waiting.nextMs, lookMs);
-    const waitMs = Math.min(lookMs, Math.max(0, this.#waiting.nextMs - clock.wallMs()));
+    const waitMs = Math.min(lookMs, Math.max(0, this.#waiting.nextMs - dueNowMs(clock)));
     this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());
   }
 
   #publishDue(): void {
-    const nowMs = this.#parts.clock.wallMs();
+    const nowMs = dueNowMs(this.#parts.clock);
     for (let key = this.#waiting.take(nowMs); key !== undefined; key = this.#waiting.take(nowMs)) this.#publish(key);
     this.#setTimer();
   }

@@ -3,6 +3,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
 import { findTenant, readLoginName } from '../../../core/tenant-names.js';
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import type { ClientNames } from './topic-rules.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
 
@@ -150,7 +151,8 @@ export class DenyList {
   }
 
   #isOutdated(record: DenyRecord): boolean {
-    return !this.#isActive(record) && this.#clock.wallMs() - record.changedMs > rememberMs;
+    const nowMs = cautiousMs(this.#clock);
+    return record.untilMs !== undefined && record.untilMs <= nowMs && nowMs - record.changedMs > rememberMs;
   }
 }
 

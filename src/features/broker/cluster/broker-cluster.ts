@@ -3,6 +3,7 @@ import type { LimitedLog } from '../../../core/limited-log.js';
 import { Pending } from '../../../core/pending.js';
 import type { Random } from '../../../core/random.js';
 import { Ticker } from '../../../core/time/ticker.js';
+import { doubtMs, dueNowMs } from '../../../core/time/cautious-time.js';
 import type { Concerns } from '../../../host/concerns.js';
 import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
@@ -267,6 +268,8 @@ export class BrokerCluster {
       isStoreFull: (slot) => this.#slots.role.findRoomFault?.(slot) !== undefined,
       isStrict: () => this.#slots.role.isStrict,
       isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
+      doubtMs: (sinceMs) => doubtMs(this.#deps.clock, sinceMs),
+      dueNowMs: () => dueNowMs(this.#deps.clock),
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
       isLost: (node) => this.missing.isLost(node),

@@ -1,3 +1,4 @@
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import { forgetMs } from '../../../cluster/access/left-devices.js';
 import { type Claim, loseNode } from '../machine/presence.js';
 import { addLine } from './activity.js';
@@ -74,7 +75,7 @@ export class RecordSweeper {
     this.#records.recount(slot);
     const lost: string[] = [];
     const old: string[] = [];
-    const oldS = clock.wallMs() / 1000 - forgetS;
+    const oldS = cautiousMs(clock) / 1000 - forgetS;
     await this.#records.walk(slot, (name, head) => {
       if (head.hasKept) this.#handlers.onKept(name);
       if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);

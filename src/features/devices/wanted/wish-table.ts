@@ -2,6 +2,7 @@ import { sameBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { hashBytes, hashText } from '../../../core/hash.js';
 import { findTenant } from '../../../core/tenant-names.js';
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import type { CallResult, OwnedCall, PlacedRole, RecordSide } from '../../../state/placement/api.js';
 import type { DirectoryWire } from '../directory/device-record.js';
 import type { DirectoryContext } from '../directory/directory-context.js';
@@ -176,7 +177,7 @@ export class WishTable {
   /** The removed wishes beside a target that are too old or too many. */
   #listForgotten(target: string): readonly string[] {
     const tenant = findTenant(target);
-    const oldMs = this.#context.clock.wallMs() - 1000 * forgetS;
+    const oldMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
     return [...this.#role.records(0)]
       .filter(([other, bytes]) => other !== target && findTenant(other) === tenant && isRemoved(bytes, this.#deps.wire))
       .map(([other, bytes]) => ({ other, changedMs: this.#decode(bytes).changedMs }))

@@ -1,4 +1,5 @@
 import { every } from '../../../core/time/every.js';
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.js';
 import { type Item, Outcome, requireOneHost } from '../../bridges/api/feature-bridge.js';
 import type { Taken } from '../intake/history-intake.js';
@@ -147,7 +148,7 @@ function keepExpiring(
     if (isRunning) return;
     isRunning = true;
     try {
-      await database.expire(Math.max(0, Math.floor(clock.wallMs() - keepMs)));
+      await database.expire(Math.max(0, Math.floor(cautiousMs(clock) - keepMs)));
       onExpiry(undefined);
     } catch (error) {
       if (!cancel.cancelled) onExpiry(error);

@@ -4,6 +4,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 
 import { createSharedYield } from '../../../core/time/turns.js';
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
 import { Failures } from './failures.js';
@@ -156,7 +157,7 @@ export class Compactor {
   }
 
   get #keptDay(): number | undefined {
-    return this.hasReadInbox ? firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepMs) : undefined;
+    return this.hasReadInbox ? firstKeptDay(cautiousMs(this.#parts.clock), this.#parts.keepMs) : undefined;
   }
 
   /** For jobs, no readings expire until late ones are in tables. A flush may need their room, though. */
@@ -255,7 +256,7 @@ export class Compactor {
       keepMs: this.#keepMs,
       keepSummariesMs,
       slackBytes: sizes.slackBytes,
-      nowMs: clock.wallMs(),
+      nowMs: cautiousMs(clock),
       isUrgent: this.urgency > 0 || this.owedUntil !== undefined,
       isFlushing: this.#isFlushing,
       spareBytes: this.lacksRoom ? this.#room.spareBytes : undefined,
@@ -341,7 +342,7 @@ export class Compactor {
   async #runInRoom(job: Job, work: Work): Promise<void> {
     // The job works with the state for which it was planned. Late readings and removals may come while it waits.
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
-    const planned = { view, keepMs: this.#keepMs, nowMs: this.#parts.clock.wallMs() };
+    const planned = { view, keepMs: this.#keepMs, nowMs: cautiousMs(this.#parts.clock) };
     const [first] = job.tables;
     const usualBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (usualBytes === 0) return this.#runJob(job, work, planned);
@@ -395,7 +396,7 @@ export class Compactor {
 
   #writerParts(): WriterParts & { readonly nowMs: number; readonly pause: () => Promise<void> } {
     const { sizes, clock, metrics } = this.#parts;
-    const nowMs = clock.wallMs();
+    const nowMs = cautiousMs(clock);
     return {
       sizes,
       nowMs,

@@ -29,7 +29,9 @@ export function toEmbeddedSettings(
 ): EmbeddedSettings {
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
-    return dayOf(timeMs) < firstKeptDay(recordedMs, kind === 'report' ? keepSummariesMs : keepMs);
+    // The time of a log never goes back, so it stays ahead after a clock has jumped and returned.
+    const nowMs = Math.min(recordedMs, host.parts.clock.wallMs());
+    return dayOf(timeMs) < firstKeptDay(nowMs, kind === 'report' ? keepSummariesMs : keepMs);
   });
   const heapBytes = tenant === undefined ? undefined : host.environment.readHeap?.().limitBytes;
   return {

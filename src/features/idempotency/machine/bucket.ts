@@ -57,7 +57,8 @@ export class Bucket {
   readonly #expired: string[] = [];
   readonly #bytes: number = 0;
 
-  constructor(path: string, entries: readonly RegistryEntry[], nowMs: number) {
+  /** Records expire by `cautiousMs`. */
+  constructor(path: string, entries: readonly RegistryEntry[], nowMs: number, cautiousMs: number = nowMs) {
     this.#path = path;
     this.#nowMs = nowMs;
     this.#revision = entries.find((entry) => entry.path === path)?.revision ?? 0;
@@ -65,7 +66,7 @@ export class Bucket {
     for (const entry of entries) {
       if (entry.path === path || entry.session !== undefined) continue;
       const record = readRecord(entry.value);
-      if (record !== undefined && record.untilMs <= nowMs && !this.#paths.has(toClaimPath(entry.path))) {
+      if (record !== undefined && record.untilMs <= cautiousMs && !this.#paths.has(toClaimPath(entry.path))) {
         this.#expired.push(entry.path);
         continue;
       }

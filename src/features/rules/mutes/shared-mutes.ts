@@ -6,6 +6,7 @@ import { toOwnName } from '../../../core/tenant-names.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import { onGrid } from '../../../core/time/grid.js';
 import { endsInTime } from '../../../core/time/waiting.js';
+import { dueNowMs } from '../../../core/time/cautious-time.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
@@ -62,7 +63,7 @@ export class SharedMutes {
     this.table = new MuteTable((device, label) => this.#labels.has(device, label));
     this.#stored = node.parts.storage && createExemptTable(node.parts.storage.state, mutesTable);
     for (const [id, bytes] of Array.from(this.#stored?.entries() ?? [])) {
-      if (!this.table.merge(JSON.parse(bytesToText(bytes)), this.#nowMs)) this.#stored?.delete(id);
+      if (!this.table.merge(JSON.parse(bytesToText(bytes)), this.#overMs)) this.#stored?.delete(id);
     }
   }
 
@@ -103,13 +104,18 @@ export class SharedMutes {
 
   /** Resolves when the records hold on this node, and are stored. */
   async take(records: readonly MuteRecord[]): Promise<void> {
-    const news = records.filter((record) => this.table.merge(record, this.#nowMs));
+    const news = records.filter((record) => this.table.merge(record, this.#overMs));
     if (news.length === 0) return;
     for (const record of news) this.#unstored.add(record);
     const rules = this.table.takeUsers(news.filter(({ isEnded }) => isEnded === true));
     for (const rule of rules) this.#toWake.add(rule);
     if (rules.length > 0) this.#planWake();
     await Promise.all([this.#onChange(), this.#store()]);
+  }
+
+  /** A mute that ends before this time is forgotten. */
+  get #overMs(): number {
+    return Math.floor(dueNowMs(this.#node.parts.clock));
   }
 
   get #nowMs(): number {
@@ -175,7 +181,7 @@ export class SharedMutes {
     const { storage, logger } = this.#node.parts;
     try {
       for (const record of this.#unstored) {
-        if (record.untilMs <= this.#nowMs) this.#stored?.delete(record.id);
+        if (record.untilMs <= this.#overMs) this.#stored?.delete(record.id);
         else this.#stored?.put(record.id, textToBytes(JSON.stringify(record)));
         this.#unstored.delete(record);
       }
@@ -186,7 +192,7 @@ export class SharedMutes {
   }
 
   #sweep(): void {
-    const over = this.table.sweep(this.#nowMs);
+    const over = this.table.sweep(this.#overMs);
     for (const record of over) this.#unstored.add(record);
     if (this.#unstored.size > 0) void this.#store();
     if (over.length > 0) void this.#onChange();

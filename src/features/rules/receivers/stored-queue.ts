@@ -7,6 +7,7 @@ import { toJson } from '../../../core/plain-json.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import { Alarm as Timer } from '../../../core/time/alarm.js';
 import { createSerializer } from '../../../core/time/serializer.js';
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import type { Concern, Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { CallResult, Placement, PlacementRole, RecordSide } from '../../../state/placement/api.js';
@@ -338,7 +339,8 @@ export class StoredQueue {
       this.#closedUntilMs = Math.max(this.#closedUntilMs, clock.now() + (result.retryAfterMs ?? 0));
     }
     const wasFailing = this.findTrouble() !== undefined;
-    const { expired, outdated } = machine.finish(batch, result, clock.now(), Math.floor(clock.wallMs()));
+    const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
+    const { expired, outdated } = machine.finish(batch, result, clock.now(), wallMs);
     if (expired > 0) this.#deps.expired?.(expired);
     if (outdated > 0) logger.warn(leftOut, { [kind]: name, count: outdated });
     const trouble = this.findTrouble();

@@ -262,7 +262,7 @@ export class SlotClients {
     if (state === 'connected') return;
     if (will !== undefined && now >= leftAt + will.delayMs) this.#publishWill(client);
     if (!isStored) this.#clear(client);
-    if (now < endOf(client.record)) this.#plan(client.record);
+    if (!this.#journal.isOver(leftAt, endOf(client.record))) this.#plan(client.record);
     else {
       const { sentCount = 0, queuedCount = 0 } = client.session ?? {};
       if (expiryMs > 0) host.onExpired(client.clientId, expiryMs, sentCount + queuedCount);

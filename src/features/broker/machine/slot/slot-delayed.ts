@@ -128,6 +128,7 @@ export class SlotDelayed {
     for (let count = 0; count < tickMessagesMax && !journal.isBusy; count += 1) {
       const first = this.#records.findFirst('');
       if (first === undefined || keyToTime(first.key) > journal.now) return;
+      if (keyToTime(first.key) > (journal.host.dueNowMs?.() ?? journal.now)) return;
       const { key, value } = first;
       this.#remove(key, value);
       const message = valueToMessage(value);

@@ -160,9 +160,14 @@ export class SlotJournal {
     this.#forgetProgress(toWaitSource(job.willId));
   }
 
+  /** True if something that began at `sinceMs` has reached `endMs`, also by the cautious time. Only then it may be removed. */
+  isOver(sinceMs: number, endMs: number): boolean {
+    return endMs <= this.now && endMs <= this.now - (this.host.doubtMs?.(sinceMs) ?? 0);
+  }
+
   /** Forgets sources that have been silent for long. */
   sweep(): void {
-    for (const [source, { at }] of this.#progress) if (this.now - at >= progressMs) this.#forgetProgress(source);
+    for (const [source, { at }] of this.#progress) if (this.isOver(at, at + progressMs)) this.#forgetProgress(source);
   }
 
   /** The effects since the last call; `undefined` if there are none. */

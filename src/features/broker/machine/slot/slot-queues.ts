@@ -159,9 +159,14 @@ export class SlotQueues implements SessionKeeper {
   }
 
   dropOld(session: Session): void {
-    const { now, host } = this.#journal;
+    const journal = this.#journal;
+    const { now, host } = journal;
     const oldest = (now - host.limits.queueAgeMaxMs) * 1000;
-    session.dropWaiting(({ place, message }) => place < oldest || message.isExpired(now));
+    session.dropWaiting(({ place, message }) => {
+      const sinceMs = place / 1000;
+      if (place < oldest && journal.isOver(sinceMs, sinceMs + host.limits.queueAgeMaxMs)) return true;
+      return message.isExpired(now) && journal.isOver(sinceMs, message.expiresAt ?? now);
+    });
   }
 
   /** The session has ended. */

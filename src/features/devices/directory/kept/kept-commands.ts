@@ -2,6 +2,7 @@ import { throwRefusal } from '../../../../cluster/access/usage.js';
 import { after, type CancelTimer } from '../../../../core/clock.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
+import { dueNowMs } from '../../../../core/time/cautious-time.js';
 import type { DeviceCommandOutcome } from '../../api.js';
 import { canWait, failure } from '../command-outcome.js';
 import type { CommandSender } from '../command-sender.js';
@@ -96,7 +97,7 @@ export class KeptCommands {
   async #step(name: string, delivery: Delivery): Promise<number | undefined> {
     if (this.#isStopped || !this.#records.role.owns(name)) return undefined;
     const { kept = [], claim } = this.#records.read(name);
-    const nowMs = this.#context.clock.wallMs();
+    const nowMs = dueNowMs(this.#context.clock);
     const [first] = kept;
     if (first === undefined) return undefined;
     for (const command of kept) {
@@ -116,7 +117,7 @@ export class KeptCommands {
     const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
     delivery.pauses += 1;
     // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
-    const waitedMs = this.#context.clock.wallMs() - nowMs;
+    const waitedMs = dueNowMs(this.#context.clock) - nowMs;
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
 

@@ -1,0 +1,221 @@
+import assert from 'node:assert/strict';
+import { cautiousMs } from '../../src/core/time/cautious-time.js';
+import { probationMs } from '../../src/core/time/clock-check.js';
+import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
+import { concernsOf } from '../../src/host/concerns.js';
+import { createNode } from '../../src/index.js';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
+import type { NodeOptions } from '../../src/node/options/node-options.js';
+import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
+import { connect, publish } from '../features/broker/cluster-fixture.js';
+
+const hourMs = 3_600_000;
+const dayMs = 86_400_000;
+const yearMs = 365 * dayMs;
+const names = ['a', 'b', 'c'];
+const alone = { data: '/data' };
+
+function setClock(cluster: SimCluster, name: string, offsetMs: number): void {
+  cluster.network.machine(name).loop.setWallClock(offsetMs);
+}
+
+async function append(cluster: SimCluster, value: string, age: '7d' | '1m' = '7d'): Promise<void> {
+  const stream = await cluster.settle(cluster.node('a').streams.define('kept', { retention: { age } }));
+  await cluster.settle(stream.append(value));
+}
+
+function read(cluster: SimCluster): Promise<unknown[]> {
+  const readAll = async (): Promise<unknown[]> => {
+    const values: unknown[] = [];
+    const stream = await cluster.node('a').streams.open('kept');
+    for await (const { value } of stream.read({ untilNow: true, onGap: () => undefined })) values.push(value);
+    return values;
+  };
+  return cluster.settle(readAll());
+}
+
+function listClocks(cluster: SimCluster): readonly string[] {
+  const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).examine());
+  return all.map(({ subject }) => subject).filter((subject) => subject.startsWith('clock'));
+}
+
+async function startAlone(options: NodeOptions = alone, doubtsJumps = true): Promise<SimCluster> {
+  const cluster = Object.assign(new SimCluster(1, ['a']), { doubtsJumps });
+  await cluster.startAll(options);
+  return cluster;
+}
+
+async function startThree(doubtsJumps: boolean, ofA: NodeOptions = {}): Promise<SimCluster> {
+  const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps });
+  const start = (name: string) => cluster.start(name, { ...withCopies(names), ...(name === 'a' && ofA) });
+  await cluster.settle(Promise.all(names.map(start)));
+  return cluster;
+}
+
+/** Sets the clock of node a for 20 s to each of the offsets. */
+async function jump(cluster: SimCluster, ...offsetsMs: readonly number[]): Promise<void> {
+  for (const offsetMs of offsetsMs) {
+    setClock(cluster, 'a', offsetMs);
+    await cluster.pass(20_000);
+  }
+}
+
+describe('a node with a wrong clock', function wrongClock() {
+  this.timeout(120_000);
+
+  for (const jumpMs of [yearMs, -yearMs]) {
+    it(`keeps its time and its records after a jump of ${jumpMs} ms, and names itself`, async () => {
+      const cluster = await startThree(false, { metrics: new ProcessMetrics() });
+      await append(cluster, 'before');
+      setClock(cluster, 'a', jumpMs);
+      await append(cluster, 'during');
+      await cluster.pass(20_000);
+      assert.equal(cluster.node('a').parts.clock.wallMs(), cluster.simulator.wallMs() + jumpMs);
+      assert.deepEqual(listClocks(cluster), ['clock of node a']);
+      assert.match(cluster.node('a').metricsText(), new RegExp(`clock_error_seconds(\\{.*\\})? ${jumpMs / 1000}\n`));
+      await jump(cluster, 0);
+      assert.deepEqual([await read(cluster), listClocks(cluster)], [['before', 'during'], []]);
+    });
+
+    it(`deletes nothing if it is alone and restarts with a clock that is wrong by ${jumpMs} ms`, async () => {
+      const cluster = await startAlone();
+      await append(cluster, 'before');
+      for (const offsetMs of [jumpMs, jumpMs, 0]) {
+        cluster.kill('a', 'reset');
+        setClock(cluster, 'a', offsetMs);
+        await cluster.startAll(alone);
+        await append(cluster, 'after');
+        await cluster.pass(20_000);
+      }
+      assert.deepEqual(await read(cluster), ['before', 'after', 'after', 'after']);
+    });
+
+    it(`deletes records by their true age if they came during a jump of ${jumpMs} ms`, async () => {
+      const cluster = await startAlone();
+      setClock(cluster, 'a', jumpMs);
+      await append(cluster, 'during', '1m');
+      await jump(cluster, 0);
+      assert.deepEqual(await read(cluster), ['during']);
+      await cluster.pass(40_000);
+      await append(cluster, 'after', '1m');
+      await cluster.pass(40_000);
+      assert.deepEqual(await read(cluster), ['after']);
+    });
+
+    it(`keeps MQTT sessions and their messages from before and during a jump of ${jumpMs} ms`, async () => {
+      const brokers = new SimBrokers(1, ['a'], {}, alone);
+      const { cluster } = brokers;
+      cluster.doubtsJumps = true;
+      await brokers.startAll();
+      const clients = [];
+      for (const offsetMs of [0, jumpMs]) {
+        setClock(cluster, 'a', offsetMs);
+        const client = await connect(brokers, 'a', { clientId: `at ${offsetMs}`, filters: [`t${offsetMs}`] });
+        client.drop();
+        await cluster.pass(1000);
+        await publish(brokers, 'a', `t${offsetMs}`, ['kept']);
+        clients.push(client);
+      }
+      await jump(cluster, jumpMs, jumpMs, jumpMs, jumpMs, 0, 0, 0, 0);
+      for (const client of clients) assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['kept']);
+    });
+  }
+
+  it('deletes nothing if all clocks jump together', async () => {
+    const cluster = await startThree(true);
+    await append(cluster, 'before');
+    for (const name of names) setClock(cluster, name, yearMs);
+    await cluster.pass(20_000);
+    assert.deepEqual([await read(cluster), listClocks(cluster).length], [['before'], 3]);
+  });
+
+  it('deletes nothing early when two machines with later clocks join', async () => {
+    const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
+    await cluster.settle(cluster.start('a', alone));
+    await append(cluster, 'before');
+    setClock(cluster, 'b', 30 * dayMs);
+    setClock(cluster, 'c', yearMs);
+    await cluster.startAll();
+    await cluster.pass(40_000);
+    assert.deepEqual(await read(cluster), ['before']);
+  });
+
+  it('has no concern after it was off for a month, and deletes old records an hour later @slow', async () => {
+    const cluster = await startAlone();
+    await append(cluster, 'old');
+    await cluster.settle(cluster.stop('a'));
+    setClock(cluster, 'a', 30 * dayMs);
+    await cluster.startAll(alone);
+    await append(cluster, 'new');
+    assert.deepEqual([await read(cluster), listClocks(cluster)], [['old', 'new'], []]);
+    await cluster.pass(probationMs + 20_000);
+    assert.deepEqual(await read(cluster), ['new']);
+  });
+
+  it('keeps entries with a ttl, events for later and reminders over a jump of a year', async () => {
+    const cluster = await startAlone();
+    const node = cluster.node('a');
+    const heard: unknown[] = [];
+    node.bus.subscribe('/later', ({ value }) => void heard.push(value));
+    const bells = await cluster.settle(
+      node.objects.define('bell', {
+        state: {},
+        methods: {
+          wind: (object) => object.setReminder('ring', { after: '50s' }),
+          ring: () => void heard.push('reminder'),
+        },
+      }),
+    );
+    await cluster.settle(node.objects.get(bells, 'one').wind());
+    await cluster.settle(node.shared.map('m').set('key', 1, { ttlMs: dayMs }));
+    await cluster.settle(node.streams.publishAt(cluster.simulator.wallMs() + 55_000, '/later', 'event'));
+    await jump(cluster, yearMs, yearMs, 0);
+    assert.deepEqual([heard, await cluster.settle(node.shared.map('m').get('key'))], [['reminder', 'event'], 1]);
+  });
+
+  it('runs a schedule at its times after a suspend, and again after a jump of a year', async () => {
+    const cluster = await startAlone({ ...alone, registry: true });
+    const lateMs: number[] = [];
+    const { parts, jobs } = cluster.node('a');
+    const run = ({ id }: { readonly id: string }): void => void lateMs.push(parts.clock.wallMs() - Date.parse(id));
+    await cluster.settle(jobs.define('tick', { at: '*/5 * * * * *', lateMsMax: 5000 }, run));
+    const counts: number[] = [];
+    for (const offsetMs of [8 * hourMs, yearMs, 8 * hourMs]) {
+      await jump(cluster, offsetMs);
+      counts.push(lateMs.length);
+    }
+    const [asleep = 0, ahead = 0, back = 0] = counts;
+    assert.ok(asleep >= 3 && ahead <= asleep + 1 && back >= ahead + 3, counts.join());
+    assert.ok(
+      lateMs.every((oneMs) => oneMs >= 0 && oneMs <= 6000),
+      lateMs.join(),
+    );
+  });
+});
+
+describe('a test that moves the time on', function movedTime() {
+  this.timeout(120_000);
+
+  it('lets simulated nodes delete at once, alone or together', async () => {
+    for (const cluster of [await startAlone(alone, false), await startThree(false)]) {
+      await append(cluster, 'old');
+      for (const name of cluster.running) setClock(cluster, name, 30 * dayMs);
+      await cluster.pass(20_000);
+      assert.deepEqual([await read(cluster), listClocks(cluster)], [[], []]);
+    }
+  });
+
+  it('is believed by a real node if it replaces Date.now', async () => {
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    const realNow: unknown = Reflect.get(Date, 'now');
+    const fakeMs = Date.now() + yearMs;
+    await node.start();
+    try {
+      Date.now = () => fakeMs;
+      assert.deepEqual([node.parts.clock.wallMs(), cautiousMs(node.parts.clock)], [fakeMs, fakeMs]);
+    } finally {
+      Reflect.set(Date, 'now', realNow);
+      await node.stop();
+    }
+  });
+});
