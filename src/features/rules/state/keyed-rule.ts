@@ -443,7 +443,9 @@ export class KeyedRule {
     if (ids.length === 0) return;
     const { codec, share } = this.#deps;
     const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;
-    slot.changes.push(...(slot.seen ??= new SeenIds(share?.ids)).add(codec, ids, this.state.time.now(), idsMax));
+    slot.changes.push(
+      ...(slot.seen ??= new SeenIds(share?.ids, this.#deps.clock)).add(codec, ids, this.state.time.now(), idsMax),
+    );
   }
 
   #findRefusal(fillMax: number): string | undefined {

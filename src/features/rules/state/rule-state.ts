@@ -421,7 +421,7 @@ export class RuleState {
       if (key.startsWith(outputMark)) {
         if (isNew) this.outbox.adopt(slot, record);
       } else if (key.startsWith(seenMark)) {
-        if (isNew) (slot.seen ??= new SeenIds(share?.ids)).adopt(codec, record);
+        if (isNew) (slot.seen ??= new SeenIds(share?.ids, this.#deps.clock)).adopt(codec, record);
       } else if (latest === undefined) slot.changes.push({ key, value: undefined });
       else {
         latest.postpone({ slot, key, record, failed: this.#dropRecord });

@@ -1,3 +1,5 @@
+import type { Clock } from '../../../core/clock.js';
+import { doubtMs } from '../../../core/time/cautious-time.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
@@ -23,9 +25,11 @@ export class SeenIds {
   #isSorted = true;
   #next = 0;
   readonly #account: MemoryAccount | undefined;
+  readonly #clock: Clock | undefined;
 
-  /** With the account of a tenant it forgets old ids while that is full. */
-  constructor(account?: MemoryAccount) {
+  /** With the account of a tenant it forgets old ids while that is full. With the clock of the node it forgets none for a jump. */
+  constructor(account?: MemoryAccount, clock?: Clock) {
+    this.#clock = clock;
     this.#account = account;
   }
 
@@ -53,7 +57,7 @@ export class SeenIds {
     this.#isSorted = true;
     const changes: SlotChange[] = [];
     for (let [old] = this.#batches; old !== undefined; [old] = this.#batches) {
-      if (this.#numbers.size <= idsMax && atMs - old.atMs <= keepMs) {
+      if (this.#numbers.size <= idsMax && !this.#isOld(old, atMs)) {
         if (this.#account === undefined || this.#account.fill < 1) break;
         this.#account.overCount += old.ids.length;
       }
@@ -66,6 +70,11 @@ export class SeenIds {
     this.#hold({ number, atMs, ids });
     changes.push({ key: seenMark + number, value: writeList(codec, [number, atMs, ids]) });
     return changes;
+  }
+
+  #isOld({ atMs }: Batch, nowMs: number): boolean {
+    const overMs = nowMs - atMs - keepMs;
+    return overMs > 0 && (this.#clock === undefined || overMs > doubtMs(this.#clock, atMs));
   }
 
   #count({ ids }: Batch, sign: 1 | -1): void {
