@@ -57,6 +57,12 @@ export class ChaosRun {
     }
   }
 
+  /** See `jumpClock`. */
+  jumpClock(name: string): () => void {
+    this.count('clockJumps');
+    return jumpClock(this.cluster, name, this.random);
+  }
+
   /** Ends the partitions and losses, and starts the nodes that are down. */
   async heal(start: (name: string) => Promise<unknown>): Promise<void> {
     const { faults } = this.cluster.network;
@@ -87,6 +93,13 @@ export class ChaosRun {
   outcome(moreCounts: SimOutcome['counts'] = {}): SimOutcome {
     return toOutcome(this.cluster.simulator, this.faults, { ...this.#counts, ...moreCounts });
   }
+}
+
+/** Sets the clock of a machine a year ahead or back. A node that starts there has it too. Returns the function that sets it right. */
+export function jumpClock(cluster: SimCluster, name: string, random: Random): () => void {
+  const { loop } = cluster.network.machine(name);
+  loop.setWallClock((random.below(3) === 0 ? -1 : 1) * 365 * 24 * jumpMs);
+  return () => loop.setWallClock(0);
 }
 
 /** A whole hour is a multiple of every period, so it would move no tick and no beat. */

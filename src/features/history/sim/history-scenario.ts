@@ -16,7 +16,7 @@ export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
   summary:
-    'an embedded history on one node or with copies, while its keeper is killed, paused or cut off, or loses its power, its disk or its room during compaction: each acknowledged reading counts once',
+    'an embedded history on one node or with copies, while its keeper is killed, paused or cut off, or loses its power, its time, its disk or its room during compaction: each acknowledged reading counts once',
   run: (seed) => new HistoryRun(seed).run(),
 };
 
@@ -44,7 +44,8 @@ class HistoryRun {
 
   constructor(seed: number) {
     this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
-    this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'lostNodes', 'answers']);
+    this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
+    this.#run.cluster.doubtsJumps = true;
     this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
   }
 
@@ -55,7 +56,9 @@ class HistoryRun {
     for (let step = 0; step < steps && this.#run.faults.length === 0; step += 1) {
       await this.#run.attempt('a removal', this.#writeAndRemove(`old/${step}`));
       const keeper = await this.#findWorkingKeeper();
+      const repairClock = random.below(2) === 0 ? this.#run.jumpClock(keeper) : undefined;
       await this.#disturb(pickRandom(random, this.#names.length === 1 ? aloneFaults : clusterFaults), keeper);
+      repairClock?.();
       await this.#judge(false);
     }
     if (this.#names.length > 1) {
