@@ -16,6 +16,13 @@ groups:
           severity: critical
         annotations:
           summary: A node will soon run out of memory. Add a node, or raise --max-old-space-size.
+      - alert: ScalebusClockWrong
+        expr: abs(scalebus_clock_error_seconds) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The node does not believe the clock of its machine. Check the time and NTP.
       - alert: ScalebusNodeDown
         expr: up{job=~".*scalebus.*"} == 0
         for: 5m
