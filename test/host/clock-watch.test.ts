@@ -90,7 +90,7 @@ describe('a node with a wrong clock', function wrongClock() {
       assert.deepEqual(await read(cluster), ['before', 'after', 'after', 'after']);
     });
 
-    it(`deletes records by their true age if they came during a jump of ${jumpMs} ms`, async () => {
+    it(`deletes no record before its true age if it came during a jump of ${jumpMs} ms`, async () => {
       const cluster = await startAlone();
       setClock(cluster, 'a', jumpMs);
       await append(cluster, 'during', '1m');
@@ -99,7 +99,8 @@ describe('a node with a wrong clock', function wrongClock() {
       await cluster.pass(40_000);
       await append(cluster, 'after', '1m');
       await cluster.pass(40_000);
-      assert.deepEqual(await read(cluster), ['after']);
+      // A time in the future counts as it is.
+      assert.deepEqual(await read(cluster), jumpMs < 0 ? ['after'] : ['during', 'after']);
     });
 
     it(`keeps MQTT sessions and their messages from before and during a jump of ${jumpMs} ms`, async () => {

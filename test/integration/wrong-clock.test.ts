@@ -72,8 +72,7 @@ describe('a real process whose clock jumps by a year', function wrongClock() {
 
     await kill(home.child);
     home = await start(1, yearMs, []);
-    await home.ipc.ask('append', { name: 'second', ageMs: 1000 });
-    assert.equal(await countAfterRetention(home, 'second'), 1);
+    assert.match((await home.ipc.ask<string[]>('clocks', undefined)).join(), /n1: it is 365 days ahead of the last/);
 
     const { ipc, address } = home;
     await Promise.all([2, 3].map((number) => start(number, 0, [address])));

@@ -8,8 +8,6 @@ import type { LogContext } from './storage-context.js';
 
 /** The shortest time for which a file takes records, however small `ageMs` is. */
 const fileMsMin = 5000;
-/** A time that is further in the future comes from a wrong clock. */
-const aheadMsMax = 60_000;
 /** A log with this many files ends none for its age, because small files would pile up behind a hold. */
 const agedFilesMax = 32;
 
@@ -23,8 +21,6 @@ export class LogKeeper {
   #holds: Set<Hold> | undefined;
   /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
   #endedMs: WeakMap<Segment, number> | undefined;
-  /** When a time in the future was seen first: by a header for its own, by a file for that of its newest record. It is at least that old. */
-  #seenAt: WeakMap<object, { readonly at: MonotonicMs; readonly bytes: number }> | undefined;
   /** When each file last took records while the clock was behind. It is at most that old, whatever their times say. */
   #writtenAt: WeakMap<Segment, MonotonicMs> | undefined;
   #first: number;
@@ -82,8 +78,7 @@ export class LogKeeper {
     if (this.#files.all.length >= agedFilesMax) return false;
     // A file is at least as old as its newest record. That time is used until its header is read.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
-    const nowMs = this.#log.shared.clock.wallMs();
-    if (nowMs - this.#toPast(last.head, createdMs, nowMs) < Math.max(ageMs / 8, fileMsMin)) return false;
+    if (this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
     if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);
     return true;
   }
@@ -154,18 +149,7 @@ export class LogKeeper {
     if (storedMs === undefined) return { first, bytes, newestMs: undefined };
     const writtenAt = this.#writtenAt?.get(segment);
     const writtenMs = writtenAt === undefined ? 0 : nowMs - (this.#log.shared.clock.now() - writtenAt);
-    return { first, bytes, newestMs: Math.max(this.#toPast(segment, storedMs, nowMs, bytes), writtenMs) };
-  }
-
-  /** The time of a log never goes back. After a clock has jumped ahead and returned, its files would be kept until that time. */
-  #toPast(owner: object | undefined, timeMs: number, nowMs: number, bytes = 0): number {
-    if (timeMs <= nowMs + aheadMsMax || owner === undefined) return timeMs;
-    const now = this.#log.shared.clock.now();
-    const seen = this.#seenAt?.get(owner);
-    if (seen?.bytes === bytes) return nowMs - (now - seen.at);
-    // A file that has grown has a newer record.
-    (this.#seenAt ??= new WeakMap()).set(owner, { at: now, bytes });
-    return nowMs;
+    return { first, bytes, newestMs: Math.max(storedMs, writtenMs) };
   }
 
   /** The header is read when it is needed first. */
