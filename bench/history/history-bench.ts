@@ -9,7 +9,7 @@ import { type BenchOptions, isKept } from '../options.js';
 import type { Waits } from '../plant/fleet.js';
 import { startInfluxdb } from './influxdb.js';
 import { startPostgresql } from './postgresql.js';
-import { type DataSet, dayMs, days, listBatches, properties, reportsOfDevice, toId } from './readings.js';
+import { countReports, type DataSet, dayMs, days, listBatches, properties, reportsOfDevice, toId } from './readings.js';
 import { longMs, type OurSystem, startScalebus } from './scalebus.js';
 import { compareRows, type Question, type Row, type System } from './system.js';
 
@@ -66,6 +66,7 @@ export async function runHistoryBench(options: BenchOptions): Promise<Outcome> {
     await measureCharts(run, systems);
     await measureMaxima(run, systems, node);
     await measureLargeQuery(run, node);
+    await measureSlowSensors(sheet, data);
   } finally {
     for (const system of systems.values()) await system.stop();
   }
@@ -86,6 +87,23 @@ async function measureLoad({ sheet, toCase }: Run, name: string, system: System,
   if (name !== ours) return;
   sheet.addGoal(toCase('writing'), 'readings for a CPU second', rate, { atLeast: 300_000 });
   sheet.addGoal(toCase('writing'), 'bytes for a reading', bytes, { atMost: 4 });
+}
+
+/** Only the disk, which needs no quiet machine. */
+async function measureSlowSensors(sheet: Sheet, fleet: DataSet): Promise<void> {
+  const data = { ...fleet, devices: Math.min(namesMax, fleet.devices), isSlow: true };
+  const name = `${data.devices} slow sensors with all digits`;
+  const system = await startScalebus();
+  try {
+    await system.load(data);
+    const { totals } = calculate(data, new Set());
+    compareRows(name, await system.totals(toMonth(data, data.devices)), totals);
+    const bytes = (await system.diskBytes()) / (data.devices * countReports(data) * properties.length);
+    sheet.addFigures(name, ours, { 'bytes for a reading': bytes }, 1);
+    sheet.addGoal(name, 'bytes for a reading', bytes, { atMost: 15 });
+  } finally {
+    await system.stop();
+  }
 }
 
 /** The devices of a chart are in the smaller fleet too. */

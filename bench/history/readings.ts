@@ -11,6 +11,8 @@ export const properties = ['temperature', 'humidity', 'voltage'] as const;
 export interface DataSet {
   readonly devices: number;
   readonly fromMs: number;
+  /** The devices report every half hour, and round nothing. Such data compresses worst. */
+  readonly isSlow?: boolean;
 }
 
 /** Three readings of one device. */
@@ -20,8 +22,12 @@ export interface Report {
   readonly properties: Readonly<Record<(typeof properties)[number], number>>;
 }
 
-const periodMs = (days * dayMs) / reportsOfDevice;
 const jitterMs = 2000;
+
+/** The reports of each device. */
+export function countReports({ isSlow }: DataSet): number {
+  return isSlow === true ? days * 48 : reportsOfDevice;
+}
 
 /** Ids sort like their numbers. */
 export function toId(device: number): string {
@@ -29,12 +35,12 @@ export function toId(device: number): string {
 }
 
 /** All reports in the order in which a fleet sends them. */
-export function* listBatches({ devices, fromMs }: DataSet, length: number): Generator<readonly Report[]> {
-  const ids = Array.from({ length: devices }, (_, device) => toId(device));
+export function* listBatches(data: DataSet, length: number): Generator<readonly Report[]> {
+  const ids = Array.from({ length: data.devices }, (_, device) => toId(device));
   let batch: Report[] = [];
-  for (let n = 0; n < reportsOfDevice; n += 1) {
+  for (let n = 0; n < countReports(data); n += 1) {
     for (const [device, id] of ids.entries()) {
-      if (batch.push(createReport(id, mixHash(device + 1), fromMs, n)) < length) continue;
+      if (batch.push(createReport(id, mixHash(device + 1), data, n)) < length) continue;
       yield batch;
       batch = [];
     }
@@ -43,17 +49,19 @@ export function* listBatches({ devices, fromMs }: DataSet, length: number): Gene
 }
 
 /** A daily wave around a level of the device's own, with noise of some dozen steps of the last digit. */
-function createReport(id: string, seed: number, fromMs: number, n: number): Report {
+function createReport(id: string, seed: number, data: DataSet, n: number): Report {
+  const periodMs = (days * dayMs) / countReports(data);
+  const round = data.isSlow === true ? (number: number) => number : Math.round;
   const hash = addHash(seed, n);
   const sinceMs = n * periodMs + (seed % (periodMs - jitterMs)) + (hash % jitterMs);
   const wave = Math.sin((2 * Math.PI * sinceMs) / dayMs + seed);
   return {
     id,
-    timeMs: fromMs + sinceMs,
+    timeMs: data.fromMs + sinceMs,
     properties: {
-      temperature: Math.round(1500 + (seed % 1500) + 400 * wave + 30 * noise(hash, 1)) / 100,
-      humidity: Math.round(400 + (seed % 300) - 100 * wave + 15 * noise(hash, 2)) / 10,
-      voltage: Math.round(23_000 + 200 * noise(hash, 3)) / 100,
+      temperature: round(1500 + (seed % 1500) + 400 * wave + 30 * noise(hash, 1)) / 100,
+      humidity: round(400 + (seed % 300) - 100 * wave + 15 * noise(hash, 2)) / 10,
+      voltage: round(23_000 + 200 * noise(hash, 3)) / 100,
     },
   };
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
@@ -48,6 +48,33 @@ describe('the commands for a history', () => {
     } finally {
       await node.stop();
     }
+  });
+});
+
+describe('an export for a spreadsheet', () => {
+  let folder: string;
+  before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-readings-'))));
+  after(() => rmSync(folder, { recursive: true }));
+
+  it('has a column for each property, and local times that tell the repeated hour apart', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    guest.invokeStream = async function* read() {
+      const items = [
+        { device: 'a/1', timeMs: Date.parse('2026-10-25T00:30Z'), properties: { y: 2 } },
+        { device: 'a/1', timeMs: Date.parse('2026-10-25T01:30Z'), properties: { x: 'on', y: 3 } },
+      ];
+      yield { items, completeUntilMs: terminal.clock.wallMs() };
+    };
+    const file = join(folder, 'out.csv');
+    assert.notEqual(await run('readings', 'export', file, '--local-times'), 0);
+    assert.notEqual(await run('readings', 'export', join(folder, 'out.parquet'), '--wide'), 0);
+    assert.equal(await run('readings', 'export', file, '--wide', '--local-times', '--zone', 'Europe/Berlin'), 0);
+    assert.deepEqual(readFileSync(file, 'utf8').split('\r\n'), [
+      '\uFEFFdevice,time,x,y',
+      'a/1,2026-10-25T02:30:00.000+02:00,,2',
+      'a/1,2026-10-25T02:30:00.000+01:00,on,3',
+      '',
+    ]);
   });
 });
 

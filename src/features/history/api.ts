@@ -36,6 +36,10 @@ export interface History {
   write(points: readonly HistoryWrittenPoint[]): Promise<void>;
   /** Deletes all that is stored of a device until now. */
   remove(device: DeviceName): Promise<void>;
+  /** Deletes readings of a device, and corrects their summaries. Events and other entries stay. */
+  removeRange(range: HistoryRemovedRange): Promise<HistoryCorrected>;
+  /** Gives the whole history of a device to another one, after a renaming or a replacement. The directory does not change. */
+  move(move: HistoryMove): Promise<HistoryCorrected>;
   /**
    * Does now what the embedded histories would do within a day: compacts them, and erases removed devices from the disks.
    * Resolves with their names. It rejects with `disk-full` within seconds if a disk lacks the room, and with `deadline-exceeded` after 10 minutes.
@@ -105,6 +109,38 @@ export interface HistoryAnswer extends HistoryCompleteness {
 export interface HistoryWrittenPoint extends Omit<HistoryPoint, 'properties'> {
   /** By their paths. An object becomes further paths, a list becomes its JSON text, and `null` is no reading. */
   readonly properties: Readonly<Record<string, HistoryValue | object | null>>;
+}
+
+/** What `removeRange` and `move` have in common. */
+export interface HistoryCorrection extends Pick<HistoryRange, 'history' | 'signal'> {
+  readonly device: DeviceName;
+  /** Only counts the readings, and changes nothing. @defaultValue false */
+  readonly dryRun?: boolean;
+}
+
+/** The readings to delete. It has `time`, or both `from` and `to`. */
+export interface HistoryRemovedRange extends HistoryCorrection, Pick<HistorySelection, 'zone' | 'properties'> {
+  /** The time of one reading, to the millisecond. */
+  readonly time?: HistoryTime;
+  readonly from?: HistoryTime;
+  /** It is not included. */
+  readonly to?: HistoryTime;
+}
+
+/** Where the history of a device goes. */
+export interface HistoryMove extends HistoryCorrection {
+  /** It keeps its own readings. One history must record both devices. */
+  readonly target: DeviceName;
+  /** Properties whose meter was replaced. `increase` does not count the step from the one device to the other. @defaultValue none */
+  readonly meters?: readonly string[];
+  /** Allows that the readings of the two devices overlap in time. @defaultValue false */
+  readonly merge?: boolean;
+}
+
+/** What a correction has done. */
+export interface HistoryCorrected {
+  /** The readings that were deleted or moved, with those that only a summary has. */
+  readonly readings: number;
 }
 
 /** Selects entries. */

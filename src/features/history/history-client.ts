@@ -18,8 +18,13 @@ export function createHistoryClient(node: HostNode): History {
       'no node keeps a history: give the nodes the options data and history, or apply a document of the kind history';
     throw new ClusterError('not-found', text, { ran: false });
   };
-  const call = async <W extends Wire>(wire: W, input: WireInput<W>, signal?: AbortSignal): Promise<WireOutput<W>> => {
-    const options = { ...place(signal), timeoutMs: questionMs };
+  const call = async <W extends Wire>(
+    wire: W,
+    input: WireInput<W>,
+    signal?: AbortSignal,
+    timeoutMs = questionMs,
+  ): Promise<WireOutput<W>> => {
+    const options = { ...place(signal), timeoutMs };
     return ask(node.rpc, wire, input, options);
   };
   return {
@@ -34,6 +39,8 @@ export function createHistoryClient(node: HostNode): History {
     },
     write: async (points) => void (await call(wires.write, { points })),
     remove: (device) => call(wires.remove, { device }),
+    removeRange: async (range) => call(wires.removeRange, ...split(range), compactMs),
+    move: async (move) => call(wires.move, ...split(move), compactMs),
     compact: async () => ask(node.rpc, wires.compact, undefined, { ...place(), timeoutMs: compactMs }),
   };
 }

@@ -24,6 +24,11 @@ export interface StoreSelection extends StoreRange {
   readonly properties: readonly string[] | undefined;
 }
 
+/** Readings of one device. */
+export interface DeviceRange extends Omit<StoreSelection, 'devices'> {
+  readonly device: string;
+}
+
 /** Asks for summaries. */
 export interface StoreQuery extends StoreSelection {
   /** The start of each period, rising. A period ends where the next begins. Only readings in the range count. */
@@ -104,6 +109,10 @@ export interface HistoryStore {
   /** Resolves when the points are as safe as an acknowledged report. */
   write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void>;
   remove(device: string, cancel: CancelToken): Promise<void>;
+  /** Deletes these readings, as far as they were acknowledged before. Resolves when answers and summaries lack them. */
+  removeRange(range: DeviceRange, cancel: CancelToken): Promise<void>;
+  /** Gives all data of a device to another one, which keeps its own. Of two readings with the same property and time, either may stay. */
+  move(device: string, target: string, cancel: CancelToken): Promise<void>;
   /** Does now the work that would come later. A database plans its own work, and lacks this method. */
   compact?(cancel: CancelToken): Promise<void>;
 }

@@ -4,7 +4,7 @@ import { withoutUndefined } from '../../core/option-checks.js';
 import { isLongInteger } from '../../core/parse-json.js';
 import { hasFields } from '../../core/value-paths.js';
 import { readPairs } from '../../host/commands/read-pairs.js';
-import { aboveZero, anyText, flag, optional, unchecked } from '../../host/operations/inputs.js';
+import { aboveZero, anyText, flag, optional, toggle, unchecked } from '../../host/operations/inputs.js';
 import type { Asker, RightHolder } from '../../host/operations/operation-request.js';
 import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
 import { isLong, isTooHeavy } from './intake/reading-limits.js';
@@ -59,6 +59,48 @@ export const entryInputs = {
   kind: flag('--kind <KIND>', `${entryKinds.join(', ')}; all by default; can be repeated`, list(choice(entryKinds))),
   name: flag('--name <NAME>', 'only this event, command or rule'),
 };
+
+const correctionInputs = {
+  history: flag('--history <NAME>', 'change this history, such as the one that a product had before'),
+  dryRun: flag('--dry-run', 'count the readings, and change nothing', toggle),
+};
+
+/** The inputs that choose readings to delete. */
+export const removedRangeInputs = {
+  time: flag('--time <TIME>', 'the time of one reading, in place of a range'),
+  from: flag('--from <TIME>', 'a date, or a duration before now such as 2h'),
+  to: flag('--to <TIME>', 'the end, which is not included'),
+  zone: flag('--zone <NAME>', 'the time zone of dates, such as Europe/Berlin; UTC by default'),
+  property: selectionInputs.property,
+  ...correctionInputs,
+};
+
+/** The inputs that say how a history moves. */
+export const moveInputs = {
+  meter: flag(
+    '--meter <PATH>',
+    'this meter was replaced, so the step between the two is no use; can be repeated',
+    texts,
+  ),
+  merge: flag('--merge', 'allow readings of both devices in the same time', toggle),
+  ...correctionInputs,
+};
+
+/** See `toQuestion`. */
+export function toRemovedRange<Input extends Pick<Repeated, 'property'>>({
+  property,
+  ...rest
+}: Input): Omit<Input, 'property'> & Pick<Lists, 'properties'> {
+  return { ...rest, ...withoutUndefined({ properties: unlessEmpty(property) }) };
+}
+
+/** See `toQuestion`. */
+export function toMove<Input extends { readonly meter?: readonly string[] }>({
+  meter = [],
+  ...rest
+}: Input): Omit<Input, 'meter'> & { readonly meters: readonly string[] } {
+  return { ...rest, meters: meter };
+}
 
 /** The inputs of a page. */
 export const pageInputs = {

@@ -6,6 +6,7 @@ import { flag, optional, required, toggle, unchecked } from '../../host/operatio
 import { itemEvents, type Live, liveItems } from '../../host/operations/live.js';
 import type { OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
 import { defineOperation } from '../../host/operations/operation.js';
+import { unchanged } from '../../host/operations/tenant-call.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { finishSoon } from '../../io/codec/codec-queue.js';
 import type { HistoryCompleteness, HistoryPage, HistoryPoint, HistorySelection, HistoryWrittenPoint } from './api.js';
@@ -14,10 +15,14 @@ import { readingLimits } from './intake/reading-limits.js';
 import {
   entryInputs,
   inScope,
+  moveInputs,
   pageInputs,
   queryInputs,
+  removedRangeInputs,
   selectionInputs,
+  toMove,
   toQuestion,
+  toRemovedRange,
   withAllowedKinds,
   withLongIntegers,
 } from './operation-inputs.js';
@@ -25,6 +30,8 @@ import { type HistoryRow, listRowsInSlices } from './query/answer-rows.js';
 import {
   listOfTenant,
   removeOfTenant,
+  toClusterCorrection,
+  toClusterMove,
   toClusterQuestion,
   toOwnAnswer,
   toOwnEntries,
@@ -111,12 +118,16 @@ export const operations = [
       ...selectionInputs,
       from: flag('--from <TIME>', 'a date, or a duration before now such as 2h; all that is kept by default'),
       to: flag('--to <TIME>', 'the end, which is not included; none by default'),
+      wide: flag('--wide', 'in CSV, give each property a column', toggle),
+      localTimes: flag('--local-times', 'in CSV, write the times as they are in --zone, with their offset', toggle),
     }),
-    run: async (work, { file, ...input }) => {
+    run: async (work, { file, wide, localTimes, ...input }) => {
       const { exportReadings } = await import('./commands/export-readings.js');
       // The clock of a device can be ahead.
       const question = { from: 0, to: readingLimits.timeMsMax, ...toQuestion(input) };
-      await exportReadings(work, file, () => work.follow(wires.read, question));
+      await exportReadings(work, { path: file, wide, localTimes, zone: input.zone }, () =>
+        work.follow(wires.read, question),
+      );
     },
   }),
   defineOperation({
@@ -139,13 +150,14 @@ export const operations = [
   }),
   defineCommand({
     usage: 'readings import <file>',
-    summary: 'store the readings of a CSV or Parquet file',
+    summary: 'store the readings of a CSV, Excel or Parquet file',
     flags: fields({
       dryRun: flag('--dry-run', 'check every row, and store nothing', toggle),
       device: flag('--device <PRODUCT/ID>', 'the device of rows that name none'),
       product: flag('--product <NAME>', 'the product of rows that name none'),
       zone: flag('--zone <NAME>', 'the time zone of times that name none, such as Europe/Berlin'),
       delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+      sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
       decimalComma: flag('--decimal-comma', 'numbers are written as 21,5', toggle),
     }),
     run: async (work, { file, ...flags }) => {
@@ -172,6 +184,59 @@ export const operations = [
           { device, removed: true },
           `the history of ${device} is hidden from all answers, and its erasure is queued`,
         ),
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'delete one reading of a device, or those of a range of time',
+    input: fields({ device: required('product/id'), ...removedRangeInputs }),
+    wire: wires.removeRange,
+    tenants: { input: toClusterCorrection, output: unchanged },
+    http: 'POST /api/readings/remove-range',
+    audit: [
+      'device',
+      'property',
+      'properties',
+      'time',
+      'from',
+      'to',
+      'zone',
+      'history',
+      ['dryRun', 'only counted', ''],
+    ],
+    answer: (input, request) => askInScope(request, wires.removeRange, toRemovedRange(input), compactMs),
+    relay: callInScope,
+    commands: ['readings cut'],
+  }),
+  defineCommand({
+    usage: 'readings cut <device>',
+    summary: 'delete one reading of a device, or those of a range of time',
+    flags: fields(removedRangeInputs),
+    run: async (work, input) => {
+      const done = await work.ask(wires.removeRange, toRemovedRange(input), { timeoutMs: timeoutOf(work, compactMs) });
+      work.print(done, `${input.dryRun ? 'would delete' : 'deleted'} ${done.readings} readings of ${input.device}`);
+    },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'give the history of a renamed or replaced device to another one',
+    input: fields({ device: required('product/id'), target: required('the device that gets it'), ...moveInputs }),
+    wire: wires.move,
+    tenants: { input: toClusterMove, output: unchanged },
+    http: 'POST /api/readings/move',
+    audit: ['device', 'target', 'history', ['dryRun', 'only counted', '']],
+    answer: (input, request) => askInScope(request, wires.move, toMove(input), compactMs),
+    relay: callInScope,
+    commands: ['readings mv'],
+  }),
+  defineCommand({
+    usage: 'readings mv <device> <target>',
+    summary: 'give the history of a renamed or replaced device to another one',
+    flags: fields(moveInputs),
+    run: async (work, input) => {
+      const { device, target, dryRun } = input;
+      const done = await work.ask(wires.move, toMove(input), { timeoutMs: timeoutOf(work, compactMs) });
+      work.print(done, `${dryRun ? 'would move' : 'moved'} ${done.readings} readings from ${device} to ${target}`);
     },
   }),
   defineOperation({
@@ -236,9 +301,14 @@ function requireServed(request: OperationRequest): void {
   if (!isServed(request)) throw new ClusterError('not-found', historyService.absent.text, { ran: false });
 }
 
-function askInScope<W extends Wire>(request: OperationRequest, wire: W, input: WireInput<W>): Promise<WireOutput<W>> {
+function askInScope<W extends Wire>(
+  request: OperationRequest,
+  wire: W,
+  input: WireInput<W>,
+  timeoutMs = questionMs,
+): Promise<WireOutput<W>> {
   requireServed(request);
-  return request.ask(wire, inScope(input, request.caller), { timeoutMs: questionMs });
+  return request.ask(wire, inScope(input, request.caller), { timeoutMs });
 }
 
 function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {

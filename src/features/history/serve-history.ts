@@ -28,6 +28,8 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
       entries: (input, context) => answers.entries(input, cancelOf(context)),
       write: (input, context) => answers.write(input, cancelOf(context)),
       remove: (input, context) => answers.remove(input, cancelOf(context)),
+      removeRange: (input, context) => answers.removeRange(input, cancelOf(context)),
+      move: (input, context) => answers.move(input, cancelOf(context)),
       compact: (_input, context) => answers.compact(cancelOf(context)),
     },
     { id: 'node' },

@@ -7,8 +7,10 @@ import type { DeviceName } from '../devices/api.js';
 import type {
   HistoryAnswer,
   HistoryCompleteness,
+  HistoryCorrection,
   HistoryEntry,
   HistoryInfo,
+  HistoryMove,
   HistoryPage,
   HistoryPoint,
   HistoryRange,
@@ -81,6 +83,16 @@ export const removeOfTenant: TenantCall<Asked<{ readonly device: DeviceName }>, 
   input: (given, tenant) => ({ ...toClusterCaller(given, tenant), device: readName(tenant, given.device) }),
   output: unchanged,
 };
+
+/** A correction of a tenant. */
+export function toClusterCorrection<Input extends Asked<HistoryCorrection>>(given: Input, tenant: string): Input {
+  return { ...toClusterQuestion(given, tenant), device: readName(tenant, given.device) };
+}
+
+/** `move` of a tenant. */
+export function toClusterMove(given: Asked<HistoryMove>, tenant: string): Asked<HistoryMove> {
+  return { ...toClusterCorrection(given, tenant), target: readName(tenant, given.target) };
+}
 
 function toClusterPoint(point: HistoryWrittenPoint, tenant: string): HistoryWrittenPoint {
   return { ...point, device: readName(tenant, readField(point, 'device')) };

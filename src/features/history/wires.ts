@@ -1,15 +1,19 @@
 import { call, stream } from '../../cluster/rpc/contract.js';
-import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import { ClusterError } from '../../core/errors.js';
+import { contractOf, defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
 import type { DeviceName } from '../devices/api.js';
 import type {
   HistoryAnswer,
+  HistoryCorrected,
   HistoryEntry,
   HistoryEntryQuery,
   HistoryInfo,
+  HistoryMove,
   HistoryPage,
   HistoryPaging,
   HistoryPoint,
   HistoryQuery,
+  HistoryRemovedRange,
   HistorySelection,
   HistoryWrittenPoint,
 } from './api.js';
@@ -52,7 +56,7 @@ export const historyService = {
 /** The time that a question may take unless its caller says otherwise. */
 export const questionMs = 60_000;
 
-/** The time that `compact` may take. */
+/** The time that `compact` and a correction may take. */
 export const compactMs = 600_000;
 
 type Points = HistoryPage<HistoryPoint>;
@@ -74,6 +78,10 @@ export const wires = {
   ),
   write: defineWire(historyService, 'write', call<Asked<WriteRequest>, WriteResult>(idempotent)),
   remove: defineWire(historyService, 'remove', call<Asked<{ readonly device: DeviceName }>>(idempotent)),
+  removeRange: onAbleNodes(
+    defineWire(historyService, 'removeRange', call<Asked<HistoryRemovedRange>, HistoryCorrected>()),
+  ),
+  move: onAbleNodes(defineWire(historyService, 'move', call<Asked<HistoryMove>, HistoryCorrected>())),
   compact: defineWire(historyService, 'compact', call<undefined, readonly string[]>(idempotent)),
 };
 
@@ -82,3 +90,13 @@ export const historyContract = contractOf(
   historyService,
   Object.values(wires).map((wire) => ({ wire })),
 );
+
+/** For a method that nodes of an earlier release lack. */
+function onAbleNodes<W extends Wire>(wire: W): W {
+  const findAble: Wire['findAble'] = async (_input, instances) => {
+    const able = (await instances()).flatMap(({ node, service }) => (wire.name in service.methods ? [node] : []));
+    if (able.length > 0) return able;
+    throw new ClusterError('incompatible', 'no node can correct a history: upgrade the nodes first', { ran: false });
+  };
+  return { ...wire, findAble };
+}

@@ -34,7 +34,7 @@ const openOperations = `
   devices/table devices/listeners
   devices/put devices/try-put devices/export devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
   files files/info files/read files/begin files/write files/finish files/abort files/remove files/sign
-  readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
+  readings readings/all readings/query readings/rows readings/write readings/remove readings/remove-range readings/move readings/histories timeline
   rollouts rollouts/status rollouts/devices rollouts/live rollouts/pause rollouts/resume rollouts/cancel rollouts/retry
   rules rules/info rules/pause rules/live rules/diff rules/apply rules/try-history rules/fill alarms alarms/acknowledge alarms/clear
   alarms/mute alarms/unmute alarms/mutes alarms/receivers alarms/receivers/test`;

@@ -52,6 +52,26 @@ describe('the histories of tenants', () => {
     assert.equal((await site.ask(users.acme, 'readings?history=tenant--zeta.all')).status, 404);
   });
 
+  it('correct only their own', async () => {
+    const all = { from: '0', to: 'now' };
+    const foreign = 'tenant--zeta.boiler/b1';
+    await site.read(users.acme, 'readings/remove-range', { device: foreign, ...all });
+    await site.read(users.acme, 'readings/move', { device: foreign, target: 'boiler/b8' });
+    await site.read(users.acme, 'readings/move', { device: 'boiler/b1', target: 'boiler/b9' });
+    assert.deepEqual(await owners(users.acme, 'readings?device=boiler/b8'), []);
+    assert.deepEqual(await owners(users.acme, 'readings?device=boiler/b9'), ['of-acme']);
+    const across = { device: foreign, target: 'boiler/b1' };
+    assert.equal((await site.ask(users.root, 'readings/move', across)).status, 400);
+    assert.equal(
+      await site.read(users.acme, 'readings/remove-range', { device: 'boiler/b9', ...all }),
+      '{"readings":1}',
+    );
+    const left: (readonly string[])[] = [];
+    for (const user of Object.values(users))
+      left.push(await owners(user, 'readings?device=boiler/b1&device=boiler/b9'));
+    assert.deepEqual(left, [[], ['of-zeta'], ['of-root']]);
+  });
+
   it('delete only their own', async () => {
     await site.read(users.acme, 'readings/remove', { device: 'tenant--zeta.boiler/b3' });
     await site.read(users.acme, 'devices/remove', { device: 'boiler/b3', history: true });

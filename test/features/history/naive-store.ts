@@ -5,6 +5,7 @@ import type {
   HistoryValue,
 } from '../../../src/features/history/api.js';
 import type {
+  DeviceRange,
   DeviceSummaries,
   HistoryStore,
   StoreEntryQuery,
@@ -46,6 +47,21 @@ export class NaiveStore implements HistoryStore {
     for (const items of [this.#readings, this.#entries]) {
       for (const [key, item] of items) if (item.device === device) items.delete(key);
     }
+  }
+
+  async removeRange({ device, ...range }: DeviceRange): Promise<void> {
+    const selected = new Set(this.#select({ ...range, devices: [device] }));
+    for (const [key, reading] of this.#readings) if (selected.has(reading)) this.#readings.delete(key);
+  }
+
+  async move(device: string, target: string): Promise<void> {
+    const readings = [...this.#readings.values()].filter((reading) => reading.device === device);
+    const entries = [...this.#entries.values()].filter((entry) => entry.device === device);
+    await this.remove(device);
+    for (const { timeMs, property, value } of readings) {
+      await this.write([{ device: target, timeMs, properties: { [property]: value } }]);
+    }
+    for (const entry of entries) this.addEntries([{ ...entry, device: target }]);
   }
 
   async catchUp(): Promise<HistoryCompleteness> {

@@ -84,6 +84,17 @@ class Pair {
     await this.fixture.store.remove(device, cancel);
   }
 
+  async removeRange(device: string, fromMs: number, toMs: number, properties?: readonly string[]): Promise<void> {
+    const range = { device, fromMs: this.startMs + fromMs, toMs: this.startMs + toMs, properties };
+    await this.#naive.removeRange(range);
+    await this.fixture.store.removeRange(range, cancel);
+  }
+
+  async move(device: string, target: string): Promise<void> {
+    await this.#naive.move(device, target);
+    await this.fixture.store.move(device, target, cancel);
+  }
+
   /** Returns the points. */
   async compare(part: Partial<StoreSelection> = {}, startsMs = [0, hourMs, dayMs]): Promise<HistoryPoint[]> {
     const range = { fromMs: this.startMs + (part.fromMs ?? 0), toMs: this.startMs + (part.toMs ?? 10 * dayMs) };
@@ -299,6 +310,64 @@ const cases: Readonly<Record<string, (pair: Pair) => Promise<void>>> = {
     assert.equal((await pair.compareEntries({ name: 'door' })).length, 4);
     assert.deepEqual(await pair.compareEntries({ devices: [] }), []);
     await pair.compare();
+  },
+
+  'deletes a reading and a range, also a replaced one and one that has just come, and takes later readings': async (
+    pair,
+  ) => {
+    const draw = (device: string): HistoryPoint[] =>
+      Array.from({ length: 200 }, (_, n) => at(device, n * 20 * 60_000, { x: n, 'm.a': n % 7, ma: 1 }));
+    await pair.write(...draw('a/1'), ...draw('a/10'));
+    await pair.publish('/device/a/1/online', hourMs, { node: 'n1' });
+    await pair.compare();
+    await pair.write(at('a/1', hourMs, { x: 9999 }), at('a/1', hourMs + 1, { x: 5 }));
+    await pair.removeRange('a/1', hourMs, hourMs + 1, ['x']);
+    await pair.removeRange('a/1', 90 * 60_000, 30 * hourMs, ['m']);
+    await pair.compare({}, [0, hourMs, 2 * hourMs, dayMs]);
+    await pair.removeRange('a/1', 23.5 * hourMs, 2 * dayMs + 1);
+    await pair.write(at('a/1', 2 * dayMs, { x: 1 }));
+    assert.equal((await pair.compare()).length, 328);
+    assert.equal((await pair.compareEntries()).length, 1);
+  },
+
+  'moves all of a device to another one, which keeps its own': async (pair) => {
+    await pair.write(...[0, 1, dayMs, dayMs + 1].map((timeMs) => at('a/1', timeMs, { x: timeMs, on: true })));
+    await pair.write(at('a/2', dayMs + 5, { x: 1 }), at('a/2', 3 * dayMs, { x: 2 }), at('a/3', 1, { x: 3 }));
+    for (const id of [1, 2, 3]) await pair.publish(`/device/a/${id}/message/event/door`, id, { data: id });
+    await pair.compare();
+    await pair.write(at('a/1', 2, { x: 'late' }));
+    await pair.move('a/1', 'a/2');
+    assert.equal((await pair.compare({}, [0, dayMs, 2 * dayMs])).length, 8);
+    await pair.move('a/2', 'b/2');
+    await pair.write(at('a/1', 1, { y: 1 }));
+    assert.equal((await pair.compare({ devices: ['a/1', 'a/2', 'b/2'] })).length, 8);
+    assert.equal((await pair.compareEntries()).length, 3);
+    assert.equal((await pair.compareEntries({ devices: ['b/2'] })).length, 2);
+  },
+
+  'counts no use across the mark of a replaced meter, wherever the new one begins': async (pair) => {
+    const starts = [0.5, 5000, 21_000, 90_000];
+    for (const start of starts) {
+      const values = [21_570, 21_571, 21_572, 'meter replaced', start, start + 1, start + 2, start + 3];
+      await pair.write(...values.map((x, index) => at(`a/${start}`, index * 600_000, { x })));
+    }
+    const { store } = pair.fixture;
+    await pair.compare({ properties: ['none'] });
+    const question = { devices: starts.map((start) => `a/${start}`).toSorted(), aggregates: ['increase'] as const };
+    const parts = [
+      [0, dayMs, 5],
+      [0, 2_400_000, 2],
+      [2_400_000, hourMs, 1],
+      [hourMs, dayMs, 2],
+    ] as const;
+    for (const [fromMs, toMs, increase] of parts) {
+      const range = { fromMs: pair.startMs + fromMs, toMs: pair.startMs + toMs, nowMs: pair.startMs + 9 * dayMs };
+      const { series } = await askStore(store, { ...question, ...range });
+      assert.deepEqual(
+        series.map(({ values }) => values.increase),
+        starts.map(() => [increase]),
+      );
+    }
   },
 
   'removes all of a device, also what has just come, and takes later readings': async (pair) => {

@@ -118,6 +118,8 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/devices/unwant',
     'POST /api/readings/write',
     'POST /api/readings/remove',
+    'POST /api/readings/remove-range',
+    'POST /api/readings/move',
     'POST /api/rollouts/pause',
     'POST /api/rollouts/resume',
     'POST /api/rollouts/cancel',

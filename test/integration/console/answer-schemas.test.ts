@@ -169,6 +169,8 @@ describe('the OpenAPI document', function document() {
     await check('rules/fill', { text: past + derived, from: '1h' }, /"edited"/);
     await check('readings/histories', undefined, /default/);
     await check('timeline', undefined, /online/);
+    await check('readings/remove-range', { device, time: '0' });
+    await check('readings/move', { device, target: `${device}-new`, dryRun: true });
     await check('readings/remove', { device });
     await check('readings/compact', {}, /default/);
   }

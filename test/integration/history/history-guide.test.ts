@@ -135,6 +135,35 @@ describe('the guide to the history', function guide() {
     await node.history.remove('heater/h1');
   });
 
+  it('deletes a wrong reading, keeps the history of a replaced meter, and exports a table', async () => {
+    const nowMs = Date.now();
+    const points = [
+      ['m1', 100],
+      ['m1', 101],
+      ['m2', 9000],
+      ['m2', 9002],
+    ] as const;
+    await node.history.write(
+      points.map(([id, energy], at) => ({
+        device: `counter/${id}`,
+        timeMs: nowMs - 9000 + at * 1000,
+        properties: { energy },
+      })),
+    );
+    assert.match(await type(readBlock('move')), /^moved 2 readings from counter\/m1 to counter\/m2$/);
+    const { series } = await node.history.query({ product: 'counter', aggregates: ['increase'] });
+    assert.deepEqual(series, [{ group: 'counter/m2', property: 'energy', values: { increase: [3] } }]);
+    const time = new Date(nowMs - 6000).toISOString();
+    const cuts = await type(readBlock('cut').replace('2026-01-31T08:15:02.120Z', time));
+    assert.match(cuts, /^deleted 1 readings .*\nwould delete 0 readings/);
+    assert.match(await type(readBlock('wide')), /^wrote 4 readings/);
+    assert.match(
+      readFileSync(join(folder, 'audit.csv'), 'utf8'),
+      /device,time,energy\r\ncounter\/m2,\S+\+0[12]:00,100\r/,
+    );
+    await node.history.remove('counter/m2');
+  });
+
   it('exports files, which bring back a deleted history', async () => {
     const whole = await type('npx scalebus readings ls --product boiler');
     assert.match(await type(readBlock('export')), /wrote 5 readings of 2 devices.*5 readings would be stored/s);

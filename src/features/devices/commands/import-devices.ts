@@ -4,6 +4,7 @@ import { escapeControls } from '../../../core/log-text.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { Work } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
+import { isWorkbook, workbookToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import { fullText } from '../directory/registrations.js';
 import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile } from './read-device-file.js';
@@ -12,6 +13,7 @@ import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile
 export interface ImportFlags {
   readonly product?: string;
   readonly delimiter?: string;
+  readonly sheet?: string;
 }
 
 type Result = DevicePutTrial['result'];
@@ -29,9 +31,13 @@ const rowFaults: ReadonlySet<ErrorCode> = new Set(['invalid-value', 'too-large']
 const refusals: ReadonlySet<ErrorCode> = new Set(['unauthorized', 'overloaded']);
 
 /** Reads a file of devices. Rejects with `invalid-value`, and names the file. */
-export function openDeviceFile(path: string, options: DeviceFileOptions): Promise<DeviceFile> {
+export function openDeviceFile(path: string, options: DeviceFileOptions & WorkbookOptions): Promise<DeviceFile> {
   return readFile(path)
-    .then((bytes) => readDeviceFile(bytes, options))
+    .then(async (bytes) =>
+      isWorkbook(bytes)
+        ? readDeviceFile(await workbookToCsv(bytes, options), { ...options, delimiter: ',' })
+        : readDeviceFile(bytes, options),
+    )
     .catch((error: unknown) => {
       throw new ClusterError('invalid-value', `${path}: ${withoutCode(errorText(error))}`);
     });

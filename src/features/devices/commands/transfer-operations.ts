@@ -70,6 +70,7 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
 const importFlags = fields({
   product: flag('--product <NAME>', 'the product of rows that name none'),
   delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
+  sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
   dryRun: flag('--dry-run', 'say what would be added, changed or refused, and change nothing', toggle),
 });
 

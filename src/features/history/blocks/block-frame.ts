@@ -7,11 +7,12 @@ export const blockKinds = { readings: 1, hours: 2, entries: 3 } as const;
 
 type BlockKind = keyof typeof blockKinds;
 
-const version = 1;
+/** Only hours have a version 2. */
+const versionMax: Readonly<Record<BlockKind, number>> = { readings: 1, hours: 2, entries: 1 };
 const checksumBytes = 4;
 
 /** Begins a block. `endBlock` completes it. */
-export function beginBlock(kind: BlockKind): ByteWriter {
+export function beginBlock(kind: BlockKind, version = 1): ByteWriter {
   const writer = new ByteWriter(1024);
   writer.u8(version);
   writer.u8(blockKinds[kind]);
@@ -30,10 +31,11 @@ export function openBlock(block: Uint8Array, kind: BlockKind): ByteReader {
   if (end < 2 || new ByteReader(block, end).u32() !== hashBytes(block.subarray(0, end))) {
     refuseBlock('its checksum is wrong');
   }
-  if (block[0] !== version) {
+  const [version = 0] = block;
+  if (version < 1 || version > versionMax[kind]) {
     throw new ClusterError(
       'incompatible',
-      `a block of the history has version ${block[0]}, and this release reads version ${version}. Upgrade this node`,
+      `a block of the history has version ${version}, and this release reads up to version ${versionMax[kind]}. Upgrade this node`,
     );
   }
   if (block[1] !== blockKinds[kind]) refuseBlock(`it does not hold ${kind}`);

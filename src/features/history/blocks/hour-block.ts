@@ -3,7 +3,14 @@ import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
 import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import type { HistoryAggregate, HistoryValue } from '../api/history-data.js';
 import { hourMs } from '../machine/periods.js';
-import { joinSummaries, type Summary, summarizeRange, valueToNumber } from '../machine/summary.js';
+import {
+  addToSummary,
+  joinSummaries,
+  startSummary,
+  type Summary,
+  summarizeRange,
+  valueToNumber,
+} from '../machine/summary.js';
 import { beginBlock, checkEnd, checkRising, endBlock, openBlock, refuseBlock, takePart } from './block-frame.js';
 import { type Column, isSelected } from './columns.js';
 import { findScale, readNumbers, writeNumbers } from './number-list.js';
@@ -35,6 +42,10 @@ type Field = readonly HistoryValue[] | undefined;
 /** Columns of hourly summaries that take a few milliseconds. */
 export const columnsPerSlice = 256;
 
+/** In this version, an hour with up to `endsMax` readings has only these. Its other fields follow from them. */
+const shortVersion = 2;
+const endsMax = 2;
+
 /** Encodes the hourly summaries of the readings of one device. */
 export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
   const isFull = countSteps(columnsPerSlice);
@@ -42,6 +53,24 @@ export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
   let before: readonly Summary[] = [];
   for (const column of columns) {
     before = writeColumn(writer, summarizeHours(column), before);
+    if (isFull()) yield;
+  }
+  return endBlock(writer);
+}
+
+/** The block in its short form, if most of its hours have few readings. Release 98126cf8 cannot read that. */
+export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
+  const isFull = countSteps(columnsPerSlice);
+  let balance = 0;
+  for (const { times } of decodeHourLists(block, undefined, [])) {
+    for (const count of times.counts) balance += count <= endsMax ? 1 : -1;
+    if (isFull()) yield;
+  }
+  if (balance <= 0) return block;
+  const writer = beginBlock('hours', shortVersion);
+  let before: readonly Summary[] = [];
+  for (const column of decodeHours(block)) {
+    before = writeColumn(writer, column, before, true);
     if (isFull()) yield;
   }
   return endBlock(writer);
@@ -87,9 +116,12 @@ export function* decodeHourLists(
 
 /**
  * Joins blocks that summarize different readings of one device. If the readings of two blocks alternate within an hour, the
- * increase of that hour is an estimate. All other fields are exact.
+ * increase of that hour is an estimate. All other fields are exact. `stays` chooses the summaries.
  */
-export function* mergeHours(blocks: readonly Uint8Array[]): Sliced<Uint8Array> {
+export function* mergeHours(
+  blocks: readonly Uint8Array[],
+  stays: (property: string, summary: Summary) => boolean = () => true,
+): Sliced<Uint8Array> {
   const sources = blocks.toReversed().map((block) => decodeHours(block));
   const heads = sources.map((source) => source.next().value);
   const writer = beginBlock('hours');
@@ -99,11 +131,11 @@ export function* mergeHours(blocks: readonly Uint8Array[]): Sliced<Uint8Array> {
     const parts: Summary[] = [];
     for (const [at, head] of heads.entries()) {
       if (head?.property !== property) continue;
-      parts.push(...head.summaries);
+      parts.push(...head.summaries.filter((summary) => stays(head.property, summary)));
       heads[at] = sources[at]?.next().value;
       if (isFull()) yield;
     }
-    before = writeColumn(writer, { property, summaries: joinByHour(parts) }, before);
+    if (parts.length > 0) before = writeColumn(writer, { property, summaries: joinByHour(parts) }, before);
   }
   return endBlock(writer);
 }
@@ -148,14 +180,17 @@ function summarizeHours(column: Column): HourColumn {
     const endMs = endOfHour(timesMs[start] ?? 0);
     while (end < timesMs.length && (timesMs[end] ?? 0) < endMs) end += 1;
     const summary = summarizeRange(column, start, end);
-    // The true sum has no more decimals than the readings. Without the error of the additions it takes two bytes instead of eight.
-    if (scale !== undefined) {
-      summary.sum = roundTo(summary.sum, scale);
-      summary.increase = roundTo(summary.increase, scale);
-    }
+    roundSums(summary, scale);
     summaries.push(summary);
   }
   return { property, summaries };
+}
+
+/** The true sum has no more decimals than the readings. Without the error of the additions it takes two bytes instead of eight. */
+function roundSums(summary: Summary, scale: number | undefined): void {
+  if (scale === undefined) return;
+  summary.sum = roundTo(summary.sum, scale);
+  summary.increase = roundTo(summary.increase, scale);
 }
 
 function roundTo(number: number, scale: number): number {
@@ -169,12 +204,13 @@ function writeColumn(
   writer: ByteWriter,
   { property, summaries }: HourColumn,
   before: readonly Summary[],
+  isShort = false,
 ): readonly Summary[] {
   writeText(writer, property);
   if (haveSameTimes(summaries, before)) writer.varint(0);
   else writeTimes(writer, summaries);
   const start = writer.beginBlock();
-  for (const values of listFields(summaries)) {
+  for (const values of listFields(summaries, isShort)) {
     const fieldStart = writer.beginBlock();
     writeValues(writer, values);
     writer.endBlock(fieldStart);
@@ -216,14 +252,15 @@ function writeTimes(writer: ByteWriter, summaries: readonly Summary[]): void {
 }
 
 /** The first and the last number follow from the first and the last reading, unless the hour has both texts and numbers. */
-function listFields(summaries: readonly Summary[]): HistoryValue[][] {
+function listFields(summaries: readonly Summary[], isShort: boolean): HistoryValue[][] {
+  const long = isShort ? summaries.filter(({ count }) => count > endsMax) : summaries;
   return [
-    summaries.map(({ min }) => min),
-    summaries.map(({ max }) => max),
-    summaries.map(({ sum }) => sum),
-    summaries.map(({ increase }) => increase),
+    long.map(({ min }) => min),
+    long.map(({ max }) => max),
+    long.map(({ sum }) => sum),
+    long.map(({ increase }) => increase),
     summaries.map(({ first }) => first),
-    summaries.map(({ last }) => last),
+    summaries.filter(({ count }) => !isShort || count > 1).map(({ last }) => last),
     summaries.filter(isMixed).flatMap(({ firstNumber, lastNumber }) => [firstNumber, lastNumber]),
   ];
 }
@@ -258,35 +295,88 @@ function readLists(
   aggregates: readonly HistoryAggregate[] | undefined,
 ): HourLists {
   const { counts, texts } = times;
-  const readField = (count: number, one: HistoryAggregate, other = one): HistoryValue[] | undefined => {
+  const isShort = block[0] === shortVersion;
+  const needs = (...names: readonly HistoryAggregate[]): boolean =>
+    aggregates === undefined || names.some((name) => aggregates.includes(name));
+  const readField = (count: number, isNeeded: boolean): HistoryValue[] | undefined => {
     const field = takePart(part, block);
-    if (aggregates !== undefined && !aggregates.includes(one) && !aggregates.includes(other)) return undefined;
+    if (!isNeeded) return undefined;
     const values = readValues(field, count);
     checkEnd(field);
     return values;
   };
   const hours = counts.length;
-  const mins = readField(hours, 'min');
-  const maxes = readField(hours, 'max');
-  const sums = readField(hours, 'sum', 'mean');
-  const increases = readField(hours, 'increase');
-  const firsts = readField(hours, 'first', 'increase');
-  const lasts = readField(hours, 'last', 'increase');
+  const countAbove = (least: number): number => (isShort ? counts.filter((count) => count > least).length : hours);
+  const long = countAbove(endsMax);
+  const derives = isShort && needs('min', 'max', 'sum', 'mean', 'first', 'last', 'increase');
+  const stored = {
+    mins: readField(long, needs('min')),
+    maxes: readField(long, needs('max')),
+    sums: readField(long, needs('sum', 'mean')),
+    increases: readField(long, needs('increase')),
+    firsts: readField(hours, derives || needs('first', 'increase')),
+    lasts: readField(countAbove(1), derives || needs('last', 'increase')),
+  };
+  const { mins, maxes, sums, increases, firsts, lasts } = derives ? deriveFields(stored, counts) : stored;
   const mixed: number[] = [];
   for (let at = 0; at < hours; at += 1) {
     const textCount = texts[at] ?? 0;
     if (textCount > 0 && textCount < (counts[at] ?? 0)) mixed.push(at);
   }
-  const ends = readField(2 * mixed.length, 'increase');
+  const ends = readField(2 * mixed.length, needs('increase'));
   checkEnd(part);
-  const [firstNumbers, lastNumbers] = mixed.length === 0 ? [firsts, lasts] : [firsts?.slice(), lasts?.slice()];
+  const lists = {
+    property,
+    times,
+    mins,
+    maxes,
+    sums,
+    increases,
+    firsts,
+    lasts,
+    firstNumbers: firsts,
+    lastNumbers: lasts,
+  };
+  if (mixed.length === 0) return lists;
+  const [firstNumbers, lastNumbers] = [firsts?.slice(), lasts?.slice()];
   if (ends !== undefined && firstNumbers !== undefined && lastNumbers !== undefined) {
     for (const [index, at] of mixed.entries()) {
       firstNumbers[at] = ends[2 * index] ?? 0;
       lastNumbers[at] = ends[2 * index + 1] ?? 0;
     }
   }
-  return { property, times, mins, maxes, sums, increases, firsts, lasts, firstNumbers, lastNumbers };
+  return { ...lists, firstNumbers, lastNumbers };
+}
+
+type StoredFields = Pick<HourLists, 'mins' | 'maxes' | 'sums' | 'increases' | 'firsts' | 'lasts'>;
+
+/** Adds what the short form leaves out. */
+function deriveFields(stored: StoredFields, counts: readonly number[]): StoredFields {
+  const needsSums = stored.sums !== undefined || stored.increases !== undefined;
+  const lasts: HistoryValue[] = [];
+  let lastAt = 0;
+  const derived = counts.map((count, at) => {
+    const first = valueAt(stored.firsts, at);
+    const last = count > 1 ? valueAt(stored.lasts, lastAt++) : first;
+    lasts.push(last);
+    if (count > endsMax) return undefined;
+    const summary = startSummary(0, first);
+    if (count > 1) addToSummary(summary, 0, last);
+    if (needsSums) roundSums(summary, findScale([first, last]));
+    return summary;
+  });
+  const fill = (field: Field, name: 'min' | 'max' | 'sum' | 'increase'): Field => {
+    let at = 0;
+    return field && derived.map((summary) => summary?.[name] ?? valueAt(field, at++));
+  };
+  return {
+    mins: fill(stored.mins, 'min'),
+    maxes: fill(stored.maxes, 'max'),
+    sums: fill(stored.sums, 'sum'),
+    increases: fill(stored.increases, 'increase'),
+    firsts: stored.firsts,
+    lasts,
+  };
 }
 
 /** The summary of the hours from `start` to before `end`, which are at least one. */

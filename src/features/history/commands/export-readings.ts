@@ -4,19 +4,29 @@ import { escapeControls } from '../../../core/log-text.js';
 import { optionError } from '../../../core/option-checks.js';
 import type { Work } from '../../../host/commands/command.js';
 import type { HistoryPage, HistoryPoint } from '../api.js';
+import { WideTable } from '../files/wide-table.js';
 import { csvHeader, pointsToCsv } from '../files/write-csv.js';
-import { noteCompleteness } from './print-history.js';
+import { createTimeText, noteCompleteness } from './print-history.js';
 import { createProgress } from '../../../host/commands/progress.js';
 
 type Batches = AsyncIterable<readonly HistoryPoint[]>;
 
+/** Where and how to write. */
+export interface ExportFile {
+  readonly path: string;
+  readonly wide: boolean;
+  readonly localTimes: boolean;
+  readonly zone: string | undefined;
+}
+
 /** Writes readings into a file. It gets its name only when it is whole, so a failed export leaves an earlier file as it was. */
 export async function exportReadings(
   work: Work,
-  path: string,
+  file: ExportFile,
   read: () => AsyncIterable<HistoryPage<HistoryPoint>>,
 ): Promise<void> {
-  const encode = await chooseFormat(path);
+  const { path } = file;
+  const encode = await chooseFormat(file, read);
   const progress = createProgress(work.terminal);
   const counts = { readings: 0, devices: 0 };
   async function* count(): Batches {
@@ -36,16 +46,16 @@ export async function exportReadings(
     if (work.terminal.signal.aborted) throw new ClusterError('cancelled', 'the export was interrupted');
   }
   const partial = `${path}.partial`;
-  const file = await open(partial, 'w').catch((cause: unknown) => {
+  const handle = await open(partial, 'w').catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `cannot write ${path}: ${errorText(cause)}`, { cause });
   });
   try {
-    for await (const piece of encode(count())) await file.writeFile(piece);
-    await file.sync();
-    await file.close();
+    for await (const piece of encode(count())) await handle.writeFile(piece);
+    await handle.sync();
+    await handle.close();
     await rename(partial, path);
   } catch (error) {
-    await file.close();
+    await handle.close();
     await rm(partial, { force: true });
     throw error;
   }
@@ -53,13 +63,24 @@ export async function exportReadings(
   work.print({ file: path, ...counts }, `wrote ${counts.readings} readings of ${devices} into ${path}`);
 }
 
-async function chooseFormat(path: string): Promise<(batches: Batches) => AsyncIterable<string | Uint8Array>> {
-  if (/\.parquet$/i.test(path)) return (await import('../files/write-parquet.js')).pointsToParquet;
-  if (/\.csv$/i.test(path)) return toCsv;
-  throw optionError('the file', 'give a name that ends with .csv or .parquet', path);
-}
-
-async function* toCsv(batches: Batches): AsyncGenerator<string> {
-  yield csvHeader;
-  for await (const points of batches) yield pointsToCsv(points);
+async function chooseFormat(
+  { path, wide, localTimes, zone }: ExportFile,
+  read: () => AsyncIterable<HistoryPage<HistoryPoint>>,
+): Promise<(batches: Batches) => AsyncIterable<string | Uint8Array>> {
+  if (!/\.csv$/i.test(path)) {
+    if (wide || localTimes) throw optionError('the file', 'with these flags, give a name that ends with .csv', path);
+    if (/\.parquet$/i.test(path)) return (await import('../files/write-parquet.js')).pointsToParquet;
+    throw optionError('the file', 'give a name that ends with .csv or .parquet', path);
+  }
+  if (localTimes && zone === undefined) {
+    throw new ClusterError('invalid-options', '--local-times needs --zone, such as Europe/Berlin');
+  }
+  const showTime = createTimeText(localTimes ? zone : undefined);
+  const table = wide ? new WideTable() : undefined;
+  // The header needs all properties, so the readings are read twice.
+  if (table !== undefined) for await (const { items } of read()) table.learn(items);
+  return async function* toCsv(batches) {
+    yield table?.toHeader() ?? csvHeader;
+    for await (const points of batches) yield table?.toRows(points, showTime) ?? pointsToCsv(points, showTime);
+  };
 }

@@ -1,8 +1,10 @@
 import type { FileHandle } from 'node:fs/promises';
 import { pipeline } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import zlib from 'node:zlib';
 import { errorText } from '../../../core/errors.js';
 import { bytesToText } from '../../../core/text.js';
+import { isWorkbook, workbookToCsv } from '../../../host/commands/read-workbook.js';
 import { invalid } from '../files/file-columns.js';
 import { readCsv } from '../files/read-csv.js';
 import type { ParquetSource } from '../files/read-parquet.js';
@@ -16,7 +18,7 @@ export interface OpenedFile extends ReadingsFile {
 
 const chunkBytes = 65_536;
 
-/** Opens a CSV file, also with gzip, or a Parquet file, as its first bytes say. A pipe can bring only CSV. Throws `invalid-value`. */
+/** Opens a CSV file, also with gzip, a workbook or a Parquet file, as its first bytes say. A pipe cannot bring Parquet. Throws `invalid-value`. */
 export async function openReadingsFile(handle: FileHandle, options: FileOptions): Promise<OpenedFile> {
   const { size } = await handle.stat();
   const readAt = async (position: number | null, length: number): Promise<Uint8Array<ArrayBuffer>> => {
@@ -39,8 +41,18 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
       yield chunk;
     }
   }
+  if (isWorkbook(first)) return openWorkbook(await buffer(readChunks()), options);
   const chunks = first[0] === 0x1f && first[1] === 0x8b ? gunzip(readChunks()) : readChunks();
   return { ...(await readCsv(chunks, options)), shareAt: () => readBytes / size };
+}
+
+async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<OpenedFile> {
+  const csv = await workbookToCsv(bytes, options);
+  let readBytes = 0;
+  async function* readChunks(): AsyncGenerator<Uint8Array> {
+    for (; readBytes < csv.length; readBytes += chunkBytes) yield csv.subarray(readBytes, readBytes + chunkBytes);
+  }
+  return { ...(await readCsv(readChunks(), { ...options, delimiter: ',' })), shareAt: () => readBytes / csv.length };
 }
 
 async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

@@ -103,7 +103,8 @@ async function printPages<Item>(
   return hasItems;
 }
 
-function createTimeText(zone: string | undefined): (timeMs: number) => string {
+/** Writes times with the offset of a zone, or in UTC. Throws `invalid-options` for an unknown zone. */
+export function createTimeText(zone: string | undefined): (timeMs: number) => string {
   if (zone === undefined) return timeToText;
   const offsetAt = openZone(zone);
   return (timeMs) => {

@@ -5,6 +5,7 @@ import { sleep } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import { clickHouseToken, type Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry } from '../api.js';
+import type { DeviceRange } from '../history-store.js';
 import type {
   Changes,
   DatabasePlace,
@@ -65,9 +66,17 @@ export class ClickHouse implements HistoryDatabase {
 
   async remove(devices: readonly string[]): Promise<readonly string[]> {
     const { tables, clock } = this.#place;
-    const left = [...(await this.#remove(tables.readings, devices)), ...(await this.#remove(tables.entries, devices))];
+    const where = oneOf('device', devices);
+    const left = [...(await this.#remove(tables.readings, where)), ...(await this.#remove(tables.entries, where))];
     if (left.length > 0) await sleep(clock, pollMs);
     return left;
+  }
+
+  async removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
+    const { tables, clock } = this.#place;
+    const left = await this.#remove(tables.readings, selectReadings({ ...range, devices: [device] }));
+    if (left.length > 0) await sleep(clock, pollMs);
+    return left.length === 0;
   }
 
   async expire(beforeMs: number): Promise<void> {
@@ -130,15 +139,15 @@ export class ClickHouse implements HistoryDatabase {
   }
 
   /** Resolves with the devices that have rows. The server deletes in the background, and no second mutation begins while one runs. */
-  async #remove(table: string, devices: readonly string[]): Promise<readonly string[]> {
+  async #remove(table: string, where: string): Promise<readonly string[]> {
     const mutations = await this.#select(`SELECT * FROM system.mutations WHERE ${isOf(table)} AND NOT is_done`);
-    const rows = await this.#select(`SELECT DISTINCT device FROM \`${table}\` WHERE ${oneOf('device', devices)}`);
+    const rows = await this.#select(`SELECT DISTINCT device FROM \`${table}\` WHERE ${where}`);
     const left = rows.map((row) => readText(row['device']));
     if (left.length === 0) return left;
     // Version 18 lacks this column.
     const fault = mutations.map((mutation) => mutation['latest_fail_reason']).find(Boolean);
     if (typeof fault === 'string') throw new ClusterError('unavailable', `a mutation of ${table} fails: ${fault}`);
-    if (mutations.length === 0) await this.#run(`ALTER TABLE \`${table}\` DELETE WHERE ${oneOf('device', left)}`);
+    if (mutations.length === 0) await this.#run(`ALTER TABLE \`${table}\` DELETE WHERE ${where}`);
     return left;
   }
 
@@ -226,14 +235,14 @@ function writeEntry(writer: RowWriter, { device, timeMs, kind, name, value }: Hi
   writer.integer(digestOf(json)).text(escapeText(json));
 }
 
-function selectReadings(filter: ReadingFilter): string {
+function selectReadings(filter: Omit<ReadingFilter, 'limit'>): string {
   const conditions = [isIn(filter), oneOf('device', filter.devices)];
   const paths = filter.properties?.map((path) => `property = ${quote(path)} OR ${beginsWith('property', `${path}.`)}`);
   if (paths !== undefined) conditions.push(`(${paths.join(' OR ')})`);
   return conditions.join(' AND ');
 }
 
-function isIn({ fromMs, toMs }: Window): string {
+function isIn({ fromMs, toMs }: Omit<Window, 'limit'>): string {
   return `ms >= ${fromMs} AND ms < ${toMs}`;
 }
 

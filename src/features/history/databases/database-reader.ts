@@ -23,7 +23,7 @@ export const databaseLimits = {
 } as const;
 
 /** Runs a statement for a question. */
-export type Ask = (statement: (database: HistoryDatabase) => Promise<readonly Row[]>) => Promise<readonly Row[]>;
+export type Ask = <Result>(statement: (database: HistoryDatabase) => Promise<Result>) => Promise<Result>;
 
 /** The summaries of some devices: by device, property and period. */
 type Found = Map<string, Map<string, Map<number, Summary>>>;

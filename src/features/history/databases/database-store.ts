@@ -7,6 +7,7 @@ import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.js
 import { refToName } from '../../devices/api/device-names.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {
+  DeviceRange,
   DeviceSummaries,
   HistoryStore,
   StoreCompleteness,
@@ -15,7 +16,10 @@ import type {
   StoreRange,
   StoreSelection,
 } from '../history-store.js';
+import type { Taken } from '../intake/history-intake.js';
 import { readingLimits } from '../intake/reading-limits.js';
+import { entryKinds } from '../query/questions.js';
+import { joinChanges } from './changes.js';
 import { type Ask, DatabaseReader } from './database-reader.js';
 import type { HistoryDatabase } from './history-database.js';
 import { removeTopic, writeTopic } from './queue-messages.js';
@@ -24,17 +28,19 @@ import { removeTopic, writeTopic } from './queue-messages.js';
 export interface DatabaseStoreParts {
   readonly clock: Clock;
   readonly bridge: FeatureBridge;
-  /** Only for questions. */
+  /** For questions and corrections. */
   readonly database: HistoryDatabase;
   readonly keepMs: number;
 }
 
 /** A question waits this long for the queue. */
 const catchUpMs = 2000;
+/** A correction fails after this time, so it waits longer. */
+const correctionWaitMs = 10_000;
 /** Keeps a message far below the size of a batch. */
 const sentBytesMax = 65_536;
 
-/** A history in the user's database. The bridge makes all changes, and each node asks the database itself. */
+/** A history in the user's database. The bridge writes and removes devices. Each node asks the database itself, and corrects its rows. */
 export class DatabaseStore implements HistoryStore {
   readonly #parts: DatabaseStoreParts;
   #prepared: Promise<void> | undefined;
@@ -102,6 +108,41 @@ export class DatabaseStore implements HistoryStore {
     return this.#parts.bridge.send(removeTopic, device);
   }
 
+  async removeRange(range: DeviceRange, cancel: CancelToken): Promise<void> {
+    await this.#requireSent([range.device]);
+    while (!(await this.#ask((database) => database.removeRange(range)))) {
+      if (cancel.cancelled) throw ClusterError.from(cancel.reason, 'cancelled');
+    }
+  }
+
+  /** Not every database can change a key, so it copies the rows. The old ones go only when all are there. */
+  async move(device: string, target: string, cancel: CancelToken): Promise<void> {
+    await this.#requireSent([device, target]);
+    const rename = <Row>(rows: readonly Row[]): Row[] => rows.map((row) => ({ ...row, device: target }));
+    const write = async (change: Taken): Promise<void> => {
+      const refusal = await this.#ask((database) => database.write(joinChanges([change])));
+      if (refusal === undefined) return;
+      throw new ClusterError('unavailable', `the database refuses rows of ${target}: ${refusal.reason}`);
+    };
+    const range = { devices: [device], fromMs: 0, toMs: readingLimits.timeMsMax };
+    for await (const points of this.readPoints({ ...range, properties: undefined }, cancel)) {
+      await write({ points: rename(points), entries: [] });
+    }
+    for await (const entries of this.readEntries({ ...range, kinds: entryKinds, name: undefined }, cancel)) {
+      await write({ points: [], entries: rename(entries) });
+    }
+    await this.remove(device);
+  }
+
+  /** A correction passes the queue, so nothing of these devices may wait there. */
+  async #requireSent(devices: readonly string[]): Promise<void> {
+    const { untilMs, waitingKeys } = await this.#parts.bridge.awaitSent(correctionWaitMs);
+    const removed = devices.find((device) => waitingKeys.includes(device));
+    if (untilMs === Infinity && removed === undefined) return;
+    const why = removed === undefined ? 'the database lacks the newest reports' : `${removed} is being removed`;
+    throw new ClusterError('unavailable', `${why}, so nothing was changed: try again later`, { ran: false });
+  }
+
   /** Databases delete old rows at different times, so no answer has them. */
   #clip<Range extends Pick<StoreRange, 'fromMs' | 'toMs'>>(range: Range): Range {
     const { clock, keepMs } = this.#parts;
@@ -110,28 +151,26 @@ export class DatabaseStore implements HistoryStore {
   }
 
   #read(cancel: CancelToken, promised: StoreCompleteness | undefined): DatabaseReader {
-    const { database, bridge } = this.#parts;
-    const ask: Ask = async (statement) => {
-      try {
-        await (this.#prepared ??= database.prepare());
-        return await statement(database);
-      } catch (error) {
-        // The tables may be gone.
-        this.#prepared = undefined;
-        // The cause is left out, because it may quote a secret.
-        const text = `the database of the history: ${bridge.describe(error)}`;
-        const code = error instanceof ClusterError ? error.code : undefined;
-        if (code === 'deadline-exceeded') {
-          throw new ClusterError(
-            code,
-            `${text}; select fewer devices or a shorter range, or raise database.sendTimeout`,
-          );
-        }
-        throw new ClusterError(code === 'too-large' ? code : 'unavailable', text);
-      }
-    };
-    return new DatabaseReader(ask, database.countsMeters, cancel, new Set(promised?.removed));
+    return new DatabaseReader(this.#ask, this.#parts.database.countsMeters, cancel, new Set(promised?.removed));
   }
+
+  readonly #ask: Ask = async (statement) => {
+    const { database, bridge } = this.#parts;
+    try {
+      await (this.#prepared ??= database.prepare());
+      return await statement(database);
+    } catch (error) {
+      // The tables may be gone.
+      this.#prepared = undefined;
+      // The cause is left out, because it may quote a secret.
+      const text = `the database of the history: ${bridge.describe(error)}`;
+      const code = error instanceof ClusterError ? error.code : undefined;
+      if (code === 'deadline-exceeded') {
+        throw new ClusterError(code, `${text}; select fewer devices or a shorter range, or raise database.sendTimeout`);
+      }
+      throw new ClusterError(code === 'too-large' ? code : 'unavailable', text);
+    }
+  };
 }
 
 function cutIntoMessages(points: readonly HistoryPoint[]): HistoryPoint[][] {

@@ -2,6 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import type { BridgeServer } from '../../bridges/api/bridge.js';
 import type { Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryValue } from '../api.js';
+import type { DeviceRange } from '../history-store.js';
 
 /** A row of an answer, by the names of its columns. `rows.ts` reads it. */
 export type Row = Readonly<Record<string, unknown>>;
@@ -63,6 +64,8 @@ export interface HistoryDatabase {
   write(changes: Changes): Promise<Refusal | undefined>;
   /** One step in deleting all rows of these devices, for which nobody writes meanwhile. Resolves with those that need a further step. */
   remove(devices: readonly string[]): Promise<readonly string[]>;
+  /** One step in deleting readings. Resolves with true if none is left. */
+  removeRange(range: DeviceRange): Promise<boolean>;
   /** Deletes rows before this time. Some may stay until a later call. */
   expire(beforeMs: number): Promise<void>;
   /** Rows with `device`, in any order and with repetitions. Each name begins with `prefix`. */

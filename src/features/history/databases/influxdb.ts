@@ -1,6 +1,7 @@
 import { ClusterError, readField } from '../../../core/errors.js';
 import type { Refusal } from '../../bridges/api/feature-bridge.js';
 import type { HistoryEntry } from '../api.js';
+import type { DeviceRange } from '../history-store.js';
 import type {
   Changes,
   DatabasePlace,
@@ -53,6 +54,12 @@ export class InfluxDb implements HistoryDatabase {
   async remove(devices: readonly string[]): Promise<readonly string[]> {
     await this.#delete(oneOf('device', devices));
     return [];
+  }
+
+  async removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
+    const where = selectReadings({ ...range, devices: [device] });
+    await this.#select(`DELETE FROM "${this.#tables.readings}" WHERE ${where}`, deleteTimeoutMs);
+    return true;
   }
 
   expire(beforeMs: number): Promise<void> {
@@ -196,12 +203,12 @@ function toField(escaped: string): string {
   return `"${escaped.replaceAll(/["\\]/g, String.raw`\$&`)}"`;
 }
 
-function selectReadings(filter: ReadingFilter): string {
+function selectReadings(filter: Omit<ReadingFilter, 'limit'>): string {
   const paths = filter.properties?.map((path) => toPattern(path)).join('|');
   return `${isIn(filter)} AND ${oneOf('device', filter.devices)}${paths === undefined ? '' : ` AND property =~ /^(${paths})([.]|$)/`}`;
 }
 
-function isIn({ fromMs, toMs }: Window): string {
+function isIn({ fromMs, toMs }: Omit<Window, 'limit'>): string {
   return `time >= ${fromMs}ms AND time < ${toMs}ms`;
 }
 

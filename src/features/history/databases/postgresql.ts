@@ -5,6 +5,7 @@ import { hasFields } from '../../../core/value-paths.js';
 import { DatabasePool } from '../../../io/sql/database-pool.js';
 import { databasePorts, loadPostgresqlDriver } from '../../../io/sql/sql-drivers.js';
 import { type Refusal, serverToLogin, timescaleSql, toHypertableSql } from '../../bridges/api/feature-bridge.js';
+import type { DeviceRange } from '../history-store.js';
 import type {
   Changes,
   EntryFilter,
@@ -114,10 +115,15 @@ class Postgresql implements HistoryDatabase {
   async remove(devices: readonly string[]): Promise<readonly string[]> {
     const left: string[] = [];
     for (const device of devices) {
-      const step = (table: string): Promise<boolean> => this.#removeStep(table, escapeText(device));
+      const step = (table: string): Promise<boolean> =>
+        this.#removeStep(table, { where: 'device = $1', values: [escapeText(device)] });
       if (!(await step(this.#readings)) || !(await step(this.#entries))) left.push(device);
     }
     return left;
+  }
+
+  removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
+    return this.#removeStep(this.#readings, selectReadings({ ...range, devices: [device] }));
   }
 
   async expire(beforeMs: number): Promise<void> {
@@ -229,12 +235,12 @@ class Postgresql implements HistoryDatabase {
   }
 
   /** Resolves with true if no row is left. A step ends at a time, because a compressed row of TimescaleDB has no `ctid`. */
-  #removeStep(table: string, device: string): Promise<boolean> {
+  #removeStep(table: string, { where, values: given }: Pick<Conditions, 'where' | 'values'>): Promise<boolean> {
     return this.#pace(async (rows) => {
-      const nth = `SELECT time FROM ${table} WHERE device = $1 ORDER BY time OFFSET ${rows - 1} LIMIT 1`;
-      const [last] = await this.#run(`SELECT to_json(time) #>> '{}' AS time FROM (${nth}) nth`, device);
-      const values = [device, last === undefined ? 'infinity' : readText(last['time'])];
-      const old = `FROM ${table} WHERE device = $1 AND time <= $2`;
+      const nth = `SELECT time FROM ${table} WHERE ${where} ORDER BY time OFFSET ${rows - 1} LIMIT 1`;
+      const [last] = await this.#run(`SELECT to_json(time) #>> '{}' AS time FROM (${nth}) nth`, ...given);
+      const values = [...given, last === undefined ? 'infinity' : readText(last['time'])];
+      const old = `FROM ${table} WHERE ${where} AND time <= $${values.length}`;
       await this.#run(removalStart + old, ...values);
       if ((await this.#run(`SELECT 1 ${old} LIMIT 1`, ...values)).length === 0) return last === undefined;
       throw new ClusterError('unavailable', `DELETE has left rows in ${table}: check its triggers and policies`);
@@ -299,7 +305,7 @@ class Conditions {
   readonly values: string[];
   where = 'time >= $1 AND time < $2';
 
-  constructor({ fromMs, toMs }: Window) {
+  constructor({ fromMs, toMs }: Omit<Window, 'limit'>) {
     this.values = [timeToText(fromMs), timeToText(toMs)];
   }
 
@@ -317,7 +323,7 @@ class Conditions {
   }
 }
 
-function selectReadings(filter: ReadingFilter): Conditions {
+function selectReadings(filter: Omit<ReadingFilter, 'limit'>): Conditions {
   const conditions = new Conditions(filter).oneOf('device', filter.devices);
   const starts = filter.properties?.map((path) => `${path}.`);
   return starts === undefined ? conditions : conditions.any("(property || '.') ^@", starts);

@@ -26,6 +26,7 @@ import {
 } from './machine/manifest.js';
 import { findNeededBytes, firstKeptDay, isOutdated, type Job, planJob } from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
+import { DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.js';
 import { Room } from './room.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
 import { type JobParts, runJob } from './run-job.js';
@@ -64,6 +65,8 @@ export class Compactor {
   #frozenBytes: number | undefined;
   #isFlushing = false;
   #isTrimming = false;
+  /** While it is set, no flush and no job begins. */
+  #isRewriting = false;
   #storedDevices = 0;
   /** Set from the loss of the list of devices until a commit has the rebuilt one. */
   #search: DeviceSearch | undefined;
@@ -166,7 +169,8 @@ export class Compactor {
   }
 
   get isIdle(): boolean {
-    return this.#frozen === undefined && this.#jobs.size === 0 && !this.#isTrimming && this.trouble === undefined;
+    const isAtWork = this.#jobs.size > 0 || this.#isTrimming || this.#isRewriting;
+    return this.#frozen === undefined && !isAtWork && this.trouble === undefined;
   }
 
   get gaps(): readonly HistoryGap[] {
@@ -237,7 +241,7 @@ export class Compactor {
 
   /** Begins all that is due. */
   proceed(): void {
-    if (this.#end.cancelled) return;
+    if (this.#end.cancelled || this.#isRewriting) return;
     const { isStored } = this.#ledger;
     if (!this.#isFlushing && (this.#frozen !== undefined || !isStored) && this.#flushFailures.mayTry) {
       this.#isFlushing = true;
@@ -273,6 +277,60 @@ export class Compactor {
     // The job that has failed may not be due any more.
     if (this.#jobs.size === 0) this.#jobFailures.clear();
     if (this.#jobs.size === 0 && this.#frozen === undefined && !this.owesFlush) this.owedUntil = undefined;
+  }
+
+  /** Corrects what the tables have of a device, in one commit. `wait` resolves when its condition holds. Calls MUST NOT overlap. */
+  async rewrite(rewrite: Rewrite, wait: (isDone: () => boolean) => Promise<void>, cancel: CancelToken): Promise<void> {
+    this.#isRewriting = true;
+    const work = this.#ledger.begin();
+    try {
+      await wait(() => !this.#isFlushing && this.#jobs.size === 0);
+      const view = new StoreView(this.#ledger.manifest, [], this.#pages);
+      const parts = this.#jobParts({ view, keepMs: this.#parts.keepMs, nowMs: this.#parts.clock.wallMs() });
+      const pause = (): Promise<void> =>
+        cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
+      const write = (own: Partial<JobParts>): Promise<readonly Table[]> =>
+        new DeviceRewriter(rewrite, { ...parts, pause, ...own }).write();
+      // The first pass stores nothing, so a refusal leaves no pages.
+      const claim = await this.#room.claim(await measureWrites(write));
+      const tables = await write({ takeRoom: claim.take }).finally(() => claim.release());
+      await this.#commitRewrite(rewrite, tables, work);
+    } catch (error) {
+      const code = readField(error, 'code');
+      if (code === 'conflict' || code === 'not-found') this.#onReplaced(error);
+      throw error;
+    } finally {
+      this.#ledger.end(work);
+      this.#isRewriting = false;
+      this.proceed();
+      this.changes.tell();
+    }
+  }
+
+  /** It is a flush that reads nothing of the inbox, so keepers of all releases understand it. */
+  async #commitRewrite(rewrite: Rewrite, tables: readonly Table[], work: Work): Promise<void> {
+    const { source, target } = rewrite;
+    const { inboxNext, recordedMs, rank } = this.#ledger.manifest;
+    const parts = { ...this.#writerParts(), rank: rank + 1 };
+    const lastDay = tables.reduce((most, { last }) => Math.max(most, last.day), noDay);
+    if (tables.length > 0) this.devices.note(target, lastDay);
+    const leaves = source !== undefined && !this.view().fresh.some((data) => data.has(source));
+    if (leaves) this.devices.remove(source);
+    try {
+      const names = await flushNames(this.devices, firstKeptDay(parts.nowMs, this.#parts.keepSummariesMs), parts);
+      const removedDevices = devicesOfRewrite(rewrite);
+      const flush = { inboxNext, recordedMs, rank: parts.rank, atMs: parts.nowMs, removedDevices };
+      const change = { added: [...tables, ...names], replacesNames: true, gaps: this.#listLosses(), flush };
+      await this.#ledger.commit(work, change);
+    } catch (error) {
+      if (leaves) this.devices.note(source, lastDay);
+      throw error;
+    }
+  }
+
+  /** New tables lack the damaged pages, so after a crash no reader would find those losses again. */
+  #listLosses(): readonly HistoryGap[] {
+    return this.view().fresh.flatMap(({ gaps }) => gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)));
   }
 
   /** A failure costs only room on the disk, until the next call. */
@@ -376,18 +434,15 @@ export class Compactor {
     const { keepSummariesMs, metrics } = this.#parts;
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
-    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles };
+    const shortensHours = !this.#parts.hasOlderNode();
+    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, shortensHours };
   }
 
   async #runJob(job: Job, work: Work, own: Planned & Pick<JobParts, 'takeRoom'>): Promise<void> {
     const { logger, streams } = this.#parts;
     const change = await runJob(job, this.#jobParts(own));
     await this.#pause();
-    // The new tables lack the damaged pages, so after a crash no reader would find those losses again.
-    const losses = this.view().fresh.flatMap(({ gaps }) =>
-      gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)),
-    );
-    await this.#ledger.commit(work, { ...change, gaps: [...(change.gaps ?? []), ...losses] });
+    await this.#ledger.commit(work, { ...change, gaps: [...(change.gaps ?? []), ...this.#listLosses()] });
     if (job.kind !== 'end-erasure') return;
     this.erasures += 1;
     logger.info('a history has written its tables again without the removed devices', { history: streams.history });

@@ -7,6 +7,7 @@ import { waitFor } from '../../../core/time/waiting.js';
 import { isAtLimit } from '../../../state/streams/api/engine.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {
+  DeviceRange,
   DeviceSummaries,
   HistoryStore,
   StoreCompleteness,
@@ -20,6 +21,7 @@ import { type HistoryStreams, ownTopics } from './history-streams.js';
 import type { keeperContract } from './keeper-contract.js';
 import type { KeeperSeat } from './keeper-seat.js';
 import { isLessComplete, type Keeper } from './keeper.js';
+import type { Rewrite } from './rewrite-device.js';
 
 /** What the store of a node is built on. */
 export interface EmbeddedParts {
@@ -29,6 +31,7 @@ export interface EmbeddedParts {
   readonly client: ServiceClient<typeof keeperContract.methods>;
   /** The node that should be the keeper now. */
   readonly findKeeper: () => string;
+  readonly hasOlderNode: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -138,6 +141,27 @@ export class EmbeddedStore implements HistoryStore {
 
   async remove(device: string): Promise<void> {
     await this.#parts.streams.append('inbox', device, { topic: ownTopics.remove }).catch(this.#throwRefusal);
+  }
+
+  removeRange({ device, ...without }: DeviceRange, cancel: CancelToken): Promise<void> {
+    return this.#rewrite({ target: device, without }, cancel);
+  }
+
+  move(source: string, target: string, cancel: CancelToken): Promise<void> {
+    return this.#rewrite({ source, target }, cancel);
+  }
+
+  async #rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
+    const { hasOlderNode, streams, client } = this.#parts;
+    if (hasOlderNode()) {
+      const text = `a node of an earlier release has history ${streams.history}: upgrade all nodes first`;
+      throw new ClusterError('incompatible', text, { ran: false });
+    }
+    await this.#call(
+      cancel,
+      (keeper) => keeper.rewrite(rewrite, cancel),
+      (options) => client.rewrite(rewrite, options),
+    );
   }
 
   /** The keeper must store all that the inbox has acknowledged, so a refusal comes before. The inbox also takes writes while the keeper is away. */

@@ -93,6 +93,10 @@ export class FreshData {
     }
   }
 
+  has(device: string): boolean {
+    return [...this.days.values()].some(({ readings, entries }) => readings.has(device) || entries.has(device));
+  }
+
   /** Says whether it has readings of a day from `firstDay` to before `endDay`. */
   hasReadings(firstDay: number, endDay: number): boolean {
     for (const [day, { readings }] of this.days) if (day >= firstDay && day < endDay && readings.size > 0) return true;

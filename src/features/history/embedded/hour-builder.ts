@@ -1,6 +1,6 @@
 import { countSteps, finishWithPauses } from '../../../core/time/slices.js';
 import type { Column } from '../blocks/columns.js';
-import { columnsPerSlice, decodeHours, encodeHours, mergeHours } from '../blocks/hour-block.js';
+import { columnsPerSlice, decodeHours, encodeHours, mergeHours, shortenHours } from '../blocks/hour-block.js';
 import { hourMs } from '../machine/periods.js';
 import type { Summary } from '../machine/summary.js';
 import { blockBytesMax } from './machine/pages.js';
@@ -52,8 +52,9 @@ export class HourBuilder {
   }
 
   /** `undefined` without any reading. */
-  async finish(): Promise<Uint8Array | undefined> {
-    return this.#blocks.length > 1 ? this.#merge() : this.#blocks[0];
+  async finish(shortens = false): Promise<Uint8Array | undefined> {
+    const block = this.#blocks.length > 1 ? await this.#merge() : this.#blocks[0];
+    return block !== undefined && shortens ? finishWithPauses(shortenHours(block), this.#pause) : block;
   }
 
   #merge(): Promise<Uint8Array> {

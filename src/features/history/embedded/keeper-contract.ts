@@ -12,6 +12,7 @@ import type {
   StoreSelection,
 } from '../history-store.js';
 import type { KeeperSeat } from './keeper-seat.js';
+import type { Rewrite } from './rewrite-device.js';
 
 type Promised<Input> = Input & { readonly promised: StoreCompleteness | undefined };
 
@@ -21,6 +22,7 @@ export const keeperContract = defineService('scalebus.history-keeper', {
   methods: {
     catchUp: call<{ readonly fromMs: number; readonly toMs: number }, StoreCompleteness>({ idempotent: true }),
     compact: call({ idempotent: true }),
+    rewrite: call<Rewrite>({ idempotent: true }),
     /** Every node answers for its own disk, unless its storage is no data folder. */
     readRoom: call<undefined, DiskRoom | undefined>({ idempotent: true }),
     /** See `Keeper.expectDevices`. A node without a running keeper refuses nothing. */
@@ -40,6 +42,7 @@ export function keeperHandlers(
   return {
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
+    rewrite: async (rewrite, context) => (await seat.find()).rewrite(rewrite, cancelOf(context)),
     readRoom,
     expectDevices: async (names) => seat.keeper?.expectDevices(names),
     listDevices: async ({ product, promised }, context) =>

@@ -2,6 +2,7 @@ import { CancelSource, type CancelToken } from '../../../core/cancel.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { Listeners } from '../../../core/listeners.js';
 import { onGrid } from '../../../core/time/grid.js';
+import { createSerializer } from '../../../core/time/serializer.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { waitUntil } from '../../../core/time/waiting.js';
@@ -15,6 +16,7 @@ import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes
 import { dayOf, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
 import { firstKeptDay, sumBytes } from './machine/plan-job.js';
+import type { Rewrite } from './rewrite-device.js';
 import { StoreReader } from './store-reader.js';
 import type { StoreView } from './store-view.js';
 
@@ -43,6 +45,7 @@ export class Keeper {
   readonly #compactor: Compactor;
   readonly #follower: InboxFollower;
   readonly #yield: () => Promise<void>;
+  readonly #inTurn = createSerializer();
   /** The end of the inbox when this keeper began. An earlier one may have called all of it complete. */
   #firstEnd: number;
   #questions = 0;
@@ -166,6 +169,29 @@ export class Keeper {
     await this.#compactOnce(cancel);
     // The old file of the inbox goes with the flush after an erasure.
     if (this.#compactor.erasures > erasures) await this.#compactOnce(cancel);
+  }
+
+  /** Corrects all that the inbox has acknowledged of a device. Rejects with `disk-full` if it lacks room, and has changed nothing then. */
+  async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
+    const [compactor, follower] = [this.#compactor, this.#follower];
+    const { clock, streams } = this.#parts;
+    const untilMs = clock.now() + compactMs;
+    const wait = async (isDone: () => boolean, changes = compactor.changes): Promise<void> => {
+      while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {
+        if (compactor.cannotFlush && compactor.lacksRoom) throw compactor.trouble;
+        if (clock.now() < untilMs) continue;
+        throw new ClusterError('deadline-exceeded', `history ${streams.history} is too busy, and has changed nothing`);
+      }
+    };
+    const { next } = await streams.checkedEnds('inbox');
+    await this.#inTurn(async () => {
+      await wait(() => follower.position >= next, follower.moves);
+      // Another flush may begin before this step goes on. It has these records too.
+      await wait(() => compactor.canFreeze);
+      follower.freeze();
+      await wait(() => compactor.view().manifest.inboxNext >= next);
+      await compactor.rewrite(rewrite, wait, cancel);
+    });
   }
 
   async #compactOnce(cancel: CancelToken): Promise<void> {

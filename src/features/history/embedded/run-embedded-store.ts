@@ -34,11 +34,14 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(keeperContract);
+  const hasOlderNode = (): boolean =>
+    rpc.instances(keeperContract).some(({ id, service }) => id === name && !('rewrite' in service.methods));
   const seat = new KeeperSeat({
     streams,
     keepMs,
     keepSummariesMs,
     take,
+    hasOlderNode,
     readRooms: () => readRooms(host, streams, client),
     sizes: fitToInbox(sizes, inboxBytesMax),
     clock,
@@ -65,7 +68,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   choose();
   const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
   return {
-    store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, clock, logger }),
+    store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, hasOlderNode, clock, logger }),
     trouble: () => seat.trouble,
     stop: async (reason) => {
       isStopped = true;

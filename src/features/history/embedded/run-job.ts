@@ -29,6 +29,8 @@ export interface JobParts extends WriterParts, Keeping {
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
   readonly onTooLate: (readings: number) => void;
+  /** False while a node could not read the result of `shortenHours`. */
+  readonly shortensHours: boolean;
   /** See `Ledger.endFiles`. */
   readonly endFiles: () => Promise<ByShelf>;
 }
@@ -141,7 +143,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
         await builder.add(columns);
       }
     }
-    const bytes = await builder.finish();
+    const bytes = await builder.finish(parts.shortensHours);
     if (bytes !== undefined) {
       await hours.add({ ...key, firstMs: key.day * dayMs, lastMs: (key.day + 1) * dayMs - 1, bytes });
     }

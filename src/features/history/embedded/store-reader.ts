@@ -52,7 +52,7 @@ export class StoreReader {
   async *readPoints(selection: StoreSelection): AsyncGenerator<readonly HistoryPoint[], void> {
     const { fromMs, toMs, properties } = selection;
     const { pause, nowMs, keepMs } = this.#parts;
-    const days = await this.#listDays('readings', selection, firstKeptDay(nowMs, keepMs));
+    const days = await listDays(this.#parts.view(), 'readings', selection, firstKeptDay(nowMs, keepMs));
     for (const device of selection.devices) {
       for (const day of days) {
         const view = this.#parts.view();
@@ -83,7 +83,12 @@ export class StoreReader {
       kinds.includes(entry.kind) && (name ?? entry.name) === entry.name && wanted?.has(entry.device) !== false;
     const byDevice = devices !== undefined && devices.length <= mergedDevicesMax;
     const [space, keys] = byDevice ? (['entries', devices] as const) : (['timeline', ['']] as const);
-    for (const day of await this.#listDays(space, { devices: keys, fromMs, toMs }, firstKeptDay(nowMs, keepMs))) {
+    for (const day of await listDays(
+      this.#parts.view(),
+      space,
+      { devices: keys, fromMs, toMs },
+      firstKeptDay(nowMs, keepMs),
+    )) {
       const view = this.#parts.view();
       const layers: Layer<HistoryEntry>[] = [];
       for (const device of keys) {
@@ -202,20 +207,25 @@ export class StoreReader {
     }
     return [...days].toSorted((left, right) => left - right);
   }
+}
 
-  async #listDays(space: Space, range: StoreRange, firstDay: number): Promise<readonly number[]> {
-    const view = this.#parts.view();
-    const days = findFreshDays(view, range, firstDay);
-    for (const table of view.manifest.tables) {
-      if (table.space !== space || !mayHave(table, range, firstDay)) continue;
-      if (table.first.day === table.last.day) days.add(table.first.day);
-      else {
-        const refs = await view.pages.index(table);
-        for (const ref of refs) if (ref.day >= firstDay && isSelected(ref, range)) days.add(ref.day);
-      }
+/** The days from `firstDay` on that may have blocks of these devices, rising. */
+export async function listDays(
+  view: StoreView,
+  space: Space,
+  range: StoreRange,
+  firstDay: number,
+): Promise<readonly number[]> {
+  const days = findFreshDays(view, range, firstDay);
+  for (const table of view.manifest.tables) {
+    if (table.space !== space || !mayHave(table, range, firstDay)) continue;
+    if (table.first.day === table.last.day) days.add(table.first.day);
+    else {
+      const refs = await view.pages.index(table);
+      for (const ref of refs) if (ref.day >= firstDay && isSelected(ref, range)) days.add(ref.day);
     }
-    return [...days].toSorted((left, right) => left - right);
   }
+  return [...days].toSorted((left, right) => left - right);
 }
 
 function openCursors(view: StoreView, space: Space, range: RunRange): readonly RunCursor[] {

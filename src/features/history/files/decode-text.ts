@@ -48,9 +48,7 @@ export async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGener
 
 /** `undefined` unless the first bytes show the encoding. */
 function readStart(start: Uint8Array): Decoder | undefined {
-  if (start[0] === 0x50 && start[1] === 0x4b && start[2] === 3) {
-    throw invalid('this is a workbook or an archive: save it as CSV');
-  }
+  if (start[0] === 0xd0 && start[1] === 0xcf) throw invalid('this is an old workbook: save it as .xlsx or as CSV');
   const encoding = findEncoding(start);
   if (encoding === 'utf-32') throw invalid('this file is in UTF-32: save it as UTF-8');
   return encoding === 'utf-8' && start[0] !== 0xef ? undefined : new TextDecoder(encoding, { fatal: true });

@@ -35,10 +35,18 @@ export function hasTimeColumn(titles: readonly string[]): boolean {
   return titles.length > 1 && titles.some((title) => keyRoles.get(toKey(title)) === 'time');
 }
 
-/** A file with a column `property` has one reading in each row. In other files each further column is a property. Throws `invalid-value`. */
-export function findColumns(titles: readonly string[]): readonly FileColumn[] {
+/** Says whether a column with this title would be no property. */
+export function isKeyTitle(title: string): boolean {
+  return toKey(title) === 'property' || findRole(title, false) !== 'reading';
+}
+
+/**
+ * A file with a column `property` has one reading in each row. In other files each further column is a property, as is each one whose
+ * title has an apostrophe. `toTitle` removes that. Throws `invalid-value`.
+ */
+export function findColumns(titles: readonly string[], toTitle = (cell: string) => cell): readonly FileColumn[] {
   const isLong = titles.some((title) => toKey(title) === 'property');
-  const columns = titles.map((title) => ({ title, role: findRole(title, isLong) }));
+  const columns = titles.map((cell) => ({ title: toTitle(cell), role: findRole(cell, isLong) }));
   const seen = new Map<string, string>();
   for (const { title, role } of columns) {
     const key = role === 'reading' ? `reading ${title}` : role;

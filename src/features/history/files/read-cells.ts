@@ -22,10 +22,15 @@ export function readValueCell(cell: string, type: string, hasDecimalComma: boole
   if (type === 'text') return cell === '' ? undefined : unprotectText(cell);
   if (type === '' && cell.startsWith("'")) return unprotectText(cell);
   const text = unprotectText(cell).trim();
-  if (missing.test(text) || text === missingInPython) return undefined;
+  if (isMissing(text)) return undefined;
   if (type !== '') return readTyped(text, type, hasDecimalComma);
   if (code.test(text)) return text;
   return findBoolean(text) ?? readNumber(text, false, hasDecimalComma) ?? cell;
+}
+
+/** Says whether a cell with this text has no value. */
+export function isMissing(text: string): boolean {
+  return missing.test(text) || text === missingInPython;
 }
 
 /** A cell that holds a name or a time. It is empty for a cell without a plain value. */

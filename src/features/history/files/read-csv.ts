@@ -5,7 +5,6 @@ import { findWrittenTime } from '../query/time-text.js';
 import { decodeText } from './decode-text.js';
 import { hasTimeColumn, invalid } from './file-columns.js';
 import { type FileOptions, type FileRow, type ReadingsFile, RowReader } from './row-reader.js';
-import { unprotectText } from './spreadsheet-text.js';
 
 interface Header {
   /** The number of lines above it. */
@@ -34,7 +33,7 @@ export async function readCsv(chunks: AsyncIterable<Uint8Array>, options: FileOp
     }
     const header = findHeader(head.split(lineEnd, titleLinesMax), options);
     const titles = hasTimeColumn(header.titles) ? header.titles : header.titles.with(0, 'time');
-    const reader = new RowReader(titles.map(unprotectText), options, 'csv');
+    const reader = new RowReader(titles, options, 'csv');
     const end = [...head.matchAll(lineEnd)][header.index];
     const rest = end === undefined ? '' : head.slice(end.index + end[0].length);
     return { columns: reader.columns, rows: readRows(rest, texts, header, reader) };

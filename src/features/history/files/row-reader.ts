@@ -15,6 +15,7 @@ export interface FileOptions {
   readonly product?: string | undefined;
   readonly zone?: string | undefined;
   readonly delimiter?: string | undefined;
+  readonly sheet?: string | undefined;
   readonly decimalComma?: boolean | undefined;
 }
 
@@ -45,7 +46,7 @@ export class RowReader {
 
   /** Throws `invalid-value` or `invalid-options`. */
   constructor(titles: readonly string[], options: FileOptions, format: 'csv' | 'parquet') {
-    this.columns = findColumns(titles);
+    this.columns = findColumns(titles, format === 'csv' ? unprotectText : undefined);
     this.offsetAt = options.zone === undefined ? undefined : openZone(options.zone);
     this.#options = options;
     this.#isCsv = format === 'csv';

@@ -6,10 +6,13 @@ import { protectText } from './spreadsheet-text.js';
 export const csvHeader = '\uFEFFdevice,time,property,value,type\r\n';
 
 /** One line for each reading, because the properties are not known before the last one is read. */
-export function pointsToCsv(points: readonly HistoryPoint[]): string {
+export function pointsToCsv(
+  points: readonly HistoryPoint[],
+  showTime: (timeMs: number) => string = timeToText,
+): string {
   let lines = '';
   for (const { device, timeMs, properties } of points) {
-    const start = `${toCell(device)},${timeToText(timeMs)},`;
+    const start = `${toCell(device)},${showTime(timeMs)},`;
     for (const [path, value] of Object.entries(properties)) lines += `${start}${toCell(path)},${toCells(value)}\r\n`;
   }
   return lines;
@@ -23,8 +26,9 @@ function toCells(value: HistoryValue): string {
   return Number.isSafeInteger(value) && Math.abs(value) >= 1e15 ? `'${value},long` : `${value},number`;
 }
 
-/** A text as a cell that a spreadsheet shows unchanged. */
-export function toCell(text: string): string {
-  const cell = protectText(text);
+/** A text as a cell that a spreadsheet shows unchanged. `isAmbiguous` if an import would read it as something else. */
+export function toCell(text: string, isAmbiguous = false): string {
+  const plain = protectText(text);
+  const cell = isAmbiguous && plain === text ? `'${text}` : plain;
   return /[",;\t\r\n]|\s$/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
 }

@@ -1,7 +1,7 @@
 import { advance, isNear, type Meter, undo } from '../../../core/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
-import { meterStep, type Summary } from './summary.js';
+import { meterStep, replacedText, type Summary } from './summary.js';
 
 /** A meter judges a reading by its last two steps. */
 const stepsKnown = 2;
@@ -25,9 +25,20 @@ export class MeterCounter {
 
   /** Adds single readings and summaries in the order of time. Returns false if the summary gives only an estimate. */
   add(summary: Summary): boolean {
-    const { numbers, firstNumber, lastNumber, max, firstMs, lastMs } = summary;
-    if (numbers === 0) return true;
+    if (summary.first === replacedText) this.#meter = undefined;
+    const isExact = summary.numbers === 0 || this.#addNumbers(summary);
+    if (summary.last === replacedText) this.#meter = undefined;
+    return isExact;
+  }
+
+  #addNumbers(summary: Summary): boolean {
+    const { count, numbers, firstNumber, lastNumber, max, firstMs, lastMs, increase } = summary;
     const hasFallen = falls(summary);
+    // A fall would have added the whole counter, so the text between these numbers has marked a replacement.
+    if (hasFallen && count > numbers && increase < lastNumber) {
+      this.#addAsStored(summary);
+      return true;
+    }
     if (isSwitch(summary) || (hasFallen && seemsToRestartOften(summary, this.#meter?.step))) {
       this.#addAsStored(summary);
       return isSwitch(summary);
@@ -77,11 +88,11 @@ export class MeterCounter {
 
 /**
  * The summaries whose ends do not tell a meter enough: those in which it falls, leaves 0 or returns to an earlier total, and those
- * with the steps around that.
+ * with the steps around that. A text in a summary may be `replacedText`.
  */
 export function findDoubtful(all: readonly Summary[]): Set<Summary> {
   const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
-  const doubtful = new Set<Summary>();
+  const doubtful = new Set(summaries.length === 0 ? [] : all.filter(({ count, numbers }) => count > numbers));
   let totals: number[] = [];
   let rising: Summary[] = [];
   let needsStep = false;

@@ -19,6 +19,9 @@ export interface Summary {
   increase: number;
 }
 
+/** This text among the readings of a meter says that the next number comes from another meter, so the step to it is no use. */
+export const replacedText = 'meter replaced';
+
 /** The number that a reading counts as. `undefined` for a text. */
 export function valueToNumber(value: HistoryValue): number | bigint | undefined {
   if (typeof value === 'boolean') return value ? 1 : 0;
@@ -58,6 +61,7 @@ export function startSummary(timeMs: number, value: HistoryValue): Summary {
 
 /** Adds a reading that is later than all in the summary. */
 export function addToSummary(summary: Summary, timeMs: number, value: HistoryValue): void {
+  const isReplaced = summary.last === replacedText;
   summary.count += 1;
   summary.last = value;
   summary.lastMs = timeMs;
@@ -71,7 +75,7 @@ export function addToSummary(summary: Summary, timeMs: number, value: HistoryVal
     if (number < summary.min) summary.min = number;
     if (number > summary.max) summary.max = number;
     summary.sum += Number(number);
-    summary.increase += meterStep(summary.lastNumber, number);
+    if (!isReplaced) summary.increase += meterStep(summary.lastNumber, number);
   }
   summary.lastNumber = number;
   summary.numbers += 1;
@@ -91,6 +95,7 @@ export function summarizeRange(
 
 /** Adds to `earlier` a summary of later readings of the same device and property. */
 export function joinSummaries(earlier: Summary, later: Readonly<Summary>): void {
+  const isReplaced = earlier.last === replacedText || later.first === replacedText;
   earlier.count += later.count;
   earlier.last = later.last;
   earlier.lastMs = later.lastMs;
@@ -105,7 +110,7 @@ export function joinSummaries(earlier: Summary, later: Readonly<Summary>): void 
     if (later.min < earlier.min) earlier.min = later.min;
     if (later.max > earlier.max) earlier.max = later.max;
     earlier.sum += later.sum;
-    earlier.increase += meterStep(earlier.lastNumber, later.firstNumber) + later.increase;
+    earlier.increase += (isReplaced ? 0 : meterStep(earlier.lastNumber, later.firstNumber)) + later.increase;
   }
   earlier.lastNumber = later.lastNumber;
   earlier.numbers += later.numbers;

@@ -9,7 +9,15 @@ import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { within } from '../../../core/time/waiting.js';
 import { findLabel, toName } from '../../devices/api/device-names.js';
-import type { HistoryAnswer, HistoryEntry, HistoryInfo, HistoryPage, HistoryPoint, HistorySeries } from '../api.js';
+import type {
+  HistoryAnswer,
+  HistoryCorrected,
+  HistoryEntry,
+  HistoryInfo,
+  HistoryPage,
+  HistoryPoint,
+  HistorySeries,
+} from '../api.js';
 import type { HistoryStores, NamedStore } from '../history-store.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { AnswerBuilder } from '../machine/answer-builder.js';
@@ -32,6 +40,7 @@ import {
   toMovedNote,
 } from './choose-devices.js';
 import { catchUp, noteAge, noteCutHours, toCompleteness } from './completeness.js';
+import { move, removeRange } from './corrections.js';
 import { type PagePlace, placeToToken, readToken } from './page-token.js';
 import {
   type AskedRange,
@@ -224,6 +233,14 @@ export class HistoryAnswers {
     const stores = this.#deps.stores.list(tenant).filter((store) => store.tenant === tenant);
     if (stores.length === 0) requireStore(this.#deps.stores, productOf(device));
     for (const store of stores) await store.open().remove(device, cancel);
+  }
+
+  removeRange(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
+    return removeRange(given, this.#open(cancel), this.#deps.clock.wallMs());
+  }
+
+  move(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
+    return move(given, this.#open(cancel));
   }
 
   /** One history after the other, so that the disks need little spare room. Resolves with their names. */

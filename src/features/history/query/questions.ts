@@ -48,7 +48,9 @@ const rangeShape = {
   to: data(),
   zone: text({ usual: 'UTC', most: 100 }),
 };
-const selectionShape = { ...rangeShape, properties: list(name, { least: 1, most: 1000 }) };
+
+/** The fields that select readings. */
+export const selectionShape = { ...rangeShape, properties: list(name, { least: 1, most: 1000 }) };
 const pagingShape = { limit: count({ usual: 1000, most: 10_000 }), after: text({ least: 0, most: 10_000 }) };
 
 /** The fields of each question, as the node that answers checks them. */
@@ -83,7 +85,7 @@ export interface TimeRange {
 }
 
 /** Throws `invalid-options`. */
-export function readRange({ from, to, zone }: AskedRange, nowMs: number): TimeRange {
+export function readRange({ from, to, zone }: Pick<AskedRange, 'from' | 'to' | 'zone'>, nowMs: number): TimeRange {
   const toMs = to === undefined ? nowMs + 1 : readTime('to', to, zone, nowMs);
   const fromMs = from === undefined ? Math.max(0, toMs - 3_600_000) : readTime('from', from, zone, nowMs);
   if (fromMs > toMs) throw optionError('from', 'give a time before the option to', from);
@@ -107,7 +109,8 @@ export function readState(given: unknown): string | undefined {
   throw optionError('state', 'give a text, a number or a boolean', given);
 }
 
-function readTime(option: string, given: unknown, zone: string, nowMs: number): number {
+/** Throws `invalid-options`. */
+export function readTime(option: string, given: unknown, zone: string, nowMs: number): number {
   const timeMs = typeof given === 'string' ? textToMs(given, zone, nowMs) : (findDateMs(given) ?? given);
   if (typeof timeMs === 'number' && Number.isFinite(timeMs)) {
     return Math.min(Math.max(0, Math.ceil(timeMs)), readingLimits.timeMsMax);

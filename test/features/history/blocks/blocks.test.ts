@@ -13,7 +13,8 @@ import {
   sliceColumns,
 } from '../../../../src/features/history/blocks/columns.js';
 import { decodeEntries, encodeEntries } from '../../../../src/features/history/blocks/entry-block.js';
-import { decodeHours, encodeHours, mergeHours } from './whole-hours.js';
+import { decodeHours as decodeSomeHours } from '../../../../src/features/history/blocks/hour-block.js';
+import { decodeHours, encodeHours, mergeHours, shortenHours } from './whole-hours.js';
 import {
   decodeReadings,
   encodeReadings,
@@ -185,6 +186,41 @@ describe('history: blocks', () => {
     assert.ok(bytes <= 3, `${bytes} bytes`);
   });
 
+  it('give the same summaries in the short form of hours, also with only some aggregates', () => {
+    const timesMs = [0, 1, 2, 3_600_000, 7_200_000, 7_200_001, 10_800_000, 10_800_001];
+    const values = fc.array(fc.constantFrom<HistoryValue>(0.1, 0.2, 7, 2n ** 60n, true, 'off'), {
+      minLength: 8,
+      maxLength: 8,
+    });
+    fc.assert(
+      fc.property(values, (some) => {
+        const block = encodeHours([column('a', timesMs, some)]);
+        const short = shortenHours(block);
+        assert.equal(short[0], 2);
+        for (const aggregates of [undefined, ['count'], ['max'], ['mean'], ['last'], ['increase']] as const) {
+          const name = aggregates?.[0] === 'mean' ? 'sum' : aggregates?.[0];
+          const read = (bytes: Uint8Array): unknown =>
+            [...decodeSomeHours(bytes, undefined, aggregates)][0]?.summaries.map((one) => (name ? one[name] : one));
+          assert.deepEqual(read(short), read(block));
+        }
+      }),
+      fuzzRuns(60),
+    );
+  });
+
+  it('take less than 10 bytes for the summaries of a slow reading with many digits, and stay of version 1 for a fast one', () => {
+    const timesMs = Array.from({ length: 48 }, (_, at) => at * 1_800_000);
+    const block = encodeHours([
+      column(
+        'a',
+        timesMs,
+        timesMs.map((timeMs) => 20 + Math.sin(timeMs)),
+      ),
+    ]);
+    assert.ok(shortenHours(block).length < 10 * 48 && block.length > 20 * 48);
+    assert.equal(shortenHours(encodeHours(createSensorDay(new SeededRandom(1))))[0], 1);
+  });
+
   it('refuse a later version, and a block of another kind', () => {
     const block = encodeReadings([]);
     assert.throws(() => decodeHours(block), { code: 'damaged' });
@@ -194,6 +230,7 @@ describe('history: blocks', () => {
   const decoders: [string, fc.Arbitrary<Uint8Array>, (block: Uint8Array) => unknown][] = [
     ['readings', anyColumns.map(encodeReadings), decodeReadings],
     ['hours', anyColumns.map(encodeHours), decodeHours],
+    ['short hours', anyColumns.map((columns) => shortenHours(encodeHours(columns))), decodeHours],
     ['entries', anyEntries.map(encodeEntries), decodeEntries],
   ];
   for (const [name, blocks, decode] of decoders) {

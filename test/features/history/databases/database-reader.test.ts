@@ -33,6 +33,7 @@ function openDatabase(value: number, { countsMeters = true, rowsMax = Infinity }
     prepare: unused,
     write: unused,
     remove: unused,
+    removeRange: unused,
     removedAtOnce: 1,
     expire: unused,
     listDevices: unused,

@@ -125,6 +125,7 @@ class Plant extends SimCluster {
     return {
       prepare: nothing,
       expire: nothing,
+      removeRange: async () => true,
       close: nothing,
       countsMeters: true,
       removedAtOnce: 1,

@@ -4,16 +4,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
+import { timeToText } from '../../../../src/core/date-text.js';
+import { openDeviceFile } from '../../../../src/features/devices/commands/import-devices.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { openReadingsFile } from '../../../../src/features/history/commands/open-readings-file.js';
 import { readCsv } from '../../../../src/features/history/files/read-csv.js';
 import { readParquet } from '../../../../src/features/history/files/read-parquet.js';
 import type { FileOptions, ReadingsFile } from '../../../../src/features/history/files/row-reader.js';
+import { WideTable } from '../../../../src/features/history/files/wide-table.js';
 import { csvHeader, pointsToCsv } from '../../../../src/features/history/files/write-csv.js';
 import { pointsToParquet } from '../../../../src/features/history/files/write-parquet.js';
 import { findStorable } from '../../../../src/features/history/intake/reading-limits.js';
 import { checkPoint } from '../../../../src/features/history/query/check-point.js';
 import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
+import { openpyxlFile } from './openpyxl-file.js';
 import { pyarrowFile } from './pyarrow-file.js';
 import { anyCharacter } from '../../../any-character.js';
 
@@ -245,5 +249,71 @@ describe('Parquet files of readings', () => {
     ]);
     assert.match(String((await fromParquet(bytes))[0]), /^1: .*give --zone/);
     await assert.rejects(fromParquet(bytes.subarray(0, 500)), /damaged or not complete/);
+  });
+});
+
+describe('a table with a column for each property', () => {
+  async function passThrough(given: readonly HistoryPoint[]): Promise<void> {
+    const table = new WideTable();
+    table.learn(given);
+    assert.deepEqual(await fromCsv(table.toHeader() + table.toRows(given, timeToText)), given);
+  }
+
+  it('brings back every point', () => fc.assert(fc.asyncProperty(points, passThrough), fuzzRuns(100)));
+
+  it('brings back properties with the names of its own columns, and texts that look like no value', () =>
+    passThrough([
+      { device: 'p/1', timeMs: 1, properties: { time: 5, Product: 'NA', property: 'Inf', x: 'meter replaced' } },
+      { device: 'p/1', timeMs: 2, properties: { x: 1e20 } },
+    ]));
+
+  it('refuses a property that came after its header', () => {
+    const late = [{ device: 'p/1', timeMs: 1, properties: { x: 1 } }];
+    assert.throws(() => new WideTable().toRows(late, timeToText), /has got the property x during the export/);
+  });
+});
+
+describe('a workbook', () => {
+  let path: string;
+  before(async () => (path = join(await mkdtemp(join(tmpdir(), 'scalebus-workbook-')), 'plant.xlsx')));
+  beforeEach(() => writeFile(path, openpyxlFile));
+  after(() => rm(join(path, '..'), { recursive: true }));
+
+  async function read(options: FileOptions): Promise<unknown[]> {
+    const handle = await open(path);
+    try {
+      return await readRows(await openReadingsFile(handle, options));
+    } finally {
+      await handle.close();
+    }
+  }
+
+  it('gives readings with exact times in the given zone, and names the rows of bad ones', async () => {
+    for (const decimalComma of [false, true]) {
+      const [first, second, ...faults] = await read({ sheet: 'Readings', zone: 'Europe/Berlin', decimalComma });
+      const [device, timeMs] = ['boiler/b1', Date.parse('2026-01-31T00:10+01:00')];
+      assert.deepEqual(first, {
+        device,
+        timeMs,
+        properties: { 'temperature °C': 21.5, on: true, mode: 'eco, "night"' },
+      });
+      assert.deepEqual(second, { device, timeMs: timeMs + 600_000, properties: { 'temperature °C': 1e-7, on: false } });
+      assert.match(faults.join('\n'), /^6: a spreadsheet has rounded the device .*\n7: .*warm.* is no number/);
+    }
+  });
+
+  it('guesses no sheet and no zone, and says if it is damaged', async () => {
+    await assert.rejects(read({}), /give --sheet with one of these sheets: Readings, Devices$/);
+    assert.match(String((await read({ sheet: 'Readings' }))[0]), /names no time zone/);
+    await writeFile(path, openpyxlFile.subarray(0, 900));
+    await assert.rejects(read({}), /is no workbook of the type .xlsx, or is damaged/);
+  });
+
+  it('gives devices with all digits of their ids, or refuses them', async () => {
+    const found: string[] = [];
+    for await (const row of (await openDeviceFile(path, { sheet: 'Devices', product: 'p' })).rows) {
+      found.push('fault' in row ? `line ${row.line}` : `${row.device} ${row.entry.labels?.['site']}`);
+    }
+    assert.deepEqual(found, ['p/007 Köln', 'p/861234567890123 north', 'line 4']);
   });
 });

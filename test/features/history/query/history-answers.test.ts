@@ -346,3 +346,50 @@ describe('the answers of histories', () => {
     assert.equal(histories.find('pump')?.name, 'all');
   });
 });
+
+describe('a correction of a history', () => {
+  const device = 'boiler/b1';
+
+  it('deletes the reading of a time, only counts in a dry run, and has no default range', async () => {
+    const { answers, nowMs } = await filled();
+    for (const times of [{}, { from: '1h' }, { to: 'now' }, { time: 0, from: 0, to: 1 }]) {
+      await assert.rejects(answers.removeRange({ device, ...times }, cancel), /give both from and to, or the time/);
+    }
+    const all = { device, from: '1h', to: 'now', dryRun: true };
+    assert.deepEqual(await answers.removeRange(all, cancel), { readings: 2 });
+    assert.deepEqual(await answers.removeRange({ device, time: nowMs - 3 }, cancel), { readings: 1 });
+    assert.deepEqual(await answers.removeRange(all, cancel), { readings: 1 });
+  });
+
+  it('keeps to the scope with both devices, and to one history', async () => {
+    const { answers } = await filled();
+    const scope = ['site=north'];
+    await assert.rejects(answers.removeRange({ device: 'boiler/b2', time: 1, scope }, cancel), /unauthorized/);
+    await assert.rejects(answers.move({ device, target: 'boiler/b2', scope }, cancel), /unauthorized/);
+    await assert.rejects(answers.move({ device: 'boiler/b2', target: device, scope }, cancel), /unauthorized/);
+    await assert.rejects(answers.move({ device, target: 'pump/p1', scope }, cancel), /no one history has/);
+    await assert.rejects(answers.move({ device, target: device }, cancel), /another device/);
+  });
+
+  it('mixes the readings of two devices only on request', async () => {
+    const { answers } = await filled();
+    const move = { device, target: 'boiler/b2' };
+    await assert.rejects(answers.move(move, cancel), /both have readings .* give merge/);
+    await assert.rejects(answers.move({ ...move, merge: true, meters: ['t'] }, cancel), /both have readings/);
+    assert.deepEqual(await answers.move({ ...move, merge: true }, cancel), { readings: 2 });
+  });
+
+  for (const move of [
+    { device, target: 'boiler/b2' },
+    { device: 'boiler/b2', target: device },
+  ]) {
+    it(`leaves out the step between two meters, if ${move.target} goes on`, async () => {
+      const { answers, write } = await open();
+      await write([device, 50, 100], [device, 40, 101], ['boiler/b2', 30, 7000], ['boiler/b2', 20, 7002]);
+      await assert.rejects(answers.move({ ...move, meters: ['x'] }, cancel), /b1 has no numbers of a property x/);
+      await answers.move({ ...move, meters: ['t'] }, cancel);
+      const { series } = await answers.query({ aggregates: ['increase'] }, cancel);
+      assert.deepEqual(series, [{ group: move.target, property: 't', values: { increase: [3] } }]);
+    });
+  }
+});

@@ -36,6 +36,11 @@ export interface PlanState extends Keeping {
 
 /** Runs of one level that are merged. A reading is written once for each level. */
 export const fanIn = 8;
+/**
+ * The rank of the settled tables of a device that was written again. Its older blocks are void, so these need no place in the order. A
+ * higher rank could pass to a merged run, and put that behind young runs of its day.
+ */
+export const rewrittenRank = 0;
 const runningMax = 3;
 /** Reports of a day still come for a while after its end. */
 const graceMs = 600_000;
@@ -75,7 +80,7 @@ export function planJob(state: PlanState): Job | undefined {
   const due = groups.find((group) => isDue(group, state) && isIdle(group));
   if (due !== undefined) return { kind: 'settle', tables: due };
   const usual = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
-  return usual ?? findErasure(state, busy) ?? findMove(state, busy);
+  return usual ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
 }
 
 /** A job that waits for room must not hold up those that make some. */
@@ -176,6 +181,17 @@ function findSettledMerge({ tables }: Manifest): Job | undefined {
       const others = wide.filter(({ first, last }) => first.day <= day && day <= last.day);
       const found = findNewestRuns([...group, ...others], isWide);
       if (found !== undefined) return { kind: 'merge', tables: found };
+    }
+  }
+  return undefined;
+}
+
+/** Each correction of a device adds a run of many days, and every question must look into each. */
+function findRewrittenMerge({ tables }: Manifest): Job | undefined {
+  for (const ofSpace of groupBySpace(tables.filter((table) => table.rank === rewrittenRank))) {
+    for (const wanted of new Set(ofSpace.map(({ level }) => level))) {
+      const ofLevel = ofSpace.filter(({ level }) => level === wanted);
+      if (tablesToRuns(ofLevel).length >= fanIn) return { kind: 'merge', tables: ofLevel };
     }
   }
   return undefined;

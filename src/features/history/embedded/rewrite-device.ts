@@ -1,0 +1,178 @@
+/** Corrects the data of a device: it is written again, and the same commit removes all its older blocks (decision 117). */
+import { timeToText } from '../../../core/date-text.js';
+import { ClusterError } from '../../../core/errors.js';
+import { finishWithPauses } from '../../../core/time/slices.js';
+import type { HistoryEntry } from '../api.js';
+import { type Column, isSelected } from '../blocks/columns.js';
+import { mergeHours } from '../blocks/hour-block.js';
+import type { DeviceRange } from '../history-store.js';
+import type { Summary } from '../machine/summary.js';
+import { HourBuilder } from './hour-builder.js';
+import { evenPieces, type Layer, mergeLayers } from './layers.js';
+import { dayMs, type Shelf, type Space, type Table } from './machine/manifest.js';
+import { firstKeptDay, rewrittenRank } from './machine/plan-job.js';
+import { type RunCursor, wholeRun } from './run-cursor.js';
+import type { JobParts } from './run-job.js';
+import { entriesShape, readingsShape } from './shapes.js';
+import { listDays } from './store-reader.js';
+import { TableWriter } from './table-writer.js';
+
+/** What happens to the data of a device. */
+export interface Rewrite {
+  /** The name that it gets. */
+  readonly target: string;
+  /** Another device, whose data is added. */
+  readonly source?: string | undefined;
+  /** The readings that are left out. */
+  readonly without?: Omit<DeviceRange, 'device'> | undefined;
+}
+
+const spaces = ['readings', 'hours', 'entries'] as const;
+
+/** The devices whose blocks become void. */
+export function devicesOfRewrite({ source, target }: Rewrite): readonly string[] {
+  return source === undefined ? [target] : [source, target];
+}
+
+/** Writes the tables for a commit with the next rank. No flush and no job may run meanwhile. */
+export class DeviceRewriter {
+  readonly #rewrite: Rewrite;
+  readonly #parts: JobParts;
+  readonly #writers = new Map<string, TableWriter>();
+
+  constructor(rewrite: Rewrite, parts: JobParts) {
+    this.#rewrite = rewrite;
+    this.#parts = parts;
+  }
+
+  /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left. */
+  async write(): Promise<readonly Table[]> {
+    const { view, nowMs, keepSummariesMs, pause } = this.#parts;
+    const range = { devices: devicesOfRewrite(this.#rewrite).toSorted(), fromMs: -Infinity, toMs: Infinity };
+    const days = new Set<number>();
+    for (const space of spaces) {
+      for (const day of await listDays(view, space, range, firstKeptDay(nowMs, keepSummariesMs))) days.add(day);
+    }
+    for (const day of [...days].toSorted((left, right) => left - right)) {
+      await this.#writeDay(day);
+      await pause();
+    }
+    const tables: Table[] = [];
+    for (const writer of this.#writers.values()) tables.push(...(await writer.finish()));
+    return tables;
+  }
+
+  async #writeDay(day: number): Promise<void> {
+    const { view, pause } = this.#parts;
+    const { target, without } = this.#rewrite;
+    const { goneBeforeDay, goneRank = 0, rank } = view.manifest;
+    const key = { day, device: target };
+    const isGone = day < goneBeforeDay;
+    const isCut = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
+    const stored = await this.#findHours(day);
+    const builder = !isGone && (isCut || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
+    // Among the days that are gone, only runs above `goneRank` have valid readings.
+    const settledRank = isGone ? goneRank + 1 : rewrittenRank;
+    for await (const columns of this.#readReadings(day, 'days', isGone ? goneRank : -1)) {
+      await this.#open('readings', 'days', settledRank).addRows(key, readingsShape, columns);
+      await builder?.add(columns);
+    }
+    for await (const columns of this.#readReadings(day, 'young', -1)) {
+      await this.#open('readings', 'young', rank + 1).addRows(key, readingsShape, columns);
+    }
+    const bytes = await (builder?.finish(this.#parts.shortensHours) ?? this.#joinHours(stored, isCut));
+    if (bytes !== undefined) {
+      const times = { firstMs: day * dayMs, lastMs: (day + 1) * dayMs - 1 };
+      await this.#open('hours', 'hours', rewrittenRank).add({ ...key, ...times, bytes });
+    }
+    for await (const entries of this.#readEntries(day)) {
+      await this.#open('entries', 'young', rank + 1).addRows(key, entriesShape, entries);
+      await this.#open('timeline', 'young', rank + 1).addRows({ day, device: '' }, entriesShape, entries);
+    }
+  }
+
+  async *#readReadings(day: number, shelf: Shelf, aboveRank: number): AsyncGenerator<readonly Column[], void> {
+    const { view, pause } = this.#parts;
+    const { without } = this.#rewrite;
+    const layers: Layer<Column>[] = [];
+    for (const device of devicesOfRewrite(this.#rewrite)) {
+      const cursors = this.#cursors('readings', shelf, day, device).filter(
+        ({ table }) => (table?.rank ?? 0) > aboveRank,
+      );
+      layers.push(...(await view.readingLayers(cursors, { day, device })));
+    }
+    for await (const columns of evenPieces(readingsShape, mergeLayers(readingsShape, layers, pause))) {
+      const left = without === undefined ? columns : columns.flatMap((column) => cutColumn(column, without));
+      if (left.length > 0) yield left;
+    }
+  }
+
+  async *#readEntries(day: number): AsyncGenerator<readonly HistoryEntry[], void> {
+    const { view, pause } = this.#parts;
+    const { target } = this.#rewrite;
+    const layers: Layer<HistoryEntry>[] = [];
+    for (const device of devicesOfRewrite(this.#rewrite)) {
+      const cursors = [
+        ...this.#cursors('entries', 'days', day, device),
+        ...this.#cursors('entries', 'young', day, device),
+      ];
+      layers.push(...(await view.entryLayers(cursors, { day, device }, 'entries')));
+    }
+    for await (const entries of evenPieces(entriesShape, mergeLayers(entriesShape, layers, pause))) {
+      yield entriesShape.merge([entries.map((entry) => ({ ...entry, device: target }))]);
+    }
+  }
+
+  async #findHours(day: number): Promise<readonly Uint8Array[]> {
+    const blocks: Uint8Array[] = [];
+    for (const device of devicesOfRewrite(this.#rewrite)) {
+      const block = await this.#parts.view.findHours(this.#cursors('hours', 'hours', day, device), { day, device });
+      if (block !== undefined) blocks.push(block.bytes);
+    }
+    return blocks;
+  }
+
+  /** For summaries that cannot be calculated again, or need not be. `undefined` if none is left. */
+  async #joinHours(blocks: readonly Uint8Array[], isCut: boolean): Promise<Uint8Array | undefined> {
+    if (blocks.length <= 1 && !isCut) return blocks[0];
+    const { without } = this.#rewrite;
+    let isEmpty = true;
+    const stays = (property: string, summary: Summary): boolean => {
+      if (without !== undefined && isInRange(property, summary, without)) return false;
+      isEmpty = false;
+      return true;
+    };
+    const bytes = await finishWithPauses(mergeHours(blocks, stays), this.#parts.pause);
+    return isEmpty ? undefined : bytes;
+  }
+
+  #cursors(space: Space, shelf: Shelf, day: number, device: string): readonly RunCursor[] {
+    return this.#parts.view.cursors(space, shelf, day, { ...wholeRun, last: { day, device } });
+  }
+
+  #open(space: Space, shelf: Shelf, rank: number): TableWriter {
+    const { view, nowMs } = this.#parts;
+    const name = `${space} ${shelf} ${rank}`;
+    const label = { space, shelf, rank, level: 0, purged: view.manifest.rank + 1, sinceMs: nowMs };
+    const writer = this.#writers.get(name) ?? new TableWriter(this.#parts, label);
+    this.#writers.set(name, writer);
+    return writer;
+  }
+}
+
+type Without = NonNullable<Rewrite['without']>;
+
+function cutColumn(column: Column, { fromMs, toMs, properties }: Without): readonly Column[] {
+  if (!isSelected(column.property, properties)) return [column];
+  const stays = column.timesMs.map((timeMs) => timeMs < fromMs || timeMs >= toMs);
+  const timesMs = column.timesMs.filter((_, at) => stays[at]);
+  return timesMs.length === 0 ? [] : [{ ...column, timesMs, values: column.values.filter((_, at) => stays[at]) }];
+}
+
+/** Throws `invalid-options` if the range has only a part of the summary. */
+function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toMs, properties }: Without): boolean {
+  if (!isSelected(property, properties) || lastMs < fromMs || firstMs >= toMs) return false;
+  if (firstMs >= fromMs && lastMs < toMs) return true;
+  const left = `only a summary is left of ${property} from ${timeToText(firstMs)} to ${timeToText(lastMs)}`;
+  throw new ClusterError('invalid-options', `${left}, so nothing was deleted: give a range with that whole hour`);
+}

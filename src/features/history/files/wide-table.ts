@@ -1,0 +1,52 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { HistoryPoint } from '../api.js';
+import { isKeyTitle } from './file-columns.js';
+import { isMissing } from './read-cells.js';
+import { toCell } from './write-csv.js';
+
+/** What Excel opens, without the device and the time. */
+const propertiesMax = 16_382;
+
+/** A file with one line for each point, and a column for each property. */
+export class WideTable {
+  /** For each property: whether it has numbers. An import takes a text among those only behind an apostrophe. */
+  readonly #columns = new Map<string, boolean>();
+  #paths: readonly string[] = [];
+
+  /** Gets all points before the header is written. Throws `too-large`. */
+  learn(points: readonly HistoryPoint[]): void {
+    for (const { properties } of points) {
+      for (const [path, value] of Object.entries(properties)) {
+        this.#columns.set(path, typeof value === 'number' || this.#columns.get(path) === true);
+      }
+    }
+    if (this.#columns.size <= propertiesMax) return;
+    throw new ClusterError('too-large', `a sheet has no room for more than ${propertiesMax} properties: select some`);
+  }
+
+  toHeader(): string {
+    this.#paths = [...this.#columns.keys()].toSorted();
+    const titles = this.#paths.map((path) => toCell(path, isKeyTitle(path)));
+    return `\uFEFF${['device', 'time', ...titles].join()}\r\n`;
+  }
+
+  /** Throws `conflict` for a property that has no column. */
+  toRows(points: readonly HistoryPoint[], showTime: (timeMs: number) => string): string {
+    let lines = '';
+    for (const { device, timeMs, properties } of points) {
+      const added = Object.keys(properties).find((path) => !this.#columns.has(path));
+      if (added !== undefined) {
+        throw new ClusterError('conflict', `${device} has got the property ${added} during the export: start it again`);
+      }
+      const cells = this.#paths.map((path) => {
+        const value = Object.hasOwn(properties, path) ? properties[path] : undefined;
+        // With all its digits, it would come back as a long integer.
+        if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
+        if (typeof value !== 'string') return String(value ?? '');
+        return toCell(value, this.#columns.get(path) === true || isMissing(value) || /^inf/i.test(value));
+      });
+      lines += `${toCell(device)},${showTime(timeMs)},${cells.join()}\r\n`;
+    }
+    return lines;
+  }
+}

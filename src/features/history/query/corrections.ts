@@ -1,0 +1,113 @@
+/** Deletes readings and moves histories. What is allowed is decided here, above the stores. */
+import { boolean, data, fields, list, text } from '../../../config/kinds.js';
+import { read } from '../../../config/read.js';
+import { timeToText } from '../../../core/date-text.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import { toName } from '../../devices/api/device-names.js';
+import type { HistoryCorrected } from '../api.js';
+import type { DeviceRange, NamedStore } from '../history-store.js';
+import { readingLimits } from '../intake/reading-limits.js';
+import { replacedText } from '../machine/summary.js';
+import { type AskedDevices, type Asking, chooseStores, requireDevices } from './choose-devices.js';
+import { callerShape, readRange, readTime, selectionShape, type TimeRange } from './questions.js';
+
+/** How many readings a range has, and when. */
+interface Extent {
+  readings: number;
+  firstMs: number;
+  lastMs: number;
+  /** The properties that have numbers. */
+  readonly counted: Set<string>;
+}
+
+const { history, from, to, zone, properties } = selectionShape;
+const shared = { ...callerShape, history, device: data({ required: true }), dryRun: boolean({ usual: false }) };
+const rangeFields = fields({ ...shared, from, to, time: data(), zone, properties });
+const moveFields = fields({
+  ...shared,
+  target: data({ required: true }),
+  meters: list(text({ most: readingLimits.pathLengthMax }), { usual: [], most: 1000 }),
+  merge: boolean({ usual: false }),
+});
+const always = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefined };
+
+/** See `History.removeRange`. */
+export async function removeRange(given: unknown, asking: Asking, nowMs: number): Promise<HistoryCorrected> {
+  const asked = read(rangeFields, given ?? {}, { of: 'removeRange' });
+  const device = toName(asked.device);
+  // The default range of a question must not decide what is deleted.
+  const ends = [asked.from, asked.to].filter((end) => end !== undefined).length;
+  if (ends !== (asked.time === undefined ? 2 : 0)) throw refuse('give both from and to, or the time of one reading');
+  const times = asked.time === undefined ? readRange(asked, nowMs) : toMoment(asked.time, asked.zone, nowMs);
+  const range = { device, ...times, properties: asked.properties };
+  const store = await chooseStore(asking, asked, [device]);
+  const { readings } = await measure(asking, store, range);
+  // Also if it counts none: the store may be behind, and a summary counts at its first reading.
+  if (!asked.dryRun) await store.open().removeRange(range, asking.cancel);
+  return { readings };
+}
+
+/** See `History.move`. */
+export async function move(given: unknown, asking: Asking): Promise<HistoryCorrected> {
+  const asked = read(moveFields, given ?? {}, { of: 'move' });
+  const [device, target] = [toName(asked.device), toName(asked.target)];
+  if (device === target) throw refuse(`give another device than ${device} as the target`);
+  const store = await chooseStore(asking, asked, [device, target]);
+  const own = { device, ...(await measure(asking, store, { ...always, device })) };
+  const other = { device: target, ...(await measure(asking, store, { ...always, device: target })) };
+  const [earlier, later] = other.firstMs < own.firstMs ? [other, own] : [own, other];
+  const { meters, merge, dryRun } = asked;
+  const markMs = earlier.lastMs + 1;
+  if (meters.length > 0 ? later.firstMs <= markMs : later.firstMs < markMs && !merge) {
+    const both = `from ${timeToText(later.firstMs)} to ${timeToText(Math.min(own.lastMs, other.lastMs))}`;
+    const remedy = `delete those of one device${meters.length > 0 ? '' : ', or give merge to mix them'}`;
+    throw refuse(`${device} and ${target} both have readings ${both}: ${remedy}`);
+  }
+  const unknown = meters.find((meter) => !earlier.counted.has(meter));
+  if (unknown !== undefined) throw refuse(`meters: ${earlier.device} has no numbers of a property ${unknown}`);
+  if (dryRun) return { readings: own.readings };
+  if (meters.length > 0 && own.readings > 0) {
+    const marks = Object.fromEntries(meters.map((meter) => [meter, replacedText]));
+    await store.open().write([{ device: earlier.device, timeMs: markMs, properties: marks }], asking.cancel);
+  }
+  await store.open().move(device, target, asking.cancel);
+  return { readings: own.readings };
+}
+
+function toMoment(time: unknown, zoneName: string, nowMs: number): TimeRange {
+  const fromMs = readTime('time', time, zoneName, nowMs);
+  return { fromMs, toMs: fromMs + 1 };
+}
+
+async function chooseStore(asking: Asking, asked: AskedDevices, devices: readonly string[]): Promise<NamedStore> {
+  await requireDevices(asking, asked.scope, devices);
+  const [store, second] = chooseStores(asking.stores, { ...asked, devices });
+  if (store !== undefined && second === undefined && devices.every((one) => findTenant(one) === store.tenant)) {
+    return store;
+  }
+  throw refuse(`no one history has ${devices.join(' and ')}: export the readings, and import them`);
+}
+
+async function measure({ cancel }: Asking, store: NamedStore, { device, ...range }: DeviceRange): Promise<Extent> {
+  const extent: Extent = { readings: 0, firstMs: Infinity, lastMs: -Infinity, counted: new Set() };
+  const { fromMs, toMs } = range;
+  if (fromMs === toMs) return extent;
+  const query = { ...range, devices: [device], startsMs: [fromMs], aggregates: ['count'] } as const;
+  const promised = await store.open().catchUp({ fromMs, toMs }, cancel);
+  for await (const items of store.open().summarize(query, cancel, promised)) {
+    for (const { property, summaries } of items) {
+      for (const { count, numbers, firstMs, lastMs } of summaries) {
+        extent.readings += count;
+        extent.firstMs = Math.min(extent.firstMs, firstMs);
+        extent.lastMs = Math.max(extent.lastMs, lastMs);
+        if (numbers > 0) extent.counted.add(property);
+      }
+    }
+  }
+  return extent;
+}
+
+function refuse(message: string): ClusterError {
+  return new ClusterError('invalid-options', message, { ran: false });
+}
