@@ -64,7 +64,7 @@ describe('the histories of tenants', () => {
     assert.equal((await site.ask(users.root, 'readings/move', across)).status, 400);
     assert.equal(
       await site.read(users.acme, 'readings/remove-range', { device: 'boiler/b9', ...all }),
-      '{"readings":1}',
+      '{"readings":1}\n',
     );
     const left: (readonly string[])[] = [];
     for (const user of Object.values(users))

@@ -48,7 +48,7 @@ function findHeader(lines: readonly string[], { delimiter: given }: FileOptions)
   const delimiters = given === undefined ? usualDelimiters : [given.replace(/^(?:\\t|tab)$/, '\t')];
   const split = (index: number, delimiter: string): readonly string[] => {
     const [cells = []] = parse(lines[index] ?? '', { ...toSettings(delimiter), skip_records_with_error: true });
-    return cells.map((cell) => cell.trim());
+    return cells.map((cell) => (cell.startsWith("'") ? cell : cell.trim()));
   };
   // pandas gives its index no title. Of two such lines, the second may be the units.
   const hasTimeIndex = ({ index, delimiter, titles }: Header): boolean =>
