@@ -317,7 +317,7 @@ export class Compactor {
     const leaves = source !== undefined && !this.view().fresh.some((data) => data.has(source));
     if (leaves) this.devices.remove(source);
     try {
-      const names = await flushNames(this.devices, firstKeptDay(parts.nowMs, this.#parts.keepSummariesMs), parts);
+      const names = await flushNames(this.devices, noDay, parts);
       const removedDevices = devicesOfRewrite(rewrite);
       const flush = { inboxNext, recordedMs, rank: parts.rank, atMs: parts.nowMs, removedDevices };
       const change = { added: [...tables, ...names], replacesNames: true, gaps: this.#listLosses(), flush };

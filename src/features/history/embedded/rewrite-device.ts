@@ -9,8 +9,8 @@ import type { DeviceRange } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';
 import { HourBuilder } from './hour-builder.js';
 import { evenPieces, type Layer, mergeLayers } from './layers.js';
-import { dayMs, type Shelf, type Space, type Table } from './machine/manifest.js';
-import { firstKeptDay, rewrittenRank } from './machine/plan-job.js';
+import { dayMs, noDay, type Shelf, type Space, type Table } from './machine/manifest.js';
+import { rewrittenRank } from './machine/plan-job.js';
 import { type RunCursor, wholeRun } from './run-cursor.js';
 import type { JobParts } from './run-job.js';
 import { entriesShape, readingsShape } from './shapes.js';
@@ -47,11 +47,11 @@ export class DeviceRewriter {
 
   /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left. */
   async write(): Promise<readonly Table[]> {
-    const { view, nowMs, keepSummariesMs, pause } = this.#parts;
+    const { view, pause } = this.#parts;
     const range = { devices: devicesOfRewrite(this.#rewrite).toSorted(), fromMs: -Infinity, toMs: Infinity };
     const days = new Set<number>();
     for (const space of spaces) {
-      for (const day of await listDays(view, space, range, firstKeptDay(nowMs, keepSummariesMs))) days.add(day);
+      for (const day of await listDays(view, space, range, noDay)) days.add(day);
     }
     for (const day of [...days].toSorted((left, right) => left - right)) {
       await this.#writeDay(day);
