@@ -67,8 +67,9 @@ describe('the histories of tenants', () => {
       '{"readings":1}\n',
     );
     const left: (readonly string[])[] = [];
-    for (const user of Object.values(users))
+    for (const user of Object.values(users)) {
       left.push(await owners(user, 'readings?device=boiler/b1&device=boiler/b9'));
+    }
     assert.deepEqual(left, [[], ['of-zeta'], ['of-root']]);
   });
 

@@ -136,14 +136,14 @@ export class DeviceRewriter {
   async #joinHours(blocks: readonly Uint8Array[], isCut: boolean): Promise<Uint8Array | undefined> {
     if (blocks.length <= 1 && !isCut) return blocks[0];
     const { without } = this.#rewrite;
-    let isEmpty = true;
+    let left = 0;
     const stays = (property: string, summary: Summary): boolean => {
       if (without !== undefined && isInRange(property, summary, without)) return false;
-      isEmpty = false;
+      left += 1;
       return true;
     };
     const bytes = await finishWithPauses(mergeHours(blocks, stays), this.#parts.pause);
-    return isEmpty ? undefined : bytes;
+    return left === 0 ? undefined : bytes;
   }
 
   #cursors(space: Space, shelf: Shelf, day: number, device: string): readonly RunCursor[] {

@@ -92,7 +92,7 @@ export class MeterCounter {
  */
 export function findDoubtful(all: readonly Summary[]): Set<Summary> {
   const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
-  const doubtful = new Set(summaries.length === 0 ? [] : all.filter(({ count, numbers }) => count > numbers));
+  const doubtful = new Set(all.filter(({ count, numbers }) => count > numbers && summaries.length > 0));
   let totals: number[] = [];
   let rising: Summary[] = [];
   let needsStep = false;

@@ -295,13 +295,17 @@ describe('a workbook', () => {
   it('gives readings with exact times in the given zone, and names the rows of bad ones', async () => {
     for (const decimalComma of [false, true]) {
       const [first, second, ...faults] = await read({ sheet: 'Readings', zone: 'Europe/Berlin', decimalComma });
-      const [device, timeMs] = ['boiler/b1', Date.parse('2026-01-31T00:10+01:00')];
+      const [device, firstMs] = ['boiler/b1', Date.parse('2026-01-31T00:10+01:00')];
       assert.deepEqual(first, {
         device,
-        timeMs,
+        timeMs: firstMs,
         properties: { 'temperature °C': 21.5, on: true, mode: 'eco, "night"' },
       });
-      assert.deepEqual(second, { device, timeMs: timeMs + 600_000, properties: { 'temperature °C': 1e-7, on: false } });
+      assert.deepEqual(second, {
+        device,
+        timeMs: firstMs + 600_000,
+        properties: { 'temperature °C': 1e-7, on: false },
+      });
       assert.match(faults.join('\n'), /^6: a spreadsheet has rounded the device .*\n7: .*warm.* is no number/);
     }
   });
