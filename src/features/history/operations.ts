@@ -159,6 +159,7 @@ export const operations = [
       delimiter: flag('--delimiter <TEXT>', 'what separates the cells; found in the header by default'),
       sheet: flag('--sheet <NAME>', 'the sheet of a workbook that has several'),
       decimalComma: flag('--decimal-comma', 'numbers are written as 21,5', toggle),
+      decimalPoint: flag('--decimal-point', 'in a file with semicolons, 1.250 is 1.25', toggle),
     }),
     run: async (work, { file, ...flags }) => {
       await work.require(historyService);

@@ -33,7 +33,7 @@ export async function readCsv(chunks: AsyncIterable<Uint8Array>, options: FileOp
     }
     const header = findHeader(head.split(lineEnd, titleLinesMax), options);
     const titles = hasTimeColumn(header.titles) ? header.titles : header.titles.with(0, 'time');
-    const reader = new RowReader(titles, options, 'csv');
+    const reader = new RowReader(titles, options, 'csv', header.delimiter);
     const end = [...head.matchAll(lineEnd)][header.index];
     const rest = end === undefined ? '' : head.slice(end.index + end[0].length);
     return { columns: reader.columns, rows: readRows(rest, texts, header, reader) };

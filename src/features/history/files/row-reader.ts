@@ -17,6 +17,7 @@ export interface FileOptions {
   readonly delimiter?: string | undefined;
   readonly sheet?: string | undefined;
   readonly decimalComma?: boolean | undefined;
+  readonly decimalPoint?: boolean | undefined;
 }
 
 /** A row of a file, or what is wrong with it. `line` is where it begins. A row without any value has no point. */
@@ -33,6 +34,9 @@ export interface ReadingsFile {
 }
 
 const propertiesMax = 100_000;
+/** Such as `1.250`, which is 1250 where a comma is the decimal sign. */
+const groupedNumber = /^[+-]?[1-9]\d{0,2}\.\d{3}$/;
+const numberWithPoint = /^[+-]?\d+\.\d+$/;
 
 /** Makes points of the rows of one file. The cells of CSV are texts, and those of Parquet have types. */
 export class RowReader {
@@ -43,9 +47,13 @@ export class RowReader {
   readonly #places: ReadonlyMap<Role, number>;
   /** The properties that had numbers. A text among them is rather a mistake than a change of their type. */
   readonly #numbers = new Set<string>();
+  /** Until a number shows that the point is the decimal sign. */
+  #doubtsPoints: boolean;
 
   /** Throws `invalid-value` or `invalid-options`. */
-  constructor(titles: readonly string[], options: FileOptions, format: 'csv' | 'parquet') {
+  constructor(titles: readonly string[], options: FileOptions, format: 'csv' | 'parquet', delimiter?: string) {
+    // Spreadsheets take semicolons where the comma is the decimal sign.
+    this.#doubtsPoints = delimiter === ';' && options.decimalPoint !== true;
     this.columns = findColumns(titles, format === 'csv' ? unprotectText : undefined);
     this.offsetAt = options.zone === undefined ? undefined : openZone(options.zone);
     this.#options = options;
@@ -58,6 +66,7 @@ export class RowReader {
 
   /** `toTimeMs` reads the cell of the time, where the file knows more about it than the cell says. */
   read(line: number, cells: readonly unknown[], toTimeMs?: (cell: unknown) => number): FileRow {
+    this.#doubtsPoints &&= !cells.some((cell, at) => this.#showsDecimalPoint(cellToText(cell), at));
     try {
       const stray = cells.findIndex((cell, at) => this.#isStray(cell, at));
       if (stray >= 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
@@ -70,6 +79,12 @@ export class RowReader {
     } catch (error) {
       return { line, fault: withoutCode(errorText(error)) };
     }
+  }
+
+  #showsDecimalPoint(text: string, at: number): boolean {
+    const role = this.columns[at]?.role;
+    const isValue = role === 'reading' || role === 'value' || role === 'number';
+    return isValue && numberWithPoint.test(text) && !groupedNumber.test(text);
   }
 
   /** Columns without a title may have row numbers, if they stand before all others. */
@@ -130,6 +145,9 @@ export class RowReader {
   #readText(path: string, cell: string, type: string): HistoryValue | undefined {
     try {
       const value = readValueCell(cell, type, this.#options.decimalComma === true);
+      if (this.#doubtsPoints && typeof value === 'number' && groupedNumber.test(cell)) {
+        throw invalid(`${cell} may have a point for thousands: remove such points, or else give --decimal-point`);
+      }
       if (typeof value === 'number' && this.#numbers.size < propertiesMax) this.#numbers.add(path);
       if (typeof value !== 'string' || type !== '' || cell.startsWith("'") || !this.#numbers.has(path)) return value;
       throw invalid(`${describeGiven(cell)} is no number, as the other values are; a text begins with '`);

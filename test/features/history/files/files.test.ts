@@ -325,3 +325,13 @@ describe('a workbook', () => {
     assert.deepEqual(found, ['p/007 Köln', 'p/861234567890123 north', 'line 4']);
   });
 });
+
+describe('a file with semicolons', () => {
+  const file = 'device;time;x;y\np/a;2026-01-31T08:00Z;1.250;';
+
+  it('does not guess whether a point stands for thousands', async () => {
+    assert.match(String(await fromCsv(`${file}7`)), /^2: x: 1.250 may have a point for thousands.*--decimal-point/);
+    assert.deepEqual(await fromCsv(`${file}7`, { decimalPoint: true }), [point({ x: 1.25, y: 7 })]);
+    assert.deepEqual(await fromCsv(`${file}0.125`), [point({ x: 1.25, y: 0.125 })]);
+  });
+});
