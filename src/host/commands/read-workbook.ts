@@ -1,3 +1,4 @@
+import { isDate } from '../../core/data.js';
 import { timeToText } from '../../core/date-text.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import { textToBytes } from '../../core/text.js';
@@ -35,9 +36,9 @@ export async function workbookToCsv(bytes: Uint8Array, { sheet, decimalComma }: 
 }
 
 function cellToText(cell: unknown, hasDecimalComma: boolean): string {
-  if (cell instanceof Date) {
+  if (typeof cell === 'object' && cell !== null && isDate(cell)) {
     // A date is a fraction of days, which the library rounds down. So a whole second can lack a millisecond.
-    return timeToText(cell.valueOf() + Number(cell.getUTCMilliseconds() === 999)).slice(0, -1);
+    return timeToText(cell.valueOf() + Number(cell.valueOf() % 1000 === 999)).slice(0, -1);
   }
   if (typeof cell === 'string' || typeof cell === 'boolean') return String(cell);
   if (typeof cell !== 'number') return '';

@@ -294,7 +294,7 @@ function readLists(
   { property, times }: Pick<HourLists, 'property' | 'times'>,
   aggregates: readonly HistoryAggregate[] | undefined,
 ): HourLists {
-  const { counts, texts } = times;
+  const { counts } = times;
   const isShort = block[0] === shortVersion;
   const needs = (...names: readonly HistoryAggregate[]): boolean =>
     aggregates === undefined || names.some((name) => aggregates.includes(name));
@@ -318,11 +318,7 @@ function readLists(
     lasts: readField(countAbove(1), derives || needs('last', 'increase')),
   };
   const { mins, maxes, sums, increases, firsts, lasts } = derives ? deriveFields(stored, counts) : stored;
-  const mixed: number[] = [];
-  for (let at = 0; at < hours; at += 1) {
-    const textCount = texts[at] ?? 0;
-    if (textCount > 0 && textCount < (counts[at] ?? 0)) mixed.push(at);
-  }
+  const mixed = listMixed(times);
   const ends = readField(2 * mixed.length, needs('increase'));
   checkEnd(part);
   const lists = {
@@ -346,6 +342,16 @@ function readLists(
     }
   }
   return { ...lists, firstNumbers, lastNumbers };
+}
+
+/** The places of the hours that have both texts and numbers. */
+function listMixed({ counts, texts }: HourTimes): readonly number[] {
+  const mixed: number[] = [];
+  for (let at = 0; at < counts.length; at += 1) {
+    const textCount = texts[at] ?? 0;
+    if (textCount > 0 && textCount < (counts[at] ?? 0)) mixed.push(at);
+  }
+  return mixed;
 }
 
 type StoredFields = Pick<HourLists, 'mins' | 'maxes' | 'sums' | 'increases' | 'firsts' | 'lasts'>;

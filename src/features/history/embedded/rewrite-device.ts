@@ -54,7 +54,8 @@ export class DeviceRewriter {
       for (const day of await listDays(view, space, range, noDay)) days.add(day);
     }
     for (const day of [...days].toSorted((left, right) => left - right)) {
-      await this.#writeDay(day);
+      await this.#writeReadings(day);
+      await this.#writeEntries(day);
       await pause();
     }
     const tables: Table[] = [];
@@ -62,7 +63,7 @@ export class DeviceRewriter {
     return tables;
   }
 
-  async #writeDay(day: number): Promise<void> {
+  async #writeReadings(day: number): Promise<void> {
     const { view, pause } = this.#parts;
     const { target, without } = this.#rewrite;
     const { goneBeforeDay, goneRank = 0, rank } = view.manifest;
@@ -85,6 +86,11 @@ export class DeviceRewriter {
       const times = { firstMs: day * dayMs, lastMs: (day + 1) * dayMs - 1 };
       await this.#open('hours', 'hours', rewrittenRank).add({ ...key, ...times, bytes });
     }
+  }
+
+  async #writeEntries(day: number): Promise<void> {
+    const key = { day, device: this.#rewrite.target };
+    const { rank } = this.#parts.view.manifest;
     for await (const entries of this.#readEntries(day)) {
       await this.#open('entries', 'young', rank + 1).addRows(key, entriesShape, entries);
       await this.#open('timeline', 'young', rank + 1).addRows({ day, device: '' }, entriesShape, entries);
@@ -119,7 +125,9 @@ export class DeviceRewriter {
       layers.push(...(await view.entryLayers(cursors, { day, device }, 'entries')));
     }
     for await (const entries of evenPieces(entriesShape, mergeLayers(entriesShape, layers, pause))) {
-      yield entriesShape.merge([entries.map((entry) => ({ ...entry, device: target }))]);
+      yield entriesShape.merge([
+        entries.map(({ timeMs, kind, name, value }) => ({ device: target, timeMs, kind, name, value })),
+      ]);
     }
   }
 
