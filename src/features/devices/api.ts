@@ -118,6 +118,8 @@ export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
   /** It has an entry in the directory. */
   readonly registered: boolean;
   readonly secretNames?: readonly string[];
+  /** The last refusal of its login, its messages or its children, for one hour. Its log has the earlier ones. */
+  readonly refused?: { readonly timeMs: number; readonly why: string };
   /** Commands that wait for it. */
   readonly kept?: readonly { readonly id: string; readonly name: string; readonly untilMs: number }[];
   /** Missing if no value is wanted. When its `version` or `state` changes, the device has an event on `/device-state/{product}/{device}`. */
@@ -162,8 +164,8 @@ export interface DeviceFilter {
 
 /** Asks for one page of devices. */
 export interface DeviceQuery extends DeviceFilter {
-  /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. */
-  readonly state?: DeviceState | 'disconnected';
+  /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. `refused` selects those with that field, also unknown ones. */
+  readonly state?: DeviceState | 'disconnected' | 'refused';
   /** A part of the name. */
   readonly search?: string;
   /** From 1 to 1000. @defaultValue 100 */

@@ -1,3 +1,5 @@
+import type { MonotonicMs } from '../../core/clock.js';
+import { behindMs, cautiousMs } from '../../core/time/cautious-time.js';
 import type { LogWriter } from './machine/log-writer.js';
 import { type KeptSegment, retainedFrom } from './machine/retention.js';
 import type { LogHold, LogRetention } from './log.js';
@@ -19,6 +21,8 @@ export class LogKeeper {
   #holds: Set<Hold> | undefined;
   /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
   #endedMs: WeakMap<Segment, number> | undefined;
+  /** When each file last took records while the clock was behind. It is at most that old, whatever their times say. */
+  #writtenAt: WeakMap<Segment, MonotonicMs> | undefined;
   #first: number;
   #isFull = false;
 
@@ -79,16 +83,24 @@ export class LogKeeper {
     return true;
   }
 
+  /** Records were written, and may have begun a new file. */
+  noteWrite(): void {
+    const { clock } = this.#log.shared;
+    if (this.#retention.ageMs === undefined || behindMs(clock) === 0) return;
+    for (const segment of this.#files.all.slice(-2)) (this.#writtenAt ??= new WeakMap()).set(segment, clock.now());
+  }
+
   /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. `newestMs` is 0 if it is unknown. */
   retain(next: number, isSpaceShort: boolean, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
+    const nowMs = cautiousMs(this.#log.shared.clock);
     const state = {
-      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs)),
+      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs, nowMs)),
       first: this.#first,
       next,
       heldFrom: this.heldFrom,
-      nowMs: this.#log.shared.clock.wallMs(),
+      nowMs,
     };
     let from = retainedFrom(limits, state);
     // A hold may lie before the first record.
@@ -130,10 +142,14 @@ export class LogKeeper {
   }
 
   /** A segment's newest record is older than the next segment. That of the last segment is the newest of the log. */
-  #toKept(segment: Segment, next: Segment | undefined, logMs: number): KeptSegment {
+  #toKept(segment: Segment, next: Segment | undefined, logMs: number, nowMs: number): KeptSegment {
     const { first, bytes } = segment;
-    if (next === undefined) return { first, bytes, newestMs: logMs > 0 ? logMs : undefined };
-    return { first, bytes, newestMs: this.#endedMs?.get(segment) ?? this.#findCreatedMs(next) };
+    const lastMs = logMs > 0 ? logMs : undefined;
+    const storedMs = next === undefined ? lastMs : (this.#endedMs?.get(segment) ?? this.#findCreatedMs(next));
+    if (storedMs === undefined) return { first, bytes, newestMs: undefined };
+    const writtenAt = this.#writtenAt?.get(segment);
+    const writtenMs = writtenAt === undefined ? 0 : nowMs - (this.#log.shared.clock.now() - writtenAt);
+    return { first, bytes, newestMs: Math.max(storedMs, writtenMs) };
   }
 
   /** The header is read when it is needed first. */
