@@ -1,4 +1,4 @@
-/** Corrects the data of a device: it is written again, and the same commit removes all its older blocks (decision 117). */
+/** Corrects the data of a device: it is written again, and the same commit removes all its older blocks (decision 119). */
 import { timeToText } from '../../../core/date-text.js';
 import { ClusterError } from '../../../core/errors.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
