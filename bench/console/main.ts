@@ -205,7 +205,8 @@ async function addDevices(): Promise<void> {
       { product: 'meter', id },
       { clientId: id, remote: 'bench', command: () => Promise.resolve(), drop: () => undefined },
     );
-    attached.report({ volts: 230, amperes: 1.5, watts: 345, energy: index }, Date.now());
+    const properties = { volts: 230, amperes: 1.5, watts: 345, energy: index };
+    attached.keep({ properties, timeMs: Date.now(), isPartial: false, order: attached.nextOrder(undefined) });
     if (index % 500 === 0) await Promise.all([pause(1), ...puts.splice(0)]);
   }
   await Promise.all(puts);

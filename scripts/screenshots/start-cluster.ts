@@ -97,7 +97,10 @@ async function addDevices(node: ClusterNode, count: number): Promise<void> {
       await node.devices.put(`boiler/${id}`, { labels: { site: sites[number % sites.length] ?? '' } });
     } else {
       const link = { clientId: id, remote: 'simulated', command: () => Promise.resolve(), drop: () => undefined };
-      host.attach({ product: 'boiler', id }, link).report(measure(number, Date.now(), troubleMs), Date.now());
+      const properties = measure(number, Date.now(), troubleMs);
+      host
+        .attach({ product: 'boiler', id }, link)
+        .keep({ properties, timeMs: Date.now(), isPartial: false, order: undefined });
       if (number % 500 === 0) await nextTurn();
     }
   }

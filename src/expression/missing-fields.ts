@@ -25,6 +25,8 @@ export interface ParsedCondition {
 interface Path {
   readonly names: readonly string[];
   readonly valuePath?: string;
+  /** It is compared with `null`, which is then a value like any other. */
+  readonly takesNull?: boolean;
 }
 
 const needsNumbers: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+', '-', '*', '/', '%']);
@@ -52,7 +54,7 @@ export function testsPresence(ast: ASTNode): boolean {
  */
 function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
   const isParent = (path: Path): boolean => paths.some((other) => isBelow(other, path) && !isBelow(path, other));
-  const read = paths.filter((path) => path.names[0] === 'value' && !isParent(path));
+  const read = paths.filter((path) => path.names[0] === 'value' && path.takesNull !== true && !isParent(path));
   const isGuard = (test: ASTNode): boolean => {
     const tested = findTested(test);
     return tested !== undefined && read.some((path) => isBelow(path, tested));
@@ -84,7 +86,14 @@ function compilePart(node: ASTNode, condition: ParsedCondition): PartialConditio
   if (op === '&&') return logic(false, compile(args[0]), compile(args[1]));
   if (op === '!_') return choose(compile(args), no, yes);
   if (op === '?:') return choose(compile(args[0]), compile(args[1]), compile(args[2]));
-  return unless(findPaths(node, condition.roots, false), condition.compile(textOf(node, condition.text)));
+  const run = unless(findPaths(node, condition.roots, false), condition.compile(textOf(node, condition.text)));
+  const tested = findTested(node);
+  if (tested?.names[0] !== 'value' || tested.valuePath !== undefined) return run;
+  // A guard must not let `null` pass, or the other fields of the condition could not decide.
+  return (message) => {
+    const holds = run(message);
+    return holds === true && lacks(tested, message) ? false : holds;
+  };
 }
 
 const [yes, no] = [(): boolean => true, (): boolean => false];
@@ -128,12 +137,28 @@ function textOf({ start, end }: ASTNode, whole: string): string {
   return '('.repeat(closed) + text + ')'.repeat(opened);
 }
 
-/** The field whose presence `has(x.y)`, `"y" in x` or `valueAt(x, "y")` tests. */
+/** The field whose presence `has(x.y)`, `"y" in x`, `x.y != null` or `valueAt(x, "y")` tests. */
 function findTested(node: ASTNode): Path | undefined {
   const { op, args } = node;
   if (op === 'call' && args[0] === 'has') return toPath(args[1][0]);
+  if (op === '!=') return isNull(args[1]) ? findField(args[0]) : undefined;
   if (op === 'in') return below(toPath(args[1]), toText(args[0]));
   return op === 'call' ? toPath(node) : undefined;
+}
+
+function isNull(node: ASTNode): boolean {
+  return node.op === 'value' && node.args === null;
+}
+
+function findField(node: ASTNode): Path | undefined {
+  const path = toPath(node);
+  return path !== undefined && path.names.length > 1 && path.valuePath === undefined ? path : undefined;
+}
+
+/** The field that `x.y == null` or `x.y != null` reads. */
+function findComparedWithNull({ op, args }: ASTNode): Path | undefined {
+  if (op !== '==' && op !== '!=') return undefined;
+  return isNull(args[0]) ? findField(args[1]) : isNull(args[1]) ? findField(args[0]) : undefined;
 }
 
 function findPaths(root: ASTNode, roots: readonly string[], isInAnyBranch: boolean): readonly Path[] {
@@ -142,8 +167,9 @@ function findPaths(root: ASTNode, roots: readonly string[], isInAnyBranch: boole
   const visit = (node: unknown, refusesNull = false): void => {
     if (Array.isArray(node)) for (const part of node) visit(part, refusesNull);
     if (!isNode(node)) return;
-    const path = toPath(node);
-    if (path === undefined) visit(findNeeded(node, isInAnyBranch), needsNumbers.has(node.op));
+    const [path, compared] = [toPath(node), findComparedWithNull(node)];
+    if (compared !== undefined) paths.push({ ...compared, takesNull: true });
+    else if (path === undefined) visit(findNeeded(node, isInAnyBranch), needsNumbers.has(node.op));
     else if (refusesNull || (path.names.length > 1 && path.valuePath === undefined)) paths.push(path);
   };
   visit(root);
@@ -187,15 +213,15 @@ function lacksSome(paths: readonly Path[], message: RuleMessage): boolean {
   return false;
 }
 
-/** A value of another type, such as bytes in place of a map, is a failure and no missing field. */
-function lacks({ names, valuePath }: Path, { value, variables, facts }: RuleMessage): boolean {
+/** `null` is a missing value, as from a broken sensor. A value of another type, such as bytes in place of a map, is a failure and no missing field. */
+function lacks({ names, valuePath, takesNull }: Path, { value, variables, facts }: RuleMessage): boolean {
   const root = names[0] ?? '';
   let inner = root === 'value' ? value : (facts?.[root] ?? variables?.[root]);
   if (inner === null) return root !== 'value';
   for (let at = 1; at < names.length; at += 1) {
     if (!hasFields(inner)) return false;
     inner = inner[names[at] ?? ''];
-    if (inner === undefined) return true;
+    if (inner === undefined || (inner === null && (takesNull !== true || at < names.length - 1))) return true;
   }
   return valuePath !== undefined && hasFields(inner) && valueAt(inner, valuePath) === null;
 }

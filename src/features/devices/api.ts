@@ -1,3 +1,4 @@
+import type { ReportOrder } from './api/report-order.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';
@@ -253,6 +254,15 @@ export type DeviceCommandOutcome =
       readonly output?: unknown;
     };
 
+/** The good values of a report, as they become latest values. */
+export interface KeptReport {
+  readonly properties: Readonly<Record<string, unknown>>;
+  /** The time that readers see. */
+  readonly timeMs: number;
+  readonly isPartial: boolean;
+  order: ReportOrder | undefined;
+}
+
 /** The last values of a device, and when each one arrived. */
 export interface DeviceValues {
   readonly properties: Readonly<Record<string, unknown>>;
@@ -341,8 +351,12 @@ export interface PortCommand {
 export interface AttachedDevice {
   /** A message of the device has arrived. */
   heard(): void;
+  /** The order of a report or event that arrives now. `ownMs` is the time that the device has given it. */
+  nextOrder(ownMs: number | undefined): ReportOrder;
   /** Keeps the properties of a report as the latest values. */
-  report(properties: Readonly<Record<string, unknown>>, timeMs: number, isPartial?: boolean): void;
+  keep(report: KeptReport): void;
+  /** Like `keep`, for a report that may still be refused. Its values are shown until the result MUST be called with the outcome. */
+  offer(report: KeptReport): (isAccepted: boolean) => void;
   /** Resolves with true when these values survive this node. `undefined` without the switch `copies`. */
   backUp?(): Promise<boolean> | undefined;
   /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so). */

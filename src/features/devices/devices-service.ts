@@ -45,7 +45,8 @@ export function devicesHandlers(
     count: (filter) => devices.count({ ...filter }),
     watch: (filter, { signal }) => devices.watch({ ...filter, signal }),
     get: async (input) => devices.get(await allowed(input)),
-    read: async (input) => devices.read(await allowed(input)),
+    read: async (input) =>
+      input.withOrders === true ? devices.readOrdered(await allowed(input)) : devices.read(await allowed(input)),
     log: async (input) => devices.log(await allowed(input)),
     history: async ({ device, scope, ...options }) => devices.history(await allowed({ device, scope }), options),
     command: async ({ device, scope, name, input, ...options }, call) =>

@@ -84,7 +84,12 @@ const list = {
 };
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
 const get = defineWire(service, 'get', call<AboutDevice, DeviceInfo>(idempotent));
-const read = defineWire(service, 'read', call<AboutDevice, DeviceValues>(idempotent));
+/** With `withOrders` it gives `OrderedValues`. */
+const read = defineWire(
+  service,
+  'read',
+  call<AboutDevice<{ readonly withOrders?: boolean }>, DeviceValues>(idempotent),
+);
 const log = defineWire(service, 'log', call<AboutDevice, readonly DeviceLogEntry[]>(idempotent));
 const history = defineWire(
   service,

@@ -1,5 +1,6 @@
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { ClusterError, readField } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { follow, nodesOf, requireService } from '../../host/operations/ask-nodes.js';
 import { Live, toMessage } from '../../host/operations/live.js';
@@ -240,7 +241,12 @@ export const operations = [
   defineCommand({
     usage: 'alarm ls [rule]',
     summary: 'list the active alarms',
-    run: async (work, query) => {
+    flags: fields({ ofRule: flag('--rule <NAME>', 'only the alarms of this rule, like the argument') }),
+    run: async (work, { rule: named, ofRule }) => {
+      if (named !== undefined && (ofRule ?? named) !== named) {
+        throw new ClusterError('invalid-options', 'name one rule, either as the argument or with --rule');
+      }
+      const query = withoutUndefined({ rule: named ?? ofRule });
       let isPartial = false;
       for await (const found of eachPage((after) => readAlarms(work, { ...query, after, limit: 1000 }))) {
         for (const alarm of found.alarms) work.print(alarm, alarmToLine(alarm));

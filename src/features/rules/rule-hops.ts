@@ -1,4 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
+import { orderHeader } from '../devices/api/report-order.js';
 import type { RuleMessage } from './api.js';
 
 /** The header that counts the rules that an event has passed. */
@@ -23,7 +24,7 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
   }
   // Several times faster than a spread with a new field.
   const next: Record<string, string> = {};
-  for (const name in headers) if (name !== idHeader) next[name] = headers[name] ?? '';
+  for (const name in headers) if (name !== idHeader && name !== orderHeader) next[name] = headers[name] ?? '';
   next[hopsHeader] = String(hops);
   if (id !== undefined) next[idHeader] = id;
   return next;
@@ -45,7 +46,8 @@ function readHops(headers: RuleMessage['headers']): number {
 
 const firstHop = Object.freeze({ [hopsHeader]: '1' });
 
+/** The order of a report says nothing about an output, which may be the report of another device. */
 function isEmpty(headers: object): boolean {
-  for (const _ in headers) return false;
+  for (const name in headers) if (name !== orderHeader) return false;
   return true;
 }

@@ -48,6 +48,9 @@ interface Failures {
 
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
+const ofSomeText = 'events of some devices';
+/** Devices that a concern names. */
+const namedMax = 5;
 
 /** What the rule of a tenant keeps of its last failure. A tenant has many rules, and chooses the size of their events. */
 const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
@@ -80,11 +83,14 @@ export class RuleMonitor {
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   #forgottenLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
+  #lostLog: LimitedLog | undefined;
   #refusedCount = 0;
   /** Unlike the counters, this keeps the outputs whose actions have failed. */
   #outputCount = 0;
   /** Made at the first failure of this version of the rule. */
   #failures: Failures | undefined;
+  /** This version of the rule has judged an event. */
+  #hasJudged = false;
   #isStopped = false;
   #hasLoggedStack = false;
   #longWorkLog: LimitedLog | undefined;
@@ -111,16 +117,57 @@ export class RuleMonitor {
 
   /** An event failed before the actions. `isOfAlarm`: the alarm of its key could not judge it, and `worked` will say when it can. */
   failed(error: unknown, message: RuleMessage, isOfAlarm = false): void {
-    const [{ events, topics }, nowMs] = [this.#openFailures(), this.#deps.clock.now()];
     this.counters.in += 1;
     this.counters.failed += 1;
-    events.add(this.counters.in, nowMs);
-    if (isOfAlarm) topics.failed(message.topic, nowMs);
+    // The failures of a device end with its next success, so they are in no run of the whole rule.
+    if (!isOfAlarm || findTopicDevice(this.#rule, message.topic) === undefined) {
+      this.#openFailures().events.add(this.counters.in, this.#deps.clock.now());
+    }
+    if (isOfAlarm) this.judgingFailed(error, message);
+    else this.report(error, message);
+  }
+
+  /** The alarm could not judge an event, or the present state. */
+  judgingFailed(error: unknown, message: RuleMessage): void {
+    this.#openFailures().topics.failed(copyText(message.topic), this.#deps.clock.now());
     this.report(error, message);
+  }
+
+  /** True if the alarm could not judge the last event of a topic. */
+  hasFailed(topic: string): boolean {
+    return this.#failures?.topics.has(topic) === true;
+  }
+
+  /** Events were given up. */
+  lost(count: number, reason: string): void {
+    const { clock, logger } = this.#deps;
+    if (count === 0) return;
+    this.counters.lost += count;
+    this.#lostLog ??= new LimitedLog(logger, clock, 1);
+    this.#lostLog.warn('a rule has lost events', { rule: this.#rule, count, reason });
+  }
+
+  /** Says that the rule lacks the present state, until the result is called. */
+  lacksPresent(error: unknown): () => void {
+    const { logger, host } = this.#deps;
+    const text = `the present state cannot be read, so alarms may be missing; the rule tries again: ${withoutCode(errorText(error))}`;
+    this.lastError = { timeMs: this.#deps.clock.wallMs(), message: text };
+    logger.warn('a rule cannot read the present state, and tries again', { rule: this.#rule, error });
+    const end = (findTenant(this.#rule) === undefined ? host?.concerns : undefined)?.raise({
+      kind: 'at-risk',
+      subject: `start of rule ${this.#rule}`,
+      message: 'It has not read the present state of all its devices yet, so alarms may be missing. It tries again.',
+      remedy: 'Start the nodes that are away. The log of this node has the cause.',
+    });
+    return () => {
+      end?.();
+      if (this.lastError?.message === text) this.lastError = undefined;
+    };
   }
 
   /** See `RuleEffects.worked`. */
   worked({ topic }: RuleMessage): void {
+    this.#hasJudged = true;
     this.#failures?.topics.worked(topic);
   }
 
@@ -154,6 +201,7 @@ export class RuleMonitor {
     this.lastError = undefined;
     this.#failures?.removeCheck?.();
     this.#failures = undefined;
+    this.#hasJudged = false;
   }
 
   /** Ends the concerns about failures. Work that is still running raises no new one. */
@@ -266,7 +314,7 @@ export class RuleMonitor {
     this.#failures = {
       events: new FailureRun(),
       actions: new FailureRun(),
-      topics: new FailingTopics(),
+      topics: new FailingTopics(this.#share === undefined ? 10_000 : 100),
       causes: new NewsLimit(3),
       devices: new NewsLimit(this.#share === undefined ? 100 : 10),
       removeCheck: concerns?.addCheck(() => this.#findConcerns()),
@@ -277,7 +325,8 @@ export class RuleMonitor {
   #findFailing(): readonly string[] {
     if (this.#failures === undefined) return [];
     const [{ events, actions, topics }, nowMs] = [this.#failures, this.#deps.clock.now()];
-    const ofSome = topics.isFailing(nowMs) ? ['events of some devices'] : [];
+    const { length } = topics.list(nowMs);
+    const ofSome = length === 0 ? [] : [length > namedMax && !this.#hasJudged ? 'events' : ofSomeText];
     return [
       ...(events.isFailing(this.counters.in, nowMs) ? ['events'] : ofSome),
       ...(actions.isFailing(this.#outputCount, nowMs) ? ['actions'] : []),
@@ -286,12 +335,22 @@ export class RuleMonitor {
 
   /** The error is left out: it can quote an event, which a viewer of the status may have no right to read. */
   #findConcerns(): readonly Concern[] {
-    return this.#findFailing().map((what) => ({
-      kind: 'stopped',
-      subject: `${what} of rule ${this.#rule}`,
-      message: 'They keep failing, so outputs and alarms may be missing.',
-      remedy: `Read the last error with \`scalebus rule info ${this.#rule}\`, and correct the rule or what it names.`,
-    }));
+    const remedy = `Read the last error with \`scalebus rule info ${this.#rule}\`, and correct the rule or what it names.`;
+    return this.#findFailing().map((what) => {
+      if (what === ofSomeText) {
+        const message = `The rule cannot judge the last events of ${this.#nameFailing()}, so their alarms may be wrong.`;
+        return { kind: 'at-risk', subject: `alarms of rule ${this.#rule}`, message, remedy };
+      }
+      const message = 'They keep failing, so outputs and alarms may be missing.';
+      return { kind: 'stopped', subject: `${what} of rule ${this.#rule}`, message, remedy };
+    });
+  }
+
+  #nameFailing(): string {
+    const topics = this.#failures?.topics.list(this.#deps.clock.now()) ?? [];
+    const names = [...new Set(topics.map((topic) => findTopicDevice(this.#rule, topic) ?? topic))].toSorted();
+    const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
+    return names.slice(0, namedMax).join(', ') + more;
   }
 
   #toKept(value: unknown): unknown {

@@ -4,8 +4,10 @@ import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
+import { findOrder } from '../devices/api/report-order.js';
 import type { RuleMessage } from './api.js';
 import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
+import { findTopicDevice } from './facts/fact-names.js';
 import { RuleFacts } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
 import { KeptOutputs } from './kept-outputs.js';
@@ -29,7 +31,7 @@ import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
 import { PresentState } from './state/present-state.js';
 import { createFinders, RemovedDevices } from './state/removed-devices.js';
-import type { RuleCluster, RuleHost } from './state/rule-host.js';
+import type { PresentEvent, RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { heapToRoom } from './state/state-room.js';
 import { WaitingEvents } from './state/waiting-events.js';
@@ -263,6 +265,7 @@ export class RunningRule {
     const finders = createFinders(plan.name, cluster, () => this.#removed);
     const holdsTaken = (): boolean => this.#facts?.holdsTaken === true;
     const deps = { ...this.#toParts(cluster), joins, ...finders, holdsTaken, outputPacer: this.#gate?.outputPacer };
+    const readReports = this.#host().readReports && ((topic: string) => this.#readReports(topic));
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
       const alarm = this.rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;
@@ -278,9 +281,23 @@ export class RunningRule {
     const complete: KeyedRuleDeps['complete'] = (taken) =>
       this.#facts === undefined ? taken.event : this.#facts.completeForwarded(taken, keyed);
     const isHeld = this.#alarmEnds.isRunning;
-    const keyed: KeyedRule = new KeyedRule({ ...deps, run, complete, isHeld }, plan, { name: role.name, strict });
+    const keyed: KeyedRule = new KeyedRule({ ...deps, run, complete, isHeld, readReports }, plan, {
+      name: role.name,
+      strict,
+    });
     if (this.#isPaused) keyed.state.pause(true);
     return keyed;
+  }
+
+  async #readReports(topic: string): Promise<readonly PresentEvent[] | undefined> {
+    const { name } = this.rule;
+    const device = findTopicDevice(name, topic);
+    try {
+      return device === undefined ? [] : await this.#host().readReports?.(device);
+    } catch (error) {
+      this.#deps.logger.debug('a rule judges a report without the latest values', { rule: name, device, error });
+      return undefined;
+    }
   }
 
   #runOutput(message: RuleMessage): Promise<void> | undefined {
@@ -300,7 +317,7 @@ export class RunningRule {
     const { clock, logger, host } = this.#deps;
     this.#present?.stop();
     if (keyed === undefined || host?.eachPresent === undefined) return;
-    const parts = { keyed, rule, monitor, clock, logger, eachPresent: host.eachPresent };
+    const parts = { keyed, rule, monitor, clock, logger, eachPresent: host.eachPresent, readReports: host.readReports };
     this.#present = new PresentState({ ...parts, latest: this.#joins?.latest, facts: this.#facts }, this.#fetched);
   }
 
@@ -355,15 +372,16 @@ export class RunningRule {
   #subscribe(): void {
     const { bus } = this.#deps;
     const { name, from, placement, joins, plan } = this.rule;
-    const { counters } = this.monitor;
+    const { monitor } = this;
     const options: SubscribeOptions = {
       id: `rule ${name}`,
       concurrencyMax: this.#options.concurrencyMax,
       queueMax: this.#options.queueMax,
       overflow: 'drop-oldest',
-      onDropped: (count) => void (counters.lost += count),
+      onDropped: (count) => monitor.lost(count, 'its queue was full'),
       // A gap without an end counts as one event, because its size is unknown.
-      onGap: (gap) => void (counters.lost += gap.to === undefined ? 1 : gap.to - gap.from + 1),
+      onGap: (gap) =>
+        monitor.lost(gap.to === undefined ? 1 : gap.to - gap.from + 1, 'another node could not deliver them'),
     };
     const group = { name: groupOf(name), strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
     const latest = joins.filter(({ kind }) => kind === 'latest').map(({ source }) => source);
@@ -390,9 +408,10 @@ export class RunningRule {
     for (const [id, subscribe] of wanted) this.#subscriptions.set(id, subscribe());
   }
 
-  #onLatest({ topic, value }: BusEvent): void {
+  #onLatest(event: BusEvent): void {
+    const { topic, value } = event;
     try {
-      this.keyed?.takeLatest(topic, value);
+      this.keyed?.takeLatest(topic, value, findOrder(event, this.#deps.clock.wallMs()));
     } catch (error) {
       this.monitor.latestFailed(error, topic);
     }
@@ -474,7 +493,7 @@ export class RunningRule {
         if (this.rule === rule) return this.#follow(known, event, id, isOwn);
         if (hasSameTopics(this.rule, rule)) return this.#complete(given, id, isOwn);
         if (id !== undefined) throw new ClusterError('stopped', 'the rule has changed before it took the event');
-        return void (this.monitor.counters.lost += 1);
+        return this.monitor.lost(1, 'the rule has changed before it took them');
       },
       (error: unknown) => {
         if (id !== undefined && this.#cancel.cancelled) throw new ClusterError('stopped', 'the rule has stopped');

@@ -1,13 +1,14 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { eachPage } from '../../../host/operations/paging.js';
-import type { DeviceInfo, DeviceValues } from '../api.js';
+import type { DeviceInfo } from '../api.js';
 import { devicesContract } from '../operations.js';
 import { nameToRef } from '../directory/device-name.js';
 import { loadDevices } from './directory.js';
 import { askForLabels } from './follow-labels.js';
+import type { OrderedValues } from './report-order.js';
 
-export { isSmall, type LastValue, mergeActivity, propertiesMax } from '../directory/activity.js';
+export { isSmall, type LastValue, mergeActivity, propertiesMax, toLastValue } from '../directory/activity.js';
 export { findCapturedName, findStateName, stateTopic } from '../directory/device-name.js';
 export { findGoodValues } from '../directory/good-values.js';
 
@@ -35,8 +36,8 @@ export function hasDirectory({ rpc }: HostNode): boolean {
 }
 
 /** Like `node.devices.read`, but it starts no directory on this node. */
-export function readLatest({ rpc }: HostNode, device: string): Promise<DeviceValues> {
-  return rpc.client(devicesContract).read({ device });
+export function readLatest({ rpc }: HostNode, device: string): Promise<OrderedValues> {
+  return rpc.client(devicesContract).read({ device, withOrders: true });
 }
 
 /** Writes into the log of a device that a rule has failed for it. */

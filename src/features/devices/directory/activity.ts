@@ -1,8 +1,25 @@
 import { mergeByPath } from '../../../core/value-paths.js';
 import type { DeviceLogEntry } from '../api.js';
+import { isOlderValue, type ReportOrder } from '../api/report-order.js';
 
 /** The last value of a property. A partial one has only the fields that have changed since an earlier value. */
-export type LastValue = [name: string, timeMs: number, value: unknown, isPartial?: true];
+export type LastValue = [name: string, timeMs: number, value: unknown, isPartial?: boolean, order?: ReportOrder];
+
+/** Leaves out the items that say nothing. */
+export function toLastValue(
+  name: string,
+  value: unknown,
+  isPartial: boolean,
+  { timeMs, order }: { readonly timeMs: number; readonly order?: ReportOrder | undefined },
+): LastValue {
+  if (order !== undefined) return [name, timeMs, value, isPartial, order];
+  return isPartial ? [name, timeMs, value, true] : [name, timeMs, value];
+}
+
+/** The newest connection that one of the values has come through; 0 if none is known. */
+export function findLastConnection({ values }: Activity): number {
+  return values.reduce((last, { 4: order }) => Math.max(last, order?.[0] ?? 0), 0);
+}
 
 /** A line of a device's log. Its node and its version identify it. */
 export type LogLine = readonly [
@@ -38,7 +55,7 @@ const valuesSizeMax = 16_384;
 /** A number or a word. */
 const shortSize = 16;
 
-/** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same time, that of `newer` stays. */
+/** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same order, that of `newer` stays. */
 export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop): Activity {
   const byName = new Map(older.values.map((value) => [value[0], value]));
   for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
@@ -79,19 +96,19 @@ export function sizeOfValue(name: string, value: unknown): number {
   return name.length + sizeOf(value, 0);
 }
 
-/** The later of two values of a property, or `next` if their times are equal. A partial one gets its other fields from the earlier one. */
+/** The later of two values of a property, or `next` if neither is older. A partial one gets its other fields from the earlier one. */
 export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?: OnDrop): LastValue {
   if (last === undefined) return next;
-  const [earlier, later] = next[1] >= last[1] ? [last, next] : [next, last];
-  const [name, timeMs, changes, isPartial] = later;
+  const [earlier, later] = isOlderValue(next[1], last[1], next[4], last[4]) ? [next, last] : [last, next];
+  const [name, timeMs, changes, isPartial, order] = later;
   if (isPartial !== true) return later;
   const merged = mergeByPath(earlier[2], changes);
   // Fields with ever new names must not end the property.
   if (!isSmall(name, merged)) {
     onDrop?.(`${name.slice(0, 64)} has lost its earlier fields, because a latest value has at most 4 KiB`);
-    return [name, timeMs, changes];
+    return toLastValue(name, changes, false, { timeMs, order });
   }
-  return earlier[3] === true ? [name, timeMs, merged, true] : [name, timeMs, merged];
+  return toLastValue(name, merged, earlier[3] === true, { timeMs, order });
 }
 
 /** Adds a line in the order of versions. The oldest line of its kind makes room. */

@@ -39,6 +39,10 @@ export class DeferredSlots {
     this.#cancel ??= atGrid(this.#clock, tickMs, this.#tick);
   }
 
+  has(slot: number, name: string): boolean {
+    return this.#slots.get(slot)?.names.has(name) === true;
+  }
+
   /** Says whether the device was waiting. */
   delete(slot: number, name: string): boolean {
     const names = this.#slots.get(slot)?.names;

@@ -27,6 +27,11 @@ export interface Eviction {
   readonly session: number;
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
+  /**
+   * With it nothing ends: this session has the device, but stored values are from the connection `version`, which would pass for a later one.
+   * `session` is then -1, so an earlier release only learns the version.
+   */
+  readonly stays?: number;
 }
 
 /** The devices of a slot after this name. */

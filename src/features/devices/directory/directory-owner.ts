@@ -5,7 +5,7 @@ import type { DeviceEntry } from '../api.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
-import { mergeActivity, withoutGrowth } from './activity.js';
+import { findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
 import { CommandSender } from './command-sender.js';
 import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
@@ -286,6 +286,10 @@ export class DirectoryOwner implements Owners {
     // A stranger must not fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
     const stored = wire.activityOf(record);
+    const [stays, version] = [claimed.claim?.session, findLastConnection(stored)];
+    if (stays !== undefined && version > Math.max(stays, findLastConnection(activity))) {
+      evictions.push({ name, session: -1, version, reason: 'moved', stays });
+    }
     const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
     const bytes = wire.encode(merged);
     // What a backup or a data folder has kept is stored already, and has its own limit.

@@ -6,6 +6,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
+import { findOrder, orderHeader } from '../api/report-order.js';
 import { findGoodValues } from './good-values.js';
 import { findCapturedName, findName, nameToRef, toRefAtHub } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
@@ -192,7 +193,11 @@ export class EdgeDevices {
     const good = findGoodValues(event.value);
     if (good === undefined) return this.#held.reportDrop(name, 'a report with quality is too large for latest values');
     const isPartial = readField(event.value, 'partial') === true;
-    this.#held.outbox.report(name, this.#context.clock.wallMs(), good, isPartial);
+    const nowMs = this.#context.clock.wallMs();
+    // An earlier release at the edge does not say whether the time is that of the device.
+    const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
+    const order = this.#held.nextOrder(this.#held.find(name)?.connection ?? 0, ownMs);
+    this.#held.outbox.keep(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });
   }
 
   #atHub(name: string): DeviceRef {

@@ -6,6 +6,7 @@ import { offlineTopic, onlineTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
+import { createOrder, type ReportOrder } from '../api/report-order.js';
 import type { AttachedDevice, DeviceLogEntry, DevicePort } from '../api.js';
 import { nameToRef, refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
@@ -32,6 +33,8 @@ export interface HeldDevice {
   /** Another node has had it, and no client has brought it here. */
   readonly isAdopted?: true;
   session: number;
+  /** See `ReportOrder`. It begins as the version with which the device has come. */
+  connection: number;
   version: number;
   sinceMs: number;
   heardAt: MonotonicMs;
@@ -46,6 +49,9 @@ const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported
 const concurrentMs = 1000;
 /** A session that gives way counts as older by this time, in the unit of versions. */
 const givesWayUs = 1_000_000;
+
+/** The owner of a record has answered the first claim of a connection within this time. */
+const firstAnswerMs = 5000;
 
 /** A claim promises this part of `onlineFor` in addition, so that few messages need a new one. After a crash, a device is silent that much later. */
 const spareShare = 0.25;
@@ -62,6 +68,7 @@ export class HeldDevices {
   readonly #rounds: Rounds;
   readonly #log: LimitedLog;
   readonly #dropLimit = new KeyLimit(60_000, 10_000);
+  #arrivalCount = 0;
   #isStopped = false;
 
   constructor(context: DirectoryContext, owners: Owners) {
@@ -89,12 +96,12 @@ export class HeldDevices {
     if (earlier !== undefined) this.#remove(earlier);
     this.#add(held);
     if (continues) {
-      const { session, version, sinceMs } = earlier;
+      const { session, connection, version, sinceMs } = earlier;
       // Commands look for the client of the claim, if the device has a server.
       const isSame = port.onlineForMs !== undefined || earlier.port.clientId === port.clientId;
-      Object.assign(held, { session, version, sinceMs, renewAt: isSame ? earlier.renewAt : 0 });
+      Object.assign(held, { session, connection, version, sinceMs, renewAt: isSame ? earlier.renewAt : 0 });
       // Its first message here is newer than all that its earlier node has.
-      if (earlier.isAdopted === true) held.session = held.renewAt = 0;
+      if (earlier.isAdopted === true) held.session = held.connection = held.renewAt = 0;
       this.onHeard(held);
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
@@ -102,13 +109,34 @@ export class HeldDevices {
     }
     return {
       heard: () => this.onHeard(held),
-      report: (properties, timeMs, isPartial) => this.outbox.report(name, timeMs, properties, isPartial),
+      nextOrder: (ownMs) => this.nextOrder(held.connection, ownMs),
+      keep: (report) => this.outbox.keep(name, report),
+      offer: (report) => this.outbox.offer(name, report),
       backUp: () => (held.state === 'ended' ? this.outbox.backups?.cover(name) : this.outbox.backUp(name, slot)),
       close: (reason) => {
         held.isConnected = false;
         if (held.onlineForMs === undefined || reason === 'reported') this.end(held, reason);
       },
     };
+  }
+
+  /** The order of a report that arrives now. */
+  nextOrder(connection: number, ownMs: number | undefined): ReportOrder {
+    this.#arrivalCount += 1;
+    return createOrder(connection, this.#arrivalCount, this.#context.clock.wallMs(), ownMs);
+  }
+
+  /** See `Eviction.stays`. */
+  onOvertaken({ name, stays, version }: Eviction): void {
+    const { clock } = this.#context;
+    const held = this.find(name);
+    this.versions.see(version);
+    if (held === undefined || held.session !== stays || held.connection >= version) return;
+    const { connection } = held;
+    held.connection = this.versions.next(clock.wallMs());
+    // Only a wrong clock makes the first values of a connection look old. Otherwise they are old, as after a pause of this node.
+    const isNew = clock.now() < after(held.openedAt, firstAnswerMs);
+    if (isNew && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
   }
 
   /** Keeps a device of a node that is gone online for the rest of its time. It has no connection here, and no event says that it has come. */
@@ -198,6 +226,8 @@ export class HeldDevices {
         : isNewerSession({ node, session }, { node: self.name, session: held.session });
     if (hasMoved) return this.#drop(held, 'moved');
     if (session === undefined) held.session = 0;
+    // The other node may have taken reports meanwhile.
+    held.connection = 0;
     this.#assert(held);
   }
 
@@ -252,6 +282,7 @@ export class HeldDevices {
       state: 'online',
       isConnected: true,
       session: 0,
+      connection: 0,
       version: 0,
       sinceMs: clock.wallMs(),
       heardAt: now,
@@ -312,6 +343,7 @@ export class HeldDevices {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
     held.session ||= held.version - (held.port.givesWay === true ? givesWayUs : 0);
+    held.connection ||= held.version;
     const { session, version, sinceMs, edge, port, onlineForMs } = held;
     if (onlineForMs !== undefined) held.renewAt = held.heardAt + spare * onlineForMs;
     const state = held.state === 'silent' ? 'silent' : 'online';

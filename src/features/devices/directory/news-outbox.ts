@@ -5,6 +5,8 @@ import { readField } from '../../../core/errors.js';
 import { sleep, waitFor } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
+import type { KeptReport } from '../api.js';
+import { isOlderValue, type ReportOrder } from '../api/report-order.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,
@@ -17,6 +19,7 @@ import {
   mergeActivity,
   noActivity,
   propertiesMax,
+  toLastValue,
   tooManyText,
   weighValue,
 } from './activity.js';
@@ -38,6 +41,8 @@ interface Unsent extends Weighed {
   /** The connection before `claim`. It is sent while `claim` waits for the device to return, and a stop saves it. */
   earlier: Claim | undefined;
   values: Map<string, LastValue> | undefined;
+  /** Reports that may still be refused. Readers and backups get their values, but the record does not. */
+  pending: Set<KeptReport> | undefined;
   log: readonly LogLine[];
   /** Values or log have changed since they were last sent. */
   isChanged: boolean;
@@ -56,6 +61,8 @@ const stopMsMax = 3000;
 /** What the outbox tells the devices of its node. */
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
+  /** See `Eviction.stays`. */
+  onOvertaken(eviction: Eviction): void;
   /** See `DeviceNews.since`. */
   findSince(name: string): number;
   reportDrop(name: string, why: string): void;
@@ -121,10 +128,16 @@ export class NewsOutbox {
     return this.#unsent.get(name)?.claim !== undefined;
   }
 
+  /** Keeps values that only their time orders. */
+  report(name: string, timeMs: number, properties: KeptReport['properties'], isPartial = false): void {
+    this.keep(name, { timeMs, properties, isPartial, order: undefined });
+  }
+
   /** Runs for each report. */
-  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial = false): void {
+  keep(name: string, report: KeptReport): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
+    const { properties, isPartial } = report;
     const values = (unsent.values ??= new Map<string, LastValue>());
     for (const property in properties) {
       const given = properties[property];
@@ -132,12 +145,41 @@ export class NewsOutbox {
       const last = values.get(property);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
         this.#handlers.reportDrop(name, tooManyText);
-      } else if (isPartial && hasFields(value)) this.#join(name, unsent, [property, timeMs, value, true]);
-      else if (isNumber(last) && typeof value === 'number') replaceValue(last, timeMs, value);
-      else this.#join(name, unsent, [property, timeMs, value]);
+      } else if (typeof value === 'number' && isNumberLike(last, report)) replaceValue(last, report, value);
+      else this.#join(name, unsent, toLastValue(property, value, isPartial && hasFields(value), report));
     }
     this.#markChanged(name, unsent);
     if (this.#room.isUrgent(unsent)) this.#send(name);
+  }
+
+  /** See `AttachedDevice.offer`. */
+  offer(name: string, report: KeptReport): (isAccepted: boolean) => void {
+    const unsent = this.#open(name, unsentMax);
+    if (unsent !== undefined) (unsent.pending ??= new Set()).add(report);
+    return (isAccepted) => {
+      // The device may have been removed meanwhile.
+      if (unsent?.pending?.delete(report) !== true || this.#unsent.get(name) !== unsent) return;
+      if (isAccepted) {
+        this.keep(name, report);
+        if (!unsent.hasNewLines && this.#deferred.has(this.#owners.slotOf(name), name)) this.#active.delete(name);
+      } else {
+        this.#markChanged(name, unsent);
+        this.backups?.release(name);
+      }
+    };
+  }
+
+  /** Gives the waiting values of a connection its new number. */
+  renumber(name: string, connection: number, next: number): void {
+    const unsent = this.#unsent.get(name);
+    if (unsent === undefined) return;
+    const move = (order: ReportOrder): ReportOrder => {
+      const [own, ...rest] = order;
+      return own === connection ? [next, ...rest] : order;
+    };
+    for (const value of unsent.values?.values() ?? []) if (value[4] !== undefined) value[4] = move(value[4]);
+    for (const report of unsent.pending ?? []) report.order &&= move(report.order);
+    this.#markChanged(name, unsent);
   }
 
   /**
@@ -193,7 +235,7 @@ export class NewsOutbox {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return undefined;
     const { claim, since } = unsent;
-    return { name, claim, since, activity: { values: valuesOf(unsent), log: noActivity.log } };
+    return { name, claim, since, activity: { values: withPending(unsent), log: noActivity.log } };
   }
 
   /** All values that wait. A claim comes with them only if the device may have no record yet. */
@@ -209,7 +251,7 @@ export class NewsOutbox {
 
   activityOf(name: string): Activity {
     const unsent = this.#unsent.get(name);
-    return unsent === undefined ? noActivity : { values: valuesOf(unsent), log: unsent.log };
+    return unsent === undefined ? noActivity : { values: withPending(unsent), log: unsent.log };
   }
 
   /** Sends what waits, for a limited time. The owners find out the rest when this node has left. */
@@ -249,6 +291,7 @@ export class NewsOutbox {
         claim: undefined,
         earlier: undefined,
         values: undefined,
+        pending: undefined,
         heapBytes: 0,
         log: [],
         isChanged: false,
@@ -293,8 +336,10 @@ export class NewsOutbox {
       const news = this.#take(slot, names);
       try {
         const evictions = await this.#owners.call(slot, 'tell', news);
+        // This may change the values, which a confirmation would forget.
+        for (const one of evictions) if (one.stays !== undefined) this.#handlers.onOvertaken(one);
         for (const sent of news) this.#confirm(sent);
-        for (const eviction of evictions) this.#handlers.evict(eviction);
+        for (const one of evictions) if (one.stays === undefined) this.#handlers.evict(one);
       } catch (error) {
         reportRetry(this.#context, error);
         // A value that cannot be encoded must not hold back the states of its slot.
@@ -317,7 +362,7 @@ export class NewsOutbox {
       unsent.isChanged = unsent.hasNewLines = false;
       this.#active.delete(name);
       this.#deferred.delete(slot, name);
-      const activity = this.activityOf(name);
+      const activity = { values: valuesOf(unsent), log: unsent.log };
       if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyText);
       news.push({
         name,
@@ -343,23 +388,38 @@ export class NewsOutbox {
     if (unsent === undefined) return;
     if (unsent.earlier === claim) unsent.earlier = undefined;
     if (unsent.claim === claim) unsent.claim = unsent.earlier = undefined;
-    if (unsent.claim === undefined && !unsent.isChanged) this.forget(name);
+    if (unsent.claim === undefined && !unsent.isChanged && (unsent.pending?.size ?? 0) === 0) this.forget(name);
   }
 }
 
-function valuesOf({ values }: Unsent): readonly LastValue[] {
+function valuesOf({ values }: Pick<Unsent, 'values'>): readonly LastValue[] {
   const data: LastValue[] = [];
   if (values !== undefined) for (const one of values.values()) if (isData(one[2], 8)) data.push(one);
   return isWithinLimits(data) ? data : mergeActivity(noActivity, { values: data, log: [] }).values;
 }
 
-function isNumber(last: LastValue | undefined): last is LastValue {
-  return last?.length === 3 && typeof last[2] === 'number';
+function withPending(unsent: Unsent): readonly LastValue[] {
+  if (unsent.pending === undefined || unsent.pending.size === 0) return valuesOf(unsent);
+  const values = new Map(unsent.values);
+  for (const report of unsent.pending) {
+    for (const [name, value] of Object.entries(report.properties)) {
+      if (name.length > 256 || !isSmall(name, value)) continue;
+      const next = toLastValue(name, value, report.isPartial && hasFields(value), report);
+      values.set(name, joinValues(values.get(name), next));
+    }
+  }
+  return valuesOf({ values });
 }
 
-/** The usual report makes no new objects. */
-function replaceValue(last: LastValue, timeMs: number, value: number): void {
-  if (timeMs < last[1]) return;
+/** True for a number that has the same items as one of this report would have. */
+function isNumberLike(last: LastValue | undefined, { order }: KeptReport): last is LastValue {
+  return last?.length === (order === undefined ? 3 : 5) && typeof last[2] === 'number';
+}
+
+/** The usual report makes no new values. */
+function replaceValue(last: LastValue, { timeMs, order }: KeptReport, value: number): void {
+  if (isOlderValue(timeMs, last[1], order, last[4])) return;
   last[1] = timeMs;
   last[2] = value;
+  if (order !== undefined) last[4] = order;
 }

@@ -41,6 +41,7 @@ import type {
 } from '../api.js';
 import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { exportEntries } from '../export-entries.js';
+import type { OrderedValues } from '../api/report-order.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
@@ -276,10 +277,16 @@ export class NodeDevices implements Devices {
   }
 
   async read(device: DeviceName): Promise<DeviceValues> {
+    const { properties, timesMs } = await this.readOrdered(device);
+    return { properties, timesMs };
+  }
+
+  async readOrdered(device: DeviceName): Promise<OrderedValues> {
     const values = (await this.#activity(toName(device))).values.filter(([, , value]) => value !== undefined);
     return {
       properties: Object.fromEntries(values.map(([name, , value]) => [name, value])),
       timesMs: Object.fromEntries(values.map(([name, timeMs]) => [name, timeMs])),
+      orders: values.flatMap(({ 0: name, 4: order }) => (order === undefined ? [] : [[name, order] as const])),
     };
   }
 

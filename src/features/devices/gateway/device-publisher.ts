@@ -4,6 +4,8 @@ import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js'
 import type { Latency } from '../../../io/metrics/latency.js';
 import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
+import type { KeptReport } from '../api.js';
+import { orderHeader, orderToHeader, type ReportOrder } from '../api/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
@@ -39,6 +41,12 @@ export interface AcknowledgeOptions {
 /** A message that is published: a report or an event. */
 export type PublishedMessage = DeviceMessage & { readonly kind: 'report' | 'event' };
 
+interface TimedMessage {
+  readonly decoded: PublishedMessage;
+  readonly timeMs: number;
+  readonly order: ReportOrder | undefined;
+}
+
 /** Publishes the reports and events of devices on the bus, and decides how each message is acknowledged. */
 export class DevicePublisher {
   readonly #deps: PublisherDeps;
@@ -62,14 +70,24 @@ export class DevicePublisher {
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = message.qos === 0 ? undefined : this.#deps.acknowledgements?.begin(this.#deps.clock);
-    const outcome = this.#publish(session, known, decoded, message);
-    if (message.qos === 0) return outcome;
-    const backup = decoded.kind === 'report' ? known?.attached.backUp?.() : undefined;
+    const ownMs = this.#findOwnTime(session.device, decoded.timeMs);
+    const timeMs = ownMs ?? this.#arrivals.take(session.device, known?.orderKey ?? orderKeyOf(session.device));
+    const order = known?.attached.nextOrder(ownMs);
+    const report = known && decoded.kind === 'report' ? this.#toKept(decoded, timeMs, order) : undefined;
+    const settle = report && message.qos > 0 ? known?.attached.offer(report) : undefined;
+    const outcome = this.#publish(session, known, { decoded, timeMs, order }, message);
+    if (message.qos === 0) {
+      // Nobody sends it again, so a slow subscriber must not hold back the latest values.
+      if (report !== undefined && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(report);
+      return outcome;
+    }
+    const backup = report && known?.attached.backUp?.();
     const backedUp = backup === undefined ? outcome : this.#onBackup(session, message.topic, outcome, backup);
     const held = this.#deps.hold?.keep?.(session.device, decoded);
     const last = held === undefined ? backedUp : this.#onBackup(session, message.topic, backedUp, held);
     if (typeof last === 'string') timing?.end();
     else timing?.endAfter(last);
+    if (settle !== undefined) settleWith(last, settle);
     return last;
   }
 
@@ -80,21 +98,20 @@ export class DevicePublisher {
     backup: Promise<boolean>,
   ): Promise<MessageOutcome> {
     const outcome = await published;
-    if ((outcome !== 'taken' && outcome !== 'no-subscribers') || (await backup)) return outcome;
+    if (!isAccepted(outcome) || (await backup)) return outcome;
     return this.#deps.refuse(session, topic, 'retry', 'no other node has taken its last values');
   }
 
   #publish(
     session: Sender,
     known: ReportingDevice | undefined,
-    decoded: PublishedMessage,
+    { decoded, timeMs, order }: TimedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const { keeper } = this.#deps;
     const { id } = session.device;
     const product = session.client.tenant === undefined ? session.device.product : toOwnName(session.device.product);
     const key = known?.orderKey ?? orderKeyOf(session.device);
-    const timeMs = this.#findOwnTime(session.device, decoded.timeMs) ?? this.#arrivals.take(session.device, key);
     const topic =
       decoded.kind === 'report'
         ? (known?.reportTopic ?? reportTopic(session.device))
@@ -103,8 +120,8 @@ export class DevicePublisher {
       decoded.kind === 'report'
         ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
-    this.#keep(known, decoded, timeMs);
-    const headers = withoutSystemHeaders(message.headers, 'device');
+    const given = withoutSystemHeaders(message.headers, 'device');
+    const headers = order === undefined ? given : withHeader(given, orderToHeader(order, timeMs));
     const options = { key, headers };
     if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
       const keepOptions = { id: findReportId(message, decoded), key, headers, ...this.#keepOptions };
@@ -122,13 +139,15 @@ export class DevicePublisher {
     }
   }
 
-  #keep(known: ReportingDevice | undefined, decoded: PublishedMessage, timeMs: number): void {
-    if (decoded.kind !== 'report') return;
-    // A device whose clock is ahead must not hide its later values.
-    // A time in whole seconds can mean the end of its second, so it must not lose against a value of that second.
+  #toKept(decoded: PublishedMessage & { kind: 'report' }, timeMs: number, order: ReportOrder | undefined): KeptReport {
+    // Where only times order values, a clock that is ahead must not hide later ones, and a time in whole seconds can mean the end of its second.
     const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
-    const keptMs = Math.min(endMs, this.#deps.clock.wallMs());
-    known?.attached.report(goodValues(decoded.properties, decoded.quality), keptMs, decoded.partial);
+    return {
+      properties: goodValues(decoded.properties, decoded.quality),
+      timeMs: Math.min(endMs, this.#deps.clock.wallMs()),
+      isPartial: decoded.partial === true,
+      order,
+    };
   }
 
   #findOwnTime(device: DeviceRef, count: number | undefined): number | undefined {
@@ -183,6 +202,24 @@ export class DevicePublisher {
     const { code, message } = ClusterError.from(error, 'internal');
     return this.#deps.refuse(session, topic, outcomeOf(code), message);
   }
+}
+
+function isAccepted(outcome: unknown): boolean {
+  return outcome === 'taken' || outcome === 'no-subscribers';
+}
+
+/** It runs before the transport acknowledges, which also handles a rejection. */
+function settleWith(outcome: MessageOutcome | Promise<MessageOutcome>, settle: (isAccepted: boolean) => void): void {
+  if (typeof outcome === 'string') return settle(isAccepted(outcome));
+  const end = (result: unknown): void => settle(isAccepted(result));
+  return void outcome.then(end, end);
+}
+
+function withHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
+  // Several times faster than a spread with a new field.
+  const all: Record<string, string> = { [orderHeader]: order };
+  for (const name in headers) all[name] = headers[name] ?? '';
+  return all;
 }
 
 /** Milliseconds since 1970 from a device's count in any unit. `undefined` if it is no time. */

@@ -39,7 +39,7 @@ export interface OnlineDevicesDeps {
 export interface ReportingDevice {
   readonly reportTopic: string;
   readonly orderKey: string;
-  readonly attached: Pick<AttachedDevice, 'report' | 'backUp'>;
+  readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'offer' | 'backUp'>;
 }
 
 /** What a gateway keeps for each device that is online. */
@@ -147,10 +147,15 @@ export class OnlineDevices {
   /** What is needed to publish for a device that a client at another node has. Its record gets the values from here too. */
   describeGuest(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
-    const { outbox } = this.#deps.host.held;
-    const report: AttachedDevice['report'] = (properties, timeMs, isPartial) =>
-      outbox.report(name, timeMs, properties, isPartial);
-    const attached = { report, backUp: () => outbox.backups?.cover(name) };
+    const { held } = this.#deps.host;
+    const { outbox } = held;
+    const attached: ReportingDevice['attached'] = {
+      // Both clients report side by side, so neither connection is the later one.
+      nextOrder: (ownMs) => held.nextOrder(0, ownMs),
+      keep: (report) => outbox.keep(name, report),
+      offer: (report) => outbox.offer(name, report),
+      backUp: () => outbox.backups?.cover(name),
+    };
     return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached };
   }
 

@@ -21,6 +21,22 @@ import type {
 import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 
+/** The JSON protocol, in which the property `ts` of a report is its time. */
+export function createTimedProtocol(): DeviceProtocol {
+  const json = new JsonProtocol();
+  return {
+    name: json.name,
+    findCommandTarget: (filter) => json.findCommandTarget(filter),
+    encode: (device, command) => json.encode(device, command),
+    decode: (message, client) => {
+      const decoded = json.decode(message, client);
+      if (!('properties' in decoded)) return decoded;
+      const { ts, ...properties } = decoded.properties;
+      return typeof ts === 'number' ? { ...decoded, properties, timeMs: ts } : decoded;
+    },
+  };
+}
+
 /** Gateways on simulated nodes, and devices that connect to them without a network. */
 export class SimFleet {
   readonly cluster: SimCluster;
@@ -117,6 +133,13 @@ export class SimDevice implements DeviceClient {
       void this.#handlers?.onMessage({ topic: `${this.clientId}/${kind}`, payload, qos: 0, headers: {} });
     }
     return this;
+  }
+
+  /** Sends a report at QoS 1, and says whether it is acknowledged. */
+  async report(value: unknown): Promise<boolean> {
+    const message = { topic: `${this.clientId}/report`, payload: textToBytes(JSON.stringify(value)), headers: {} };
+    const outcome = this.end === undefined ? await this.#handlers?.onMessage({ ...message, qos: 1 }) : undefined;
+    return outcome === 'taken' || outcome === 'no-subscribers';
   }
 
   async send({ topic, payload }: TransportMessage): Promise<void> {

@@ -48,11 +48,11 @@ export interface Alarm {
   readonly seen: boolean;
   readonly severity: AlarmSeverity;
   readonly raisedMs: number;
-  /** The time of the change. */
+  /** The time of the change. For a backlog in a rule with `time`, that is the time of the device. */
   readonly atMs: number;
   /** What `select` gave, or else the value of the event. */
   readonly value: unknown;
-  /** The device that the key belongs to alone, as `product/id`. It is missing if the key or the value names the device already. */
+  /** The device that the value names, or else that the key belongs to alone, as `product/id`. */
   readonly device?: string;
   /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant gives it. */
   readonly tenant?: string;

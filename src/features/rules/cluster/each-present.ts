@@ -13,8 +13,9 @@ import { eachRetained } from '../../broker/api/each-retained.js';
 import { eachSelected, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-facts.js';
 import { nameToRef, refToName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
-import type { DeviceInfo, DeviceValues } from '../../devices/api.js';
-import type { PresentTopic } from '../state/rule-host.js';
+import { isOlderValue, type OrderedValues, orderHeader, orderToHeader } from '../../devices/api/report-order.js';
+import type { DeviceInfo } from '../../devices/api.js';
+import type { PresentEvent, PresentTopic } from '../state/rule-host.js';
 
 /** The directory compares each device with each selector. With more, it gives all devices. */
 const selectorsMax = 50;
@@ -43,10 +44,18 @@ export async function* eachPresent(
   for (const filter of new Set(below('mqtt').map(toFilter))) {
     for await (const { topic, payload } of eachRetained(node, mqttRootOf(tenant) + filter)) {
       const own = findBusTopic(topic)?.slice(busRootOf(tenant).length);
-      const present = { topic: own ?? '', read: async () => ({ whole: payload, parts: [payload] }) };
+      const present = {
+        topic: own ?? '',
+        read: async () => ({ whole: payload, parts: [{ value: payload, headers: {} }] }),
+      };
       if (own !== undefined && isWanted(present)) yield present;
     }
   }
+}
+
+/** See `RuleHost.readReports`. */
+export async function readReports(node: HostNode, device: string): Promise<readonly PresentEvent[]> {
+  return hasDirectory(node) ? toReports(device, await readLatest(node, device)).parts : [];
 }
 
 function toSelector({ segments: [, product = '*', id = '*'] }: TopicPattern): string {
@@ -84,30 +93,35 @@ function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo):
       topic: stateTopic({ product, id }),
       sinceMs,
       mayReturn,
-      read: async () => ({ whole, parts: [whole] }),
+      read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }
   // The reports of an edge with a prefix come on other topics.
   if (findTenant(device) === tenant && !id.includes('/')) {
-    const names = { product: toOwnName(product), device: id };
-    const read = async () => toReports(names, await readLatest(node, device));
-    topics.push({ topic: reportTopic({ product: names.product, id }), read });
+    const read = async () => toReports(device, await readLatest(node, device));
+    topics.push({ topic: reportTopic({ product: toOwnName(product), id }), read });
   }
   return topics;
 }
 
-/** The values of one time have come in one report. */
+/** The values of one time and order have come in one report. */
 function toReports(
-  { product, device }: { readonly product: string; readonly device: string },
-  { properties, timesMs }: DeviceValues,
+  name: string,
+  { properties, timesMs, orders }: OrderedValues,
 ): Awaited<ReturnType<PresentTopic['read']>> {
-  const times = [...new Set(Object.values(timesMs))].toSorted((left, right) => right - left);
-  const entries = Object.entries(properties);
-  const parts = times.map((timeMs) => ({
-    product,
-    device,
-    timeMs,
-    properties: Object.fromEntries(entries.filter(([name]) => timesMs[name] === timeMs)),
-  }));
-  return { whole: parts[0] && { ...parts[0], properties }, parts };
+  const { product, id } = nameToRef(name);
+  const byName = new Map(orders);
+  const values = Object.entries(timesMs).map(([property, timeMs]) => {
+    const order = byName.get(property) ?? ([0, 1, timeMs, timeMs] as const);
+    return { property, timeMs, order, header: orderToHeader(order, timeMs) };
+  });
+  const parts = [...new Map(values.map((one) => [`${one.timeMs} ${one.header}`, one])).values()]
+    .toSorted((left, right) => (isOlderValue(left.timeMs, right.timeMs, left.order, right.order) ? 1 : -1))
+    .map(({ timeMs, header }) => {
+      const own = values.filter((one) => one.timeMs === timeMs && one.header === header);
+      const fields = Object.fromEntries(own.map(({ property }) => [property, properties[property]]));
+      const value = { product: toOwnName(product), device: id, timeMs, properties: fields };
+      return { value, headers: { [orderHeader]: header } };
+    });
+  return { whole: parts[0] && { ...parts[0].value, properties }, parts };
 }

@@ -4,8 +4,8 @@ import { findTenant } from '../../../core/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { findStateName, type LastValue, readWholeInfo } from '../../devices/api/device-facts.js';
-import { devicesOf } from '../../devices/api/directory.js';
+import { findStateName, readWholeInfo, toLastValue } from '../../devices/api/device-facts.js';
+import { loadDevices } from '../../devices/api/directory.js';
 import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
 import type { TenantShare } from '../share/tenant-share.js';
 
@@ -58,8 +58,11 @@ class NodeFacts {
       findBytesMax: () => (share === undefined ? bytesMax : share.events.bytesMax / 2),
       readDevice: (name) => outsideCalls(() => readWholeInfo(node, name)),
       readValues: async (name) => {
-        const { properties, timesMs } = await outsideCalls(() => devicesOf(node).read(name));
-        return Object.entries(properties).map(([key, value]): LastValue => [key, timesMs[key] ?? 0, value]);
+        const read = await outsideCalls(async () => (await loadDevices(node)).readOrdered(name));
+        const orders = new Map(read.orders);
+        return Object.entries(read.properties).map(([key, value]) =>
+          toLastValue(key, value, false, { timeMs: read.timesMs[key] ?? 0, order: orders.get(key) }),
+        );
       },
     });
   }

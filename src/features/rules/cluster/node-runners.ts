@@ -8,7 +8,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
 import { createDeviceFeed } from '../totals/device-feed.js';
-import { eachPresent } from './each-present.js';
+import { eachPresent, readReports } from './each-present.js';
 import { createLocalHost } from './local-host.js';
 import { nodeFactsOf } from './node-facts.js';
 import type { TenantShare } from '../share/tenant-share.js';
@@ -42,6 +42,7 @@ interface NodeRunners {
       | 'findRemovals'
       | 'openFacts'
       | 'eachPresent'
+      | 'readReports'
       | 'devices'
       | 'notes'
       | 'logAtDevice'
@@ -85,6 +86,7 @@ export async function startRunner(
       findRemovals: createFindRemovals(node, tenant),
       openFacts: (share: TenantShare | undefined) => nodeFactsOf(node).open(tenant, share),
       eachPresent: (patterns: readonly string[]) => eachPresent(node, tenant, patterns),
+      readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
       notes: historyNotesOf(node),
       logAtDevice: (device: string, text: string) =>

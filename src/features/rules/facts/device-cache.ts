@@ -1,11 +1,13 @@
 import type { Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { readField } from '../../../core/errors.js';
+import { Listeners } from '../../../core/listeners.js';
 import type { Logger } from '../../../core/logger.js';
 import { copyText } from '../../../core/text.js';
 import { nextTurn, sleep } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
+import type { ReportOrder } from '../../devices/api/report-order.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import {
   findReportMs,
@@ -78,6 +80,8 @@ const takenMax = 2048;
 
 /** The devices that the rules of one owner have read on this node. It follows their changes, so that an event needs no call. */
 export class DeviceCache {
+  /** Hears the name of each device whose entry or state has changed, when the cache knows of it. */
+  readonly changes: Listeners<string> = new Listeners();
   readonly #deps: DeviceCacheDeps;
   /** The oldest first. */
   readonly #entries = new Map<string, Entry>();
@@ -139,6 +143,11 @@ export class DeviceCache {
    * state nor node is about the entry. A device that connects for each report then costs no call.
    */
   onState(name: string, event: unknown): void {
+    this.#takeState(name, event);
+    this.changes.tell(name);
+  }
+
+  #takeState(name: string, event: unknown): void {
     const reading = this.#readings.get(name);
     if (reading !== undefined) reading.changeCount += 1;
     const entry = this.#entries.get(name);
@@ -152,7 +161,7 @@ export class DeviceCache {
   }
 
   /** Takes a report. A second call for it changes nothing. */
-  onReport(name: string, report: unknown): void {
+  onReport(name: string, report: unknown, order?: ReportOrder): void {
     const [entry, reading] = [this.#entries.get(name), this.#readings.get(name)];
     if ((entry?.known.values ?? reading) === undefined) return;
     const timeMs = findReportMs(report, this.#deps.clock.wallMs());
@@ -161,7 +170,7 @@ export class DeviceCache {
     this.#takenCount += 1;
     if (this.#takenCount % takenMax === 0) this.#taken = new WeakMap();
     this.#taken.set(report, `${timeMs} ${name}`);
-    const values = reportToValues(report, timeMs);
+    const values = reportToValues(report, timeMs, order);
     if (reading !== undefined) reading.values = mergeValues(reading.values, values);
     if (entry?.known.values === undefined) return;
     this.#change(name, entry, { ...entry.known, values: mergeValues(entry.known.values, values) });

@@ -191,7 +191,7 @@ export class FactsLine {
 
   #giveUp({ item, end }: Waiting, error: ClusterError): void {
     this.#count(-item.bytes);
-    if (end === undefined) this.#deps.monitor.counters.lost += 1;
+    if (end === undefined) this.#deps.monitor.lost(1, withoutCode(error.message));
     else end.reject(error);
   }
 

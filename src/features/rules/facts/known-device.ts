@@ -7,7 +7,9 @@ import {
   type LastValue,
   mergeActivity,
   propertiesMax,
+  toLastValue,
 } from '../../devices/api/device-facts.js';
+import type { ReportOrder } from '../../devices/api/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { textToValue } from '../cluster/text-to-value.js';
 import { reportEnd } from './fact-names.js';
@@ -55,13 +57,13 @@ export function findReportMs(report: unknown, nowMs: number): number {
 }
 
 /** The values of a report that become latest values, all with this time. */
-export function reportToValues(report: unknown, timeMs: number): readonly LastValue[] {
+export function reportToValues(report: unknown, timeMs: number, order?: ReportOrder): readonly LastValue[] {
   const good: Fields = findGoodValues(report) ?? none;
   const isPartial = readField(report, 'partial') === true;
   return Object.keys(good)
     .slice(0, propertiesMax)
     .filter((name) => good[name] !== undefined && isSmall(name, good[name]))
-    .map((name) => (isPartial ? [name, timeMs, good[name], true] : [name, timeMs, good[name]]));
+    .map((name) => toLastValue(name, good[name], isPartial, { timeMs, order }));
 }
 
 /** Joins values as the directory does, with its limits. */

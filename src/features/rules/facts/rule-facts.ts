@@ -3,6 +3,8 @@ import { ClusterError } from '../../../core/errors.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { every } from '../../../core/time/every.js';
 import { sleep, waitUntil } from '../../../core/time/waiting.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { findOrder } from '../../devices/api/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { RunActions } from '../flow/flow-runner.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -71,6 +73,11 @@ export class RuleFacts {
     this.#needsValues = names.includes('latest');
     if (!hasSameTopics) for (const line of this.#lines.slice(0, 2)) line.drop();
     this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
+  }
+
+  /** See `DeviceCache.changes`. */
+  onChange(listener: (device: string) => void): Unlisten {
+    return this.#deps.lease.cache.changes.add(listener);
   }
 
   /** Gives a new event to `take`, now or when its device is read. */
@@ -201,8 +208,9 @@ export class RuleFacts {
     return { ...message, facts: Object.assign(toFacts(known, this.#names, message), message.facts) };
   }
 
-  #onReport(device: string | undefined, { topic, value }: RuleMessage): void {
-    if (device !== undefined && topic.endsWith(reportEnd)) this.#deps.lease.cache.onReport(device, value);
+  #onReport(device: string | undefined, report: RuleMessage): void {
+    if (device === undefined || !report.topic.endsWith(reportEnd)) return;
+    this.#deps.lease.cache.onReport(device, report.value, findOrder(report, this.#deps.clock.wallMs()));
   }
 
   /** A device can report through any node, so each node of the rule hears all reports. */

@@ -2,7 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { findBusTenant, findTenant } from '../../../core/tenant-names.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
-import { findReadingMs } from './device-clock.js';
+import { unsetBeforeMs } from './device-clock.js';
 import { type KeyState, toKept, valueBytesMax, weigh } from './key-state.js';
 import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
 import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
@@ -47,7 +47,6 @@ export class AlarmMachine {
     if (isHit === true || silentMs !== undefined) state.cause = toKept(message);
     const judged = { message, isHit, timeMs };
     if (alarm?.active !== true) return this.#judgeInactive(state, judged, nowMs);
-    if (isHit === true) this.#setReading(state, message, nowMs);
     return this.#judgeActive(state, alarm, judged, nowMs);
   }
 
@@ -58,7 +57,6 @@ export class AlarmMachine {
   ): KeyOutput | 'unknown' | undefined {
     if (isHit === undefined) return 'unknown';
     const isRaised = this.#isRaised(state, isHit ? message : undefined, timeMs);
-    this.#setReading(state, isRaised || state.holdsMs !== undefined ? message : undefined, nowMs);
     return isRaised ? this.#raise(state, message, nowMs) : undefined;
   }
 
@@ -71,7 +69,7 @@ export class AlarmMachine {
     const isOver = this.#isOver(message, isHit);
     if (isOver === true) {
       if (this.#waitsToClear(state, message, timeMs)) return undefined;
-      return this.#clear(state, this.#withValue(alarm, message), message, nowMs);
+      return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
     }
     if (isOver === false || isHit === true) state.holdsMs = undefined;
     if (isHit !== undefined) return this.#judgeSeverity(state, alarm, message, nowMs);
@@ -111,7 +109,7 @@ export class AlarmMachine {
       state.cause = toKept(message);
       return undefined;
     }
-    return this.#clear(state, this.#withValue(alarm, message), message, nowMs);
+    return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
   }
 
   /** When a timer ends, by the clock; `Infinity` if it does not run. */
@@ -145,7 +143,8 @@ export class AlarmMachine {
 
   /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. */
   show(state: KeyState, nowMs: number): Alarm | undefined {
-    const { alarm } = state;
+    // An earlier release has not named each device.
+    const alarm = state.alarm && this.#withDevice(state.alarm, undefined);
     const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
     return alarm && muted ? { ...alarm, muted } : alarm;
   }
@@ -158,9 +157,9 @@ export class AlarmMachine {
     if (this.#measuresLate(state, message)) return undefined;
     if (alarm?.active !== true) return this.#raise(state, message, dueMs, nowMs);
     if (this.dueMs(state, 'clearFor') === dueMs) {
-      return this.#clear(state, this.#withValue(alarm, message), message, dueMs);
+      return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, dueMs));
     }
-    if (this.dueMs(state, 'within') === dueMs) return this.#clear(state, alarm, message, dueMs);
+    if (this.dueMs(state, 'within') === dueMs) return this.#clear(state, alarm, message, this.#toEventMs(state, dueMs));
     const muted = this.#effects.findMute?.(state, nowMs);
     if (muted !== undefined) {
       state.alarm = { ...alarm, muted };
@@ -207,11 +206,10 @@ export class AlarmMachine {
     return outputs;
   }
 
-  /** Without a `hit` the key forgets the time: an older reading may then come from a clock that went back, and must be able to raise the alarm. */
-  #setReading(state: KeyState, hit: RuleMessage | undefined, nowMs: number): void {
-    if (!this.#rule.ordersReadings) return;
-    state.readingMs = hit && (findReadingMs(hit, nowMs) ?? state.readingMs);
-    state.lateRun = undefined;
+  /** When a change that events have caused counts. In a backlog that is the time of the device, if its clock has a real date. */
+  #toEventMs({ skewMs = 0 }: KeyState, nowMs: number): number {
+    const isBacklog = skewMs < -this.#rule.lateMs && this.#plan.silentMs === undefined;
+    return isBacklog && nowMs + skewMs >= unsetBeforeMs ? Math.round(nowMs + skewMs) : nowMs;
   }
 
   #leavesSilence({ heardMs, alarm }: KeyState, message: RuleMessage): boolean {
@@ -263,7 +261,7 @@ export class AlarmMachine {
     if (severity === alarm.severity) return undefined;
     const muted = alarm.muted ?? this.#effects.findMute?.(state, nowMs);
     const changed = { ...alarm, change: 'severity', severity, ...(muted && { muted }) } as const;
-    return change(state, this.#withValue(changed, message), message, nowMs);
+    return change(state, this.#withValue(changed, message), message, this.#toEventMs(state, nowMs));
   }
 
   /** A mute that was ended early, or no longer holds for the device, is over at once. */
@@ -285,7 +283,7 @@ export class AlarmMachine {
   #raise(state: KeyState, message: RuleMessage, nowMs: number, presentMs: number = nowMs): KeyOutput {
     const { key } = state;
     const rule = this.#rule.name;
-    const atMs = nextMs(state, nowMs);
+    const atMs = nextMs(state, this.#toEventMs(state, nowMs));
     const severity = this.#attempt(this.#plan.severity, message) ?? 'warning';
     const id = `${rule}/${key}/${atMs}`;
     state.holdsMs = undefined;
@@ -303,7 +301,6 @@ export class AlarmMachine {
   }
 
   #clear(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
-    this.#setReading(state, undefined, nowMs);
     state.hits = undefined;
     state.holdsMs = undefined;
     state.unseenMs = undefined;
@@ -320,7 +317,7 @@ export class AlarmMachine {
   /** The key and the value have the names that the tenant of the event uses, so the alarm says which tenant that is. */
   #withValue({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
     const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
-    if (tenant !== undefined) return { ...alarm, value, tenant };
+    if (tenant !== undefined) return this.#withDevice({ ...alarm, value, tenant }, undefined);
     // A window may also hold the events of other devices than that of its last event.
     return this.#withDevice({ ...alarm, value }, this.#rule.window === undefined ? message : undefined);
   }

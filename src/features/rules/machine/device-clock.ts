@@ -1,24 +1,34 @@
-import { readField } from '../../../core/errors.js';
+import { hashText } from '../../../core/hash.js';
+import { findOrder, isOlder } from '../../devices/api/report-order.js';
 import type { RuleMessage } from '../api.js';
-import type { KeyState } from './key-state.js';
+import type { KeyState, Reading } from './key-state.js';
 import { dayMs } from './window-calendar.js';
 
 /** Clocks without a battery start again at 1970 or 2000. This is the beginning of 2001. */
-const unsetBeforeMs = 978_307_200_000;
+export const unsetBeforeMs = 978_307_200_000;
 const yearMs = 365 * dayMs;
 /** This many late events in a row, over this time, come from a clock that was set back. */
 const lateRunMin = 3;
 const lateRunMsMin = 60_000;
 
 /** The newest time that a key has seen or reported; `-Infinity` for a new key. */
-export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity, readingMs = -Infinity }: KeyState): number {
-  return Math.max(held?.at(-1)?.[0] ?? -Infinity, eventMs, closedMs, readingMs);
+export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity, reading }: KeyState): number {
+  return Math.max(held?.at(-1)?.[0] ?? -Infinity, eventMs, closedMs, reading?.[1][3] ?? -Infinity);
 }
 
-/** The time of a report or an event of a device. A clock that is ahead must not hide later readings. */
-export function findReadingMs({ topic, value }: RuleMessage, nowMs: number): number | undefined {
-  const timeMs = readField(value, 'timeMs');
-  return typeof timeMs === 'number' && timeMs >= 0 && topic.includes('/message/') ? Math.min(timeMs, nowMs) : undefined;
+/** `undefined` for anything but a report or an event of a device. */
+export function findReading(message: RuleMessage, nowMs: number): Reading | undefined {
+  const order = findOrder(message, nowMs);
+  if (order === undefined) return undefined;
+  const { topic } = message;
+  const isInDirectory = order[1] > 0 && topic.endsWith('/message/property/report');
+  const saysSomething = order[0] > 0 || order[3] !== undefined;
+  return [hashText(topic.slice(0, topic.indexOf('/message/'))), order, saysSomething && !isInDirectory];
+}
+
+/** True if both are readings of one device, and `next` is the older one. */
+export function isOlderReading(next: Reading | undefined, last: Reading | undefined): boolean {
+  return next !== undefined && next[0] === last?.[0] && isOlder(next[1], last[1]);
 }
 
 /** True if the clock of a key, which had a real date, has started again. */

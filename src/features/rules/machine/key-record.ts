@@ -85,12 +85,19 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   const order = lists[state.windows.length];
   if (order === undefined) return state;
   if (!isEventOrder(order)) throw damaged(key);
-  [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.readingMs, state.waitMs] = order;
+  [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs] = order;
   for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
 }
 
-type EventOrder = [KeyState['held'], KeyState['lateRun'], KeyState['isQuiet'], ...(number | undefined)[]];
+type EventOrder = [
+  KeyState['held'],
+  KeyState['lateRun'],
+  KeyState['isQuiet'],
+  KeyState['unseenMs']?,
+  KeyState['reading']?,
+  KeyState['waitMs']?,
+];
 
 function stateToValues(state: KeyState) {
   const { windows, readings, hits, previous, published, event, cause, alarm, ended } = state;
@@ -100,8 +107,8 @@ function stateToValues(state: KeyState) {
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }
 
-function stateToOrder({ held, lateRun, isQuiet, unseenMs, readingMs, waitMs }: KeyState): EventOrder {
-  if ((readingMs ?? waitMs) !== undefined) return [held, lateRun, isQuiet, unseenMs, readingMs, waitMs];
+function stateToOrder({ held, lateRun, isQuiet, unseenMs, reading, waitMs }: KeyState): EventOrder {
+  if ((reading ?? waitMs) !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs];
   return unseenMs === undefined ? [held, lateRun, isQuiet] : [held, lateRun, isQuiet, unseenMs];
 }
 

@@ -1,4 +1,5 @@
 import { dataDepthMax, isData, toOwnData, isMap, isSet } from '../../../core/data.js';
+import type { ReportOrder } from '../../devices/api/report-order.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 
@@ -40,6 +41,15 @@ export type HeldEvent = readonly [
 /** Late events in a row: when the first one came, its own time, and their number. */
 export type LateRun = readonly [sinceMs: number, timeMs: number, count: number];
 
+/** The order of a report or event. */
+export type Reading = readonly [
+  /** A hash of its device, because devices of two products can share a key. */
+  source: number,
+  order: ReportOrder,
+  /** The latest values of the device cannot tell this order to the next owner of the key, so the record must. */
+  mustStore: boolean,
+];
+
 /** What a rule remembers of one key. Times are by the clock of the owner, or else marked as *key time*: see `skewMs`. */
 export class KeyState {
   readonly key: string;
@@ -55,8 +65,8 @@ export class KeyState {
   closedMs: number | undefined = undefined;
   /** Key time of the newest event that is not held. */
   eventMs: number | undefined = undefined;
-  /** By the clock of the device: the time of the newest reading for which `raise` was true, while the alarm is active or waits for `for`. See `RulePlan.ordersReadings`. */
-  readingMs: number | undefined = undefined;
+  /** The newest reading that the alarm could judge. See `RulePlan.ordersReadings`. */
+  reading: Reading | undefined = undefined;
   /** Key time since which `raise` holds, or since which the end of an active alarm holds. */
   holdsMs: number | undefined = undefined;
   /** The length of the running wait, if an expression gives it. */
@@ -105,13 +115,18 @@ export class KeyState {
 
   /** True if it holds something that version 1 of the record does not know. */
   get hasEventOrder(): boolean {
-    return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs ?? this.readingMs ?? this.waitMs) !== undefined;
+    return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
   }
 
   /** True if it says no more than a key that was never seen. */
   get isBlank(): boolean {
     const number = this.wakeMs ?? this.closedMs ?? this.eventMs ?? this.toldMs ?? this.serial;
-    return number === undefined && !this.hasValues;
+    return number === undefined && !this.hasValues && this.reading?.[2] !== true;
+  }
+
+  /** True if it has a record only for its `reading`. */
+  get hasOnlyReading(): boolean {
+    return this.reading?.[2] === true && Object.assign(new KeyState(this.key), this, { reading: undefined }).isBlank;
   }
 
   /** True if the key may be forgotten. */

@@ -1,4 +1,5 @@
 import type { Alarm } from '../api/rule-state.js';
+import { isOlderReading } from './device-clock.js';
 import type { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
@@ -18,7 +19,9 @@ export interface MergedState {
 /** A whole side stays before a partial one, and among equals the side with the newest event. */
 export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedState | undefined {
   const lacks = ({ isPartial }: StateSide): number => Number(isPartial && needsPast(plan));
-  const ranked = sides.toSorted((left, right) => lacks(left) - lacks(right) || right.state.usedMs - left.state.usedMs);
+  const age = ({ state: left }: StateSide, { state: right }: StateSide): number =>
+    compareReadings(left, right) || right.usedMs - left.usedMs;
+  const ranked = sides.toSorted((left, right) => lacks(left) - lacks(right) || age(left, right));
   const [state, ...others] = ranked.map((side) => side.state);
   if (state === undefined) return undefined;
   const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsPast(plan)) || hasCounted(other));
@@ -27,6 +30,11 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   // The wait of `clearFor` must not become one of `for`.
   if (wasActive === true && state.alarm?.active === false) state.holdsMs = undefined;
   return { state, hasDropped };
+}
+
+/** Above 0 if `left` has the older reading, and 0 if the readings do not tell. */
+function compareReadings({ reading: left }: KeyState, { reading: right }: KeyState): number {
+  return Number(isOlderReading(left, right)) - Number(isOlderReading(right, left));
 }
 
 /** A silence and a schedule depend only on their last event, so a side that began later lacks nothing. */

@@ -38,7 +38,7 @@ export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyS
   }
   if (!keeps.previous) state.previous = undefined;
   if (!keeps.published) state.published = undefined;
-  if (!plan.ordersReadings) state.readingMs = undefined;
+  if (!plan.ordersReadings) state.reading = undefined;
   adaptAlarm(plan, state);
   return state;
 }

@@ -1,18 +1,17 @@
 import { ClusterError } from '../../../core/errors.js';
+import { skewMsMax } from '../../devices/api/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
 import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
-import { findReadingMs, isUnset, newestMs, noteLate } from './device-clock.js';
+import { findReading, isOlderReading, isUnset, newestMs, noteLate } from './device-clock.js';
 import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
-import { type HeldEvent, KeyState, type OpenWindow, toKept, valueBytesMax, weigh } from './key-state.js';
+import { type HeldEvent, KeyState, type OpenWindow, type Reading, toKept, valueBytesMax, weigh } from './key-state.js';
 import { addToWindows, createWindow, findEmptyEnd } from './open-windows.js';
 import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
 import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
 import { dayMs } from './window-calendar.js';
 
-/** An event that is further ahead of the clock counts as now. */
-const futureMsMax = 60_000;
 /** Times of `at` that were missed by more than this fire only once together. */
 const catchUpMs = 60_000;
 
@@ -114,9 +113,14 @@ export class RuleMachine {
 
   #judge(alarm: AlarmMachine, state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     const { previous, eventMs, usedMs: nowMs } = state;
-    if (this.plan.ordersReadings && this.#isOlder(state, event)) return 'late';
+    const reading = this.plan.ordersReadings ? findReading(event, nowMs) : undefined;
+    if (reading !== undefined && this.#isOlder(state, reading)) return 'late';
     const result = this.#passes(state, event, timeMs) ? alarm.judge(state, event, timeMs, nowMs) : 'filtered';
     if (typeof result !== 'string') {
+      if (reading !== undefined) {
+        state.reading = reading;
+        state.lateRun = undefined;
+      }
       this.#effects.worked?.(event);
       return this.#emit(state, result, 'held');
     }
@@ -131,13 +135,15 @@ export class RuleMachine {
   }
 
   /** After a clock was set back, the key follows it. */
-  #isOlder(state: KeyState, event: RuleEvent): boolean {
-    if (state.readingMs === undefined || (state.alarm?.active !== true && state.holdsMs === undefined)) return false;
-    const readingMs = findReadingMs(event, state.usedMs);
-    if (readingMs === undefined || readingMs >= state.readingMs) return false;
-    if (!isUnset(state, readingMs) && !noteLate(state, readingMs, state.usedMs)) return true;
-    this.#effects.behind(state.key, readingMs);
-    state.readingMs = state.lateRun = undefined;
+  #isOlder(state: KeyState, reading: Reading): boolean {
+    if (!isOlderReading(reading, state.reading)) return false;
+    const { usedMs: nowMs, reading: last } = state;
+    // No gateway has checked this time, and the clock that did was ahead.
+    if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
+    const timeMs = reading[1][3] ?? reading[1][2];
+    if (!isUnset(state, timeMs) && !noteLate(state, timeMs, nowMs)) return true;
+    this.#effects.behind(state.key, timeMs);
+    state.reading = state.lateRun = undefined;
     return false;
   }
 
@@ -159,7 +165,7 @@ export class RuleMachine {
     if (Math.abs(givenMs * 1000 - nowMs) < dayMs) {
       throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
     }
-    if (givenMs > nowMs + futureMsMax) {
+    if (givenMs > nowMs + skewMsMax) {
       this.#effects.count('future');
       return Math.max(nowMs, newestMs(state));
     }

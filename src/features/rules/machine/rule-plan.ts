@@ -11,7 +11,7 @@ export interface RulePlan {
   /** The capture that is the key, if `each` is just its name. */
   readonly keyCapture: string | undefined;
   readonly time: RuleValue<number> | undefined;
-  /** In a rule without `time`, an alarm that is active or waits drops a reading that is older than its cause. Only the times of one device can be compared. */
+  /** In a rule without `time`, an alarm drops a reading that is older than one that it has judged. Only the readings of one device can be compared. */
   readonly ordersReadings: boolean;
   /** True if each key belongs to one device or one topic. */
   readonly hasOwnKeys: boolean;

@@ -1,6 +1,6 @@
 import { after, type Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
-import { ClusterError } from '../../../core/errors.js';
+import { withoutCode, ClusterError } from '../../../core/errors.js';
 import { findAccountValueHeapMax } from '../../../core/limits.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
@@ -93,7 +93,7 @@ export class WaitingLine<Item> {
   };
 
   #refuse(item: Item, error: ClusterError): void {
-    if (this.#deps.refuse?.(item, error) !== true) this.#deps.monitor.counters.lost += 1;
+    if (this.#deps.refuse?.(item, error) !== true) this.#deps.monitor.lost(1, withoutCode(error.message));
   }
 
   #count(bytes: number): void {

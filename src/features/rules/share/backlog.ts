@@ -54,7 +54,7 @@ export class Backlog<Item> implements Line {
   add(item: Item, bytes: number): void {
     const { clock, share, monitor } = this.#deps;
     if (!share.events.hasRoom(bytes)) {
-      monitor.counters.lost += 1;
+      monitor.lost(1, 'its tenant has no room for them');
       if (this.#reports.take(clock.now())) return monitor.report(share.events.refuse());
       return void (share.events.overCount += 1);
     }
@@ -86,7 +86,7 @@ export class Backlog<Item> implements Line {
   /** Gives up all items, and counts them as lost. */
   drop(): void {
     const { share, monitor } = this.#deps;
-    monitor.counters.lost += this.#queue.size;
+    monitor.lost(this.#queue.size, 'the rule has stopped before it took them');
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) share.events.bytes -= next[1];
   }
 }

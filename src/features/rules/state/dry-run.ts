@@ -1,8 +1,9 @@
 import { ByteWriter, sameBytes } from '../../../core/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { orderHeader } from '../../devices/api/report-order.js';
 import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
 import type { RuleMessage } from '../api.js';
-import type { KeyState } from '../machine/key-state.js';
+import { KeyState, type Reading } from '../machine/key-state.js';
 import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
@@ -16,12 +17,12 @@ export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePla
   return (window ?? time ?? nextAt ?? alarm?.silentMs) === undefined && !keeps.elapsed;
 }
 
-/** Compares a key with a flat copy from before an event, apart from the time of its last use, and from a value that no action can see. */
+/** Compares a key with a flat copy from before an event, apart from the time of its last use, from a reading that need not be stored, and from a value that no action can see. */
 export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
     const now: unknown = Reflect.get(after, name);
     if (now === value || name === 'usedMs' || name === 'cause') continue;
-    if (name === 'readingMs' && toPeriod(before) === toPeriod(after)) continue;
+    if (name === 'reading' && before.reading?.[2] !== true && after.reading?.[2] !== true) continue;
     if (name !== 'previous' || !isStoredAlike(now, value, codec)) return false;
   }
   if (before.cause === after.cause) return true;
@@ -29,17 +30,11 @@ export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, c
   return after.alarm?.active === true && isStoredAlike(toShown(before.cause, plan), toShown(after.cause, plan), codec);
 }
 
-/** The time of a reading that only confirms an alarm is written once in this time. Otherwise each such report would cost a write with copies. */
-const readingPeriodMs = 30_000;
-
-function toPeriod({ readingMs = -Infinity }: KeyState): number {
-  return Math.floor(readingMs / readingPeriodMs);
-}
-
 function toShown(cause: RuleMessage | undefined, { showsCauseValue }: RulePlan): unknown {
   if (cause === undefined) return null;
   const { topic, value, headers, source, captures, variables, facts } = cause;
-  return [topic, showsCauseValue ? value : null, headers, source, captures, variables, facts];
+  const { [orderHeader]: _order, ...shown } = headers;
+  return [topic, showsCauseValue ? value : null, shown, source, captures, variables, facts];
 }
 
 function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
@@ -80,11 +75,7 @@ export class DryRun {
   findGrown(state: KeyState, event: RuleEvent, nowMs: number): KeyState | undefined {
     const before = this.#encode(state);
     const copy = readKeyRecord(state.key, before, this.#codec);
-    try {
-      this.#machine.take(copy, { ...event }, nowMs);
-    } catch {
-      // The real run fails too, and may still remember the event as the previous one.
-    }
+    this.#attempt(copy, event, nowMs);
     if (state.alarm?.active === true && copy.alarm?.active !== true) return undefined;
     const steps = Math.ceil(this.#encode(copy).length / smallRecordBytes);
     return steps > Math.ceil(before.length / smallRecordBytes) ? copy : undefined;
@@ -103,6 +94,28 @@ export class DryRun {
     } catch {
       // The real run fails too, and reports it.
       return undefined;
+    }
+  }
+
+  /** True if an event would change the alarm of a key, or its wait. It uses up `state`, which may be a flat copy if the rule orders readings. */
+  turns(state: KeyState, event: RuleEvent, nowMs: number): boolean {
+    const { alarm, holdsMs, hits } = state;
+    this.#attempt(state, event, nowMs);
+    return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;
+  }
+
+  /** The order of an event, if the alarm can judge it. */
+  findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
+    const state = new KeyState(key);
+    this.#attempt(state, event, nowMs);
+    return state.reading;
+  }
+
+  #attempt(state: KeyState, event: RuleEvent, nowMs: number): void {
+    try {
+      this.#machine.take(state, { ...event }, nowMs);
+    } catch {
+      // The real run fails too, reports it, and may still remember the event as the previous one.
     }
   }
 

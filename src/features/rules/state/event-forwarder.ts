@@ -178,7 +178,7 @@ export class EventForwarder {
   }
 
   #lose(count: number, error: unknown): void {
-    this.#deps.monitor.counters.lost += count;
+    this.#deps.monitor.lost(count, 'they did not reach the owner of their key');
     this.#deps.monitor.report(error);
   }
 }

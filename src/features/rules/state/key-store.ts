@@ -364,8 +364,9 @@ export class KeyStore {
 
   #forget({ slot, key, usedMs }: IdleKey): boolean {
     if (this.#findIdle(slot, key)?.usedMs !== usedMs) return false;
+    const isMissed = this.machine.plan.ordersReadings ? this.find(slot, key)?.hasOnlyReading !== true : true;
     this.#delete(slot, key);
-    this.#deps.monitor.forgot(key);
+    if (isMissed) this.#deps.monitor.forgot(key);
     return true;
   }
 }

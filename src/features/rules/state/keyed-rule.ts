@@ -1,6 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { after } from '../../../core/clock.js';
-import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
@@ -8,6 +8,7 @@ import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { TakerRole } from '../../../state/takers/api.js';
+import type { ReportOrder } from '../../devices/api/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { KeyLine } from '../pace/key-line.js';
 import { findFillMax } from '../rule-hops.js';
@@ -104,7 +105,7 @@ export class KeyedRule {
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = share === undefined && !keepsEvents ? cluster?.questions : undefined;
     this.#stopAnswers = peers?.serve(name, (bytes) =>
-      deps.holdsTaken?.() === true ? [] : readEvents(deps.codec, bytes).map((one) => this.state.judge(one)),
+      deps.holdsTaken?.() === true ? [] : this.state.judge(readEvents(deps.codec, bytes)),
     );
     this.#questions =
       peers &&
@@ -134,6 +135,12 @@ export class KeyedRule {
     return placed.isServing(placed.slotOf(key));
   }
 
+  /** The slots that this node owns, each with whether it serves now. */
+  listOwned(): ReadonlyMap<symbol, boolean> {
+    const { placed } = this.#role;
+    return new Map(Array.from(this.#slots.values(), ({ ownership, index }) => [ownership, placed.isServing(index)]));
+  }
+
   /** One key of each slot. */
   findSlotKeys(): readonly string[] {
     const { placed } = this.#role;
@@ -152,7 +159,7 @@ export class KeyedRule {
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#line?.take(key);
-    if (isAway || id !== undefined || this.#forwarder.isBusy(index)) {
+    if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn);
     }
     // The events of a tenant have waited for its steps already.
@@ -164,10 +171,10 @@ export class KeyedRule {
   }
 
   /** Remembers the last value of a topic. Throws `too-large`. */
-  takeLatest(topic: string, value: unknown): void {
+  takeLatest(topic: string, value: unknown, order?: ReportOrder): void {
     const { latest } = this.#deps.joins();
-    if (latest === undefined) return;
-    const removed = latest.set(topic, value);
+    if (latest === undefined || latest.hasNewer(topic, order)) return;
+    const removed = latest.set(topic, value, order);
     for (const one of removed === undefined ? [topic] : [topic, removed]) {
       this.state.slot(this.#role.placed.slotOf(latestMark + one))?.changes.push(latest.toChange(one));
     }
@@ -344,21 +351,42 @@ export class KeyedRule {
     );
   }
 
-  #handle({ key, slot: index, body }: OwnedCall): CallResult {
+  #handle({ key, slot: index, body }: OwnedCall): CallResult | Promise<CallResult> {
     const { codec } = this.#deps;
     const { state } = this;
     const slot = must(state.slot(index), 'the slot of a call');
     const request = readList<OwnerRequest>(codec, body);
-    const answer = writeList(codec, [this.#answer(slot, key, request)]);
+    const events = request[0] === 'events' ? readEvents(codec, request[2]) : [];
+    const recalls = new Map<string, Promise<void>>();
+    for (const taken of events) {
+      if (!recalls.has(taken.key) && state.mustRecall(slot, taken)) recalls.set(taken.key, state.recall(slot, taken));
+    }
+    if (recalls.size === 0 && slot.lastCall === undefined) return this.#run(slot, key, request, events);
+    const result = Promise.all([slot.lastCall, ...recalls.values()])
+      .finally(() => {
+        if (slot.lastCall === ended) slot.lastCall = undefined;
+      })
+      .then(() => {
+        if (state.slot(index) === slot) return this.#run(slot, key, request, events);
+        throw new ClusterError('link-lost', 'the key has moved while its event waited');
+      });
+    const ended: Promise<unknown> = Promise.allSettled([result]);
+    slot.lastCall = ended;
+    return result;
+  }
+
+  #run(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): CallResult {
+    const { state } = this;
+    const answer = writeList(this.#deps.codec, [this.#answer(slot, key, request, events)]);
     if (request[0] === 'describe' || request[0] === 'latest') return { answer };
     // The changes go with the answer, so that a call which is sent again counts once. The write at the end of the turn releases their outputs.
     const { changes, confirmed } = state.store.takeChanges(slot);
     return { answer, others: changes, confirmed };
   }
 
-  #answer(slot: OwnedSlot, key: string, request: OwnerRequest): unknown {
+  #answer(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): unknown {
     const { store, time } = this.state;
-    if (request[0] === 'events') return this.#takeForwarded(slot, request[1], request[2]);
+    if (request[0] === 'events') return this.#takeForwarded(slot, request[1], events);
     if (request[0] === 'latest') {
       this.state.writeForOthers(slot);
       return [...this.#role.placed.records(slot.index)].filter(
@@ -372,7 +400,9 @@ export class KeyedRule {
       return known === undefined ? undefined : { ...store.machine.describe(known, time.now()), pending };
     }
     if (request[2] !== undefined) {
-      if (known === undefined || isOfOtherProduct(known, request[2])) return undefined;
+      if (known !== undefined && isOfOtherProduct(known, request[2])) return undefined;
+      this.state.readings.forget(key);
+      if (known === undefined) return undefined;
       return store.save(slot, store.machine.forget(known, request[1], time.now()));
     }
     const state = known ?? new KeyState(key);
@@ -385,11 +415,10 @@ export class KeyedRule {
    * An event keeps the time at which the first node took it, also if it has waited for a new owner. Returns why it has refused events with an id.
    * Their senders repeat them, so a busy rule drops none. Nobody repeats the other events, so it takes these in any case.
    */
-  #takeForwarded(slot: OwnedSlot, clockId: number, bytes: Uint8Array): string | undefined {
-    const { codec, cluster } = this.#deps;
+  #takeForwarded(slot: OwnedSlot, clockId: number, events: readonly ForwardedEvent[]): string | undefined {
+    const { cluster } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
-    const events = readEvents(codec, bytes);
     const kept = events.filter(({ id }) => id !== undefined);
     const fillMax = Math.max(...kept.map(({ event }) => findFillMax(event.headers)));
     const isStored = this.#findStored(slot);

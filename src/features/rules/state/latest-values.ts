@@ -2,6 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { isOlderValue, type ReportOrder } from '../../devices/api/report-order.js';
 import { keyCostBytes } from '../pace/load-line.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
@@ -19,6 +20,8 @@ interface Latest {
   readonly isPartial: boolean;
   /** See `toBytes`. */
   readonly bytes: number;
+  /** Only for a report that this node has heard itself. */
+  readonly order: ReportOrder | undefined;
 }
 
 /** A record that waits for `adopt`. */
@@ -92,8 +95,13 @@ export class LatestValues {
     return latest?.record === undefined ? latest?.value : readList(this.#codec, latest.record)[0];
   }
 
+  /** True if the value of a topic is from a newer report than one with this order. */
+  hasNewer(topic: string, order: ReportOrder | undefined): boolean {
+    return order !== undefined && isOlderValue(0, 0, order, this.#find(topic)?.order);
+  }
+
   /** Returns the topic that had to make room. Throws `too-large` or `overloaded`. */
-  set(topic: string, given: unknown): string | undefined {
+  set(topic: string, given: unknown, order?: ReportOrder): string | undefined {
     const wasLarge = (this.#find(topic)?.record?.length ?? 0) > smallRecordBytes;
     const earlier = isPartialReport(topic, given) ? this.get(topic) : undefined;
     this.#delete(topic);
@@ -106,14 +114,14 @@ export class LatestValues {
     const value = joinReports(topic, earlier, given);
     if (value !== given && weigh(value) > valueBytesMax) {
       // Fields with ever new names must not end the value.
-      this.#put(topic, given);
+      this.#put(topic, given, order);
       throw new ClusterError(
         'too-large',
         `latest holds at most ${valueBytesMax} bytes, so ${topic} has lost its earlier fields`,
       );
     }
     const largeBytes = this.#largeBytes;
-    this.#put(topic, value ?? null);
+    this.#put(topic, value ?? null, order);
     if (!wasLarge && this.#largeBytes > largeBytes && largeBytes >= this.#room.largeBytes) {
       this.#delete(topic);
       throw new ClusterError(
@@ -167,13 +175,13 @@ export class LatestValues {
     return bytes;
   }
 
-  #put(topic: string, value: unknown): void {
+  #put(topic: string, value: unknown, order: ReportOrder | undefined = this.#values.get(topic)?.order): void {
     const known = this.#values.get(topic);
     const bytes = toBytes(topic, value);
     if (this.#account?.hasRoom(bytes - (known?.bytes ?? 0)) === false) throw this.#account.refuse();
     const fits = this.#decodedBytes + bytes <= this.#room.decodedBytes;
     const record = fits ? undefined : new Uint8Array(writeList(this.#codec, [value]));
-    const latest = { value: fits ? value : undefined, record, isPartial: isPartialReport(topic, value), bytes };
+    const latest = { value: fits ? value : undefined, record, isPartial: isPartialReport(topic, value), bytes, order };
     this.#count(known, -1);
     this.#count(latest, 1);
     this.#values.set(topic, latest);

@@ -26,6 +26,10 @@ export interface PendingOutput {
 /** What a rule has in memory of a slot, for as long as this node owns it without a break. */
 export class OwnedSlot {
   readonly index: number;
+  /** Stands for this object where that must not stay in memory. */
+  readonly ownership: symbol = Symbol('ownership');
+  /** Calls wait for it, behind one whose events wait for latest values. It never rejects. */
+  lastCall: Promise<unknown> | undefined = undefined;
   /** `new`: its records are not read yet. `stale`: its keys must be read again. */
   phase: 'new' | 'stale' | 'loaded' | 'released' = 'new';
   /** The next reading moves its timers by this time. */

@@ -2,10 +2,16 @@ import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
 import type { Logger } from '../../../core/logger.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { createYield } from '../../../core/time/turns.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
 import { shareRetryMs } from '../../../expression/budget.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import { reportTopic } from '../../devices/api/device-topic.js';
 import type { RuleMessage } from '../api.js';
 import type { RuleFacts } from '../facts/rule-facts.js';
 import { singleKey } from '../machine/rule-plan.js';
@@ -13,7 +19,7 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { KeyedRule } from './keyed-rule.js';
 import type { LatestValues } from './latest-values.js';
-import type { PresentTopic, RuleHost } from './rule-host.js';
+import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.js';
 import { isStateKey } from './rule-role.js';
 
 /** The parts of one version of a rule. */
@@ -22,6 +28,7 @@ export interface PresentStateDeps {
   readonly logger: Logger;
   readonly monitor: RuleMonitor;
   readonly eachPresent: NonNullable<RuleHost['eachPresent']>;
+  readonly readReports: RuleHost['readReports'];
   readonly rule: CompiledRule;
   readonly keyed: KeyedRule;
   readonly latest: LatestValues | undefined;
@@ -34,6 +41,9 @@ const holdMs = 2000;
 const firstRoundMs = 1000;
 /** By then the directory and the broker of a new node run, and the devices of a node that has restarted are back. */
 const lastRoundMs = 30_000;
+const afterFailure: Backoff = { backoffMs: 1000, backoffMaxMs: lastRoundMs };
+/** A cluster that starts needs some tries. */
+const quietFailuresMax = 3;
 
 /**
  * Fills the joins and alarms of a rule with what the cluster knows. Each node does so for the keys that it owns. So no such event is forwarded,
@@ -44,6 +54,12 @@ export class PresentState {
   readonly #joined: readonly string[];
   readonly #judged: readonly string[];
   readonly #pause: () => Promise<void>;
+  readonly #stopChanges: Unlisten | undefined;
+  /** The slots that have served through a whole round. */
+  #filled: ReadonlySet<symbol> | undefined;
+  #lastRoundAt = Infinity;
+  #failureCount = 0;
+  #endTrouble: (() => void) | undefined;
   #cancel: CancelTimer | undefined;
   #isStopped = false;
 
@@ -60,38 +76,70 @@ export class PresentState {
     if (this.#joined.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
       keyed.holdEvents(endsInTime(clock, holdMs, filled));
-      void filled.then(() => this.#plan(firstRoundMs, false));
-    } else if (this.#judged.length > 0) this.#plan(firstRoundMs, false);
+      void filled.then(() => this.#plan(firstRoundMs));
+    } else if (this.#judged.length > 0) this.#plan(firstRoundMs);
+    if (this.#judged.length > 0) this.#stopChanges = deps.facts?.onChange((device) => this.#onChange(device));
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#cancel?.();
+    this.#stopChanges?.();
+    this.#endTrouble?.();
   }
 
-  #plan(waitMs: number, isLast: boolean): void {
+  #plan(waitMs: number): void {
     const { clock } = this.#deps;
-    if (!this.#isStopped) this.#cancel = clock.setTimer(after(clock.now(), waitMs), () => void this.#run(isLast));
+    if (!this.#isStopped) this.#cancel = clock.setTimer(after(clock.now(), waitMs), () => void this.#run());
   }
 
-  async #run(isLast: boolean): Promise<void> {
+  /** Until the last round, a slot that comes to this node gets a round soon: its last owner may have given it away unfilled. */
+  async #run(): Promise<void> {
+    const { keyed, clock } = this.#deps;
+    this.#lastRoundAt = Math.min(this.#lastRoundAt, clock.now() + lastRoundMs);
+    const isLast = clock.now() >= this.#lastRoundAt;
+    const owned = keyed.listOwned();
+    const isNew = (slot: symbol): boolean => this.#judged.length > 0 && this.#filled?.has(slot) !== true;
+    const isDue = isLast || this.#failureCount > 0 || this.#filled === undefined || [...owned.keys()].some(isNew);
+    if (keyed.state.isPaused || !isDue) return this.#plan(firstRoundMs);
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
       await this.#fillAlarms(isLast);
+      const isWhole = [...keyed.listOwned()].every(([slot, serves]) => serves && owned.get(slot) === true);
+      if (!isWhole && this.#judged.length > 0) throw new ClusterError('unavailable', 'some keys had no owner');
     });
-    if (!isDone || !isLast || this.#deps.keyed.state.isPaused) this.#plan(lastRoundMs, true);
+    if (!isDone) return this.#plan(retryDelayMs(afterFailure, this.#failureCount - 1));
+    [this.#filled, this.#failureCount] = [new Set(owned.keys()), 0];
+    this.#endTrouble?.();
+    this.#endTrouble = undefined;
+    return isLast && !keyed.state.isPaused ? undefined : this.#plan(firstRoundMs);
   }
 
   async #attempt(work: () => Promise<void>): Promise<boolean> {
-    const { logger, rule } = this.#deps;
+    const { logger, rule, monitor } = this.#deps;
     try {
       await outsideCalls(work);
       return true;
     } catch (error) {
       if (this.#isStopped) return true;
-      logger.info('a rule could not read the present state; a later round tries again', { rule: rule.name, error });
+      this.#failureCount += 1;
+      if (this.#failureCount > quietFailuresMax) this.#endTrouble ??= monitor.lacksPresent(error);
+      else logger.debug('a rule could not read the present state, and tries again', { rule: rule.name, error });
       return false;
     }
+  }
+
+  /** The setting for which the last report of a device has failed may be right now. */
+  #onChange(device: string): void {
+    const { readReports, monitor, keyed } = this.#deps;
+    const { product, id } = nameToRef(device);
+    const topic = reportTopic({ product: toOwnName(product), id });
+    if (readReports === undefined || !monitor.hasFailed(topic)) return;
+    const bare = this.#toMessage(createSubscriptionFilter(this.#judged), topic, null);
+    const mayBegin = (key: string): boolean => keyed.serves(key) && !keyed.state.isPaused && monitor.hasFailed(topic);
+    outsideCalls(async () => this.#judge(bare, await readReports(device), mayBegin)).catch((error: unknown) =>
+      monitor.report(error),
+    );
   }
 
   async *#each(patterns: readonly string[]): AsyncGenerator<PresentTopic> {
@@ -120,12 +168,9 @@ export class PresentState {
   }
 
   async #fillAlarms(isLast: boolean): Promise<void> {
-    const { keyed, facts, rule } = this.#deps;
-    const { state } = keyed;
+    const { state } = this.#deps.keyed;
     if (this.#judged.length === 0 || this.#isStopped) return;
     const filter = createSubscriptionFilter(this.#judged);
-    // Only the newest part is a whole report. An older one lacks the fields that have come again, and its own may have been left out since.
-    const partsMax = rule.plan.alarm?.testsPresence() === true ? 1 : Infinity;
     const judged = new Set<string>();
     state.judgedKeys = judged;
     try {
@@ -133,15 +178,7 @@ export class PresentState {
         const { topic, sinceMs, mayReturn } = present;
         const bare = this.#toMessage(filter, topic, null);
         if ((mayReturn === true && !isLast) || !this.#mayNeed(bare, sinceMs)) continue;
-        for (const value of (await present.read()).parts.slice(0, partsMax)) {
-          const begin = (message: RuleMessage): undefined => {
-            this.#begin(message, sinceMs);
-          };
-          state.checkRoom(0.5);
-          await (facts === undefined
-            ? begin({ ...bare, value })
-            : facts.runOutput({ ...bare, value }, begin, () => undefined));
-        }
+        await this.#judge(bare, (await present.read()).parts, (key) => state.lacksPresent(key, sinceMs));
       }
     } finally {
       if (state.judgedKeys === judged) state.judgedKeys = undefined;
@@ -155,16 +192,27 @@ export class PresentState {
     return key === undefined || (isStateKey(key) && keyed.state.lacksPresent(key, sinceMs));
   }
 
-  #begin(message: RuleMessage, sinceMs: number | undefined): void {
+  async #judge(bare: RuleMessage, parts: readonly PresentEvent[], mayBegin: (key: string) => boolean): Promise<void> {
+    const { keyed, facts, rule } = this.#deps;
+    const begin = (message: RuleMessage): undefined => {
+      this.#begin(message, mayBegin);
+    };
+    // Only the newest part is a whole report. An older one lacks the fields that have come again, and its own may have been left out since.
+    for (const part of parts.slice(0, rule.plan.alarm?.testsPresence() === true ? 1 : Infinity)) {
+      const message = { ...bare, ...part };
+      keyed.state.checkRoom(0.5);
+      await (facts === undefined ? begin(message) : facts.runOutput(message, begin, () => undefined));
+    }
+  }
+
+  #begin(message: RuleMessage, mayBegin: (key: string) => boolean): void {
     const { rule, keyed, monitor } = this.#deps;
     if (this.#isStopped) return;
     try {
       const key = rule.each?.(message) ?? singleKey;
-      if (isStateKey(key) && keyed.state.lacksPresent(key, sinceMs)) {
-        keyed.state.begin(key, { ...message, variables: undefined });
-      }
+      if (isStateKey(key) && mayBegin(key)) keyed.state.begin(key, { ...message, variables: undefined });
     } catch (error) {
-      monitor.report(error, message);
+      monitor.judgingFailed(error, message);
     }
   }
 

@@ -111,10 +111,10 @@ export class RemovedDevices {
 
   /** See `Alarm.device`. Rights depend on it, so a key tells no device if other topics can have that key too. */
   findForAlarm({ key, value, tenant }: Alarm, cause: RuleMessage | undefined): string | undefined {
-    if (tenant !== undefined || findValueDevice(value) !== undefined) return undefined;
+    const named = findValueDevice(value);
+    if (tenant !== undefined || named !== undefined) return named;
     const found = this.findDevice({ key, cause }) ?? (this.#hasOnlyDevices ? this.findDeviceOfKey(key) : undefined);
-    const name = found && `${found.product}/${found.id}`;
-    return name === key ? undefined : name;
+    return found && `${found.product}/${found.id}`;
   }
 
   /** The name in the cluster of the device that a key belongs to alone. Outside of `/device`, the key must be `product/id`. */

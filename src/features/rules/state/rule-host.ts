@@ -1,4 +1,6 @@
-import type { DeviceInfo, DeviceValues } from '../../devices/api.js';
+import type { DeviceInfo } from '../../devices/api.js';
+import type { OrderedValues } from '../../devices/api/report-order.js';
+import type { RuleMessage } from '../api.js';
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { Concerns } from '../../../host/concerns.js';
@@ -27,6 +29,8 @@ export interface RuleHost {
   openFacts?(share: TenantShare | undefined): FactsLease;
   /** What the cluster knows of the topics of these patterns: states of devices, latest values and retained messages. Without it a rule begins empty. */
   readonly eachPresent?: (patterns: readonly string[]) => AsyncIterable<PresentTopic>;
+  /** The reports that the latest values of a device come from, the newest first. It takes the name in the cluster. */
+  readonly readReports?: (device: string) => Promise<readonly PresentEvent[]>;
   /** Only rules with a total need it. */
   readonly devices?: DeviceFeed;
   /** Without it no history learns of alarms. */
@@ -49,7 +53,7 @@ export interface DeviceFeed {
   ): { readonly ready: Promise<unknown>; stop(): void };
   /** In pages. */
   list(patterns: readonly string[]): AsyncIterable<readonly ListedDevice[]>;
-  read(device: string): Promise<DeviceValues>;
+  read(device: string): Promise<OrderedValues>;
 }
 
 /** A device that the directory has. */
@@ -63,8 +67,11 @@ export interface PresentTopic {
   /** The device has lost its node, and may be about to connect again. */
   readonly mayReturn?: boolean;
   /** `whole` is `undefined` if nothing is known. `parts` are the events that it is made of, the newest first. */
-  read(): Promise<{ readonly whole: unknown; readonly parts: readonly unknown[] }>;
+  read(): Promise<{ readonly whole: unknown; readonly parts: readonly PresentEvent[] }>;
 }
+
+/** An event from before a rule. */
+export type PresentEvent = Pick<RuleMessage, 'value' | 'headers'>;
 
 /** For each device the wall time of its removal from the directory, if it is known as removed. */
 export type FindRemovals = (

@@ -1,6 +1,9 @@
 import { must } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
+import { endsInTime } from '../../../core/time/waiting.js';
+import { findOrder, type ReportOrder } from '../../devices/api/report-order.js';
+import { reportEnd } from '../facts/fact-names.js';
 import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
@@ -16,8 +19,10 @@ import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { KeyTimers, quietMs } from './key-timers.js';
 import type { UnreadLatest } from './latest-values.js';
+import { NewestReadings } from './newest-readings.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
+import type { PresentEvent } from './rule-host.js';
 import type { RuleJoins } from './rule-joins.js';
 import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
@@ -34,6 +39,8 @@ export interface RuleStateDeps
   /** Both only for a rule of the operator. */
   readonly pacer?: RulePacer | undefined;
   readonly line?: Pick<KeyLine, 'has' | 'oldestMs'> | undefined;
+  /** See `RuleHost.readReports`. It resolves with `undefined` if the directory is out of reach. */
+  readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
   joins(): RuleJoins;
 }
 
@@ -43,6 +50,8 @@ const writeAfterMs = 150;
 const changedMax = 1024;
 /** Noting a record takes as long as reading this many bytes. */
 const namedBytes = 64;
+/** After this time an event is judged without the latest values, because an alarm must not depend on the directory. */
+const recallMsMax = 3000;
 const writeBytesMax = 8 * 1024 * 1024;
 
 /** Runs the state machine of a rule for the slots that this node owns, with one timer. */
@@ -50,6 +59,7 @@ export class RuleState {
   readonly store: KeyStore;
   readonly outbox: Outbox;
   readonly time: RuleTime;
+  readonly readings: NewestReadings;
   /** While the present state is read: the keys whose alarm has judged an event since, which is newer. */
   judgedKeys: Set<string> | undefined = undefined;
   readonly #deps: RuleStateDeps;
@@ -81,6 +91,7 @@ export class RuleState {
     };
     this.time = new RuleTime(deps.clock, () => NodeTurn.of(deps.clock).due.begin(this.#wakeSome));
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
+    this.readings = new NewestReadings(plan.name, deps.keysMax, deps.share);
     this.outbox = new Outbox({ ...deps, finished: () => this.planWrite(), added: () => this.#planCommit() });
     this.#timers = new KeyTimers({
       ...deps,
@@ -143,6 +154,7 @@ export class RuleState {
       monitor.failed(error, event, store.machine.plan.alarm !== undefined);
     }
     if (state !== undefined) store.onTaken(state, event.value);
+    if (state !== undefined) this.#noteReading(slot, state);
     if (state !== undefined && before !== undefined && isSameState(before, state, store.machine.plan, codec)) {
       slot.usedMs.set(key, state.usedMs);
     } else if (state !== undefined) store.save(slot, state);
@@ -172,14 +184,58 @@ export class RuleState {
     } finally {
       pacer?.close();
       store.onTaken(state, event.value);
+      this.#noteReading(slot, state);
       store.save(slot, state);
       this.planWrite();
       this.writeIfMany();
     }
   }
 
-  /** The outcome of an event if it changes nothing, so that it is done without a write. */
-  judge({ key, event }: ForwardedEvent): QuietOutcome | null {
+  /** True for a report that would change its alarm, while an earlier owner of the key may have judged a newer one. It must wait for `recall`. */
+  mustRecall(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
+    const { readReports, pacer, share } = this.#deps;
+    const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
+    if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
+    const nowMs = this.time.now();
+    if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
+    if (pacer?.mustYield === true || share?.budget.isLowFor('work') === true) return true;
+    const state = this.#copy(slot, key);
+    pacer?.open();
+    const turns = this.#useDryRun().turns(state, event, Math.max(nowMs, state.usedMs));
+    pacer?.close();
+    return turns;
+  }
+
+  /** Learns the newest reading of a key from the latest values of its device. It never rejects. */
+  async recall(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
+    const { readReports, clock, pacer } = this.#deps;
+    const reading = Promise.resolve(readReports?.(event.topic));
+    const reports = (await endsInTime(clock, recallMsMax, reading)) ? await reading : undefined;
+    if (reports === undefined || slot.phase === 'released') return;
+    const nowMs = this.time.now();
+    const own = findOrder(event, nowMs);
+    let found;
+    pacer?.open();
+    for (const report of reports) {
+      const earlier = { ...event, ...report };
+      if (!follows(findOrder(earlier, nowMs), own)) found ??= this.#useDryRun().findReading(key, earlier, nowMs);
+    }
+    pacer?.close();
+    this.readings.adopt(slot, this.#copy(slot, key), found);
+  }
+
+  /** For each event its outcome if it changes nothing, so that it is done without a write. */
+  judge(events: readonly ForwardedEvent[]): readonly (QuietOutcome | null)[] {
+    // The events of such a key are all forwarded. The reading of a later one would make the earlier ones late.
+    const changed = new Set<string>();
+    return events.map((taken) => {
+      const outcome = changed.has(taken.key) ? null : this.#judge(taken);
+      if (outcome === null) changed.add(taken.key);
+      return outcome;
+    });
+  }
+
+  #judge({ key, event }: ForwardedEvent): QuietOutcome | null {
     const { store } = this;
     const { pacer } = this.#deps;
     const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
@@ -187,9 +243,11 @@ export class RuleState {
     const state = store.find(slot, key) ?? new KeyState(key);
     const nowMs = this.time.now();
     if (state.isStored && !store.mayOmitUse(state, nowMs)) return null;
+    this.#restoreReading(slot, state);
     pacer?.open();
     const outcome = this.#useDryRun().judge(state, event, nowMs);
     pacer?.close();
+    if (outcome !== undefined) this.#noteReading(slot, state);
     if (outcome !== undefined && state.isStored) slot.askedMs.set(key, state.usedMs);
     return outcome ?? null;
   }
@@ -334,6 +392,7 @@ export class RuleState {
     const { pacer, monitor } = this.#deps;
     const hasRoom = this.store.makeLargeRoom(nowMs);
     const state = this.store.open(slot, key, nowMs);
+    this.#restoreReading(slot, state);
     if (hasRoom) return state;
     pacer?.open();
     const grown = this.#useDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
@@ -347,6 +406,20 @@ export class RuleState {
       this.store.save(slot, state);
     }
     throw monitor.refuse(key, 'has no room for large keys', remedies.large);
+  }
+
+  #restoreReading(slot: OwnedSlot, state: KeyState): void {
+    if (this.store.machine.plan.ordersReadings) this.readings.restore(slot, state);
+  }
+
+  #noteReading(slot: OwnedSlot, state: KeyState): void {
+    if (this.store.machine.plan.ordersReadings) this.readings.note(slot, state);
+  }
+
+  #copy(slot: OwnedSlot, key: string): KeyState {
+    const state = Object.assign(new KeyState(key), this.store.find(slot, key));
+    this.#restoreReading(slot, state);
+    return state;
   }
 
   #useDryRun(): DryRun {
@@ -514,6 +587,11 @@ export class RuleState {
   #arm(): void {
     this.time.wakeAt(Math.min(this.#writeMs, this.#timers.nextMs));
   }
+}
+
+/** True for a later report of the same connection. It is still on its way to the rule, so it must not hide the earlier one. */
+function follows(later: ReportOrder | undefined, first: ReportOrder | undefined): boolean {
+  return later !== undefined && later[0] === first?.[0] && later[1] > first[1];
 }
 
 /** Outputs stand before the keys, so a failure between two parts repeats an output and loses none. */

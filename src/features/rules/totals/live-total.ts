@@ -7,6 +7,7 @@ import { finishWithPauses } from '../../../core/time/slices.js';
 import { createYield } from '../../../core/time/turns.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { shareRetryMs } from '../../../expression/budget.js';
+import { findOrder } from '../../devices/api/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs } from '../facts/known-device.js';
@@ -124,7 +125,8 @@ export class LiveTotal {
     if (found === undefined || headers[idHeader]?.startsWith(`${name}/`) === true) return;
     const [device, timeMs] = [copyText(found), findReportMs(value, this.#deps.clock.wallMs())];
     try {
-      if (topic.endsWith(reportEnd)) return this.#table.take(device, value, timeMs);
+      const order = findOrder({ topic, value, headers }, this.#deps.clock.wallMs());
+      if (topic.endsWith(reportEnd)) return this.#table.take(device, value, timeMs, order);
       this.#changed?.add(device);
       this.#table.remove(device, timeMs);
     } catch (error) {
@@ -197,7 +199,7 @@ export class LiveTotal {
 
   async #readOne({ device, labels = {} }: ListedDevice, changed: ReadonlySet<string>): Promise<void> {
     const askedMs = this.#deps.clock.wallMs();
-    const { properties, timesMs } = await this.#deps.devices.read(device);
+    const { properties, timesMs, orders } = await this.#deps.devices.read(device);
     const attempt = (change: () => void): void => {
       try {
         change();
@@ -211,7 +213,8 @@ export class LiveTotal {
       if (!paths.some(({ path }) => path.startsWith(name))) continue;
       // A report that this node has heard wins over a stored value of the same time.
       const timeMs = Math.min(timesMs[name] ?? 0, askedMs) - 1;
-      attempt(() => this.#table.take(device, { properties: { [name]: value } }, timeMs));
+      const order = orders?.find(([one]) => one === name)?.[1];
+      attempt(() => this.#table.take(device, { properties: { [name]: value } }, timeMs, order));
     }
   }
 

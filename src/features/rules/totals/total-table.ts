@@ -4,6 +4,7 @@ import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import { valueAt } from '../../../expression/value-at.js';
 import { findGoodValues } from '../../devices/api/device-facts.js';
 import { findLabel } from '../../devices/api/device-names.js';
+import { isOlderValue, type ReportOrder } from '../../devices/api/report-order.js';
 import { keyToMessage, type RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.js';
 
@@ -21,6 +22,8 @@ interface Member {
   removedMs: number;
   /** For each path its time, and its value or NaN. */
   readonly numbers: number[];
+  /** For each path. */
+  readonly orders: (ReportOrder | undefined)[];
 }
 
 /** Some milliseconds of work. */
@@ -47,15 +50,17 @@ export class TotalTable {
     this.#onBytes = onBytes;
   }
 
-  /** A value replaces one of the same or an earlier time. Throws for a value that is no number, after it has taken the others. */
-  take(device: string, report: unknown, timeMs: number): void {
+  /** A value replaces one that is not newer. Throws for a value that is no number, after it has taken the others. */
+  take(device: string, report: unknown, timeMs: number, order?: ReportOrder): void {
     const properties = findGoodValues(report) ?? {};
-    const { numbers, removedMs } = this.#open(device);
+    const { numbers, orders, removedMs } = this.#open(device);
     if (timeMs <= removedMs) return;
     let wrong: string | undefined;
     for (const [index, { path, needsNumber }] of this.#input.paths.entries()) {
       const value = valueAt(properties, path);
-      if (timeMs < (numbers[2 * index] ?? 0) || !this.#isNamed(properties, value, index)) continue;
+      if (isOlderValue(timeMs, numbers[2 * index] ?? 0, order, orders[index])) continue;
+      if (!this.#isNamed(properties, value, index)) continue;
+      orders[index] = order;
       numbers[2 * index] = timeMs;
       if (value === null && readField(report, 'partial') === true) continue;
       const number = value === null || needsNumber ? toNumber(value) : 1;
@@ -81,6 +86,7 @@ export class TotalTable {
     const member = this.#open(device);
     for (let at = 1; at < member.numbers.length; at += 2) member.numbers[at] = Number.NaN;
     member.removedMs = timeMs;
+    member.orders.fill(undefined);
     member.isListed = true;
   }
 
@@ -106,19 +112,23 @@ export class TotalTable {
       cells.set(key, own);
       return own;
     };
-    for (const { key, numbers } of this.#members.values()) {
-      if (key !== undefined) addValues(cells.get(key) ?? open(key), numbers, nowMs - maxAgeMs);
+    for (const { key, numbers, removedMs } of this.#members.values()) {
+      const isGone = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
+      if (key !== undefined && !isGone) addValues(cells.get(key) ?? open(key), numbers, nowMs - maxAgeMs);
       if (isFull(numbers.length)) yield;
     }
-    for (const key of cells.keys()) this.#usedMs.set(key, nowMs);
+    const withDevices = new Set(cells.keys());
+    for (const key of withDevices) this.#usedMs.set(key, nowMs);
     for (const [key, usedMs] of this.#usedMs) {
       if (nowMs - usedMs <= Math.max(everyMs, emptyKeyMs)) open(key);
       else this.#usedMs.delete(key);
     }
-    for (const key of this.#input.label === undefined ? [singleKey] : known) open(key);
+    for (const key of known) open(key);
+    const emptied = new Set([...cells.keys()].filter((key) => !withDevices.has(key)));
+    if (this.#input.label === undefined) open(singleKey);
     const totals = new Map<string, Record<string, number>>();
     for (const [key, own] of cells) {
-      totals.set(key, toProperties(results, own));
+      totals.set(key, toProperties(results, own, emptied.has(key)));
       if (isFull(20 * results.length)) yield;
     }
     return totals;
@@ -134,13 +144,14 @@ export class TotalTable {
     if (known !== undefined) return known;
     this.#onBytes(this.#weigh(device));
     const key = this.#input.label === undefined ? singleKey : undefined;
-    const member = { key, isListed: false, removedMs: -Infinity, numbers: this.#roots.flatMap(() => [0, Number.NaN]) };
+    const [numbers, orders] = [this.#roots.flatMap(() => [0, Number.NaN]), this.#roots.map(() => undefined)];
+    const member = { key, isListed: false, removedMs: -Infinity, numbers, orders };
     this.#members.set(device, member);
     return member;
   }
 
   #weigh(device: string): number {
-    return 300 + 2 * device.length + 16 * this.#roots.length;
+    return 350 + 2 * device.length + 80 * this.#roots.length;
   }
 }
 
@@ -161,11 +172,15 @@ function addValues(cells: number[], numbers: readonly number[], oldestMs: number
   }
 }
 
-/** Without values there is no mean, minimum or maximum. An alarm takes a missing field for unknown. */
-function toProperties(results: TotalPlan['results'], cells: readonly number[]): Record<string, number> {
+/** Without values there is only a count, and an alarm takes a missing field for unknown. But the sum of a key that has lost its last device is 0. */
+function toProperties(
+  results: TotalPlan['results'],
+  cells: readonly number[],
+  isEmptied: boolean,
+): Record<string, number> {
   const entries = results.flatMap(({ name, kind, index }) => {
     const [count = 0, sum = 0, min = 0, max = 0] = cells.slice(4 * index, 4 * index + 4);
-    const isKnown = count > 0 || kind === 'count' || kind === 'sum';
+    const isKnown = count > 0 || kind === 'count' || (kind === 'sum' && isEmptied);
     return isKnown ? [[name, { count, sum, min, max, avg: sum / count }[kind]] as const] : [];
   });
   return Object.fromEntries(entries);

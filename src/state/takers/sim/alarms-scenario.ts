@@ -3,19 +3,21 @@ import type { Clock } from '../../../core/clock.js';
 import { readField } from '../../../core/errors.js';
 import { pickRandom, type Random } from '../../../core/random.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
+import { createTimedProtocol, SimFleet } from '../../../features/devices/sim/sim-fleet.js';
 import { SimRules, textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { keeperOf } from '../api/keeper-of.js';
 import { findAlarmFaults } from './alarms-checker.js';
+import { boilerRule, SimBoilers } from './sim-boilers.js';
 
 /** Reports that mostly change nothing, to an alarm rule on three nodes with the switch `copies`. */
 export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
   summary:
-    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, or has a full or hanging disk: each alarm changes exactly when the reports of its device do',
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, or has a full or hanging disk: each alarm changes exactly when the reports of its device do, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new AlarmsRun(seed).run(),
 };
 
@@ -40,6 +42,7 @@ interface Device {
 class AlarmsRun {
   readonly #seed: number;
   readonly #rules: SimRules;
+  readonly #fleet: SimFleet;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #devices: Device[] = [];
@@ -50,29 +53,40 @@ class AlarmsRun {
 
   constructor(seed: number) {
     this.#seed = seed;
-    this.#rules = new SimRules(seed, names, { rules: (clock) => textToRules(rule, clock), node: withCopies(names) });
+    this.#rules = new SimRules(seed, names, {
+      rules: (clock) => textToRules(`${rule}\n---${boilerRule}`, clock),
+      node: withCopies(names),
+    });
+    this.#fleet = new SimFleet(this.#rules.cluster, createTimedProtocol());
     this.#clock = this.#rules.cluster.network.machine('clients').clock;
     this.#random = this.#rules.cluster.simulator.random.fork('devices');
   }
 
   async run(): Promise<SimOutcome> {
     const { cluster } = this.#rules;
-    await this.#rules.start(...names);
+    await this.#start(...names);
     await cluster.settle(cluster.node('a').streams.define('alarms', { topics: ['/alarm/**'] }));
     const sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
+    const boilers = new SimBoilers(this.#fleet, () => [...this.#ready]);
     await cluster.pass(4000);
     for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
     this.#isSending = false;
     await cluster.settle(sending);
-    await cluster.pass(3000);
+    const ofBoilers = await boilers.check();
     const changes = await cluster.settle(this.#readChanges());
     const devices = this.#devices.map(({ name, reports, openCount }) => {
       return { name, openCount, acknowledged: reports.map(({ isHot }) => isHot) };
     });
     const acknowledged = devices.reduce((sum, device) => sum + device.acknowledged.length, 0);
-    const faults = findAlarmFaults(devices, changes);
+    const faults = [...findAlarmFaults(devices, changes), ...ofBoilers];
     if (acknowledged < 10 * devices.length) faults.push(`only ${acknowledged} reports were acknowledged`);
     return toOutcome(cluster.simulator, faults, { ...this.#counts, acknowledged, changes: changes.length });
+  }
+
+  async #start(...missing: readonly string[]): Promise<void> {
+    const { cluster } = this.#rules;
+    await this.#rules.start(...missing);
+    await cluster.settle(Promise.all(missing.map((name) => this.#fleet.open(cluster.node(name)))));
   }
 
   /** A report without an acknowledgement may count at any later time, so another device takes the place of its sender. */
@@ -136,7 +150,7 @@ class AlarmsRun {
     await cluster.pass(awayMs);
     repairDisk?.();
     cluster.network.faults.heal();
-    if (!cluster.running.includes(name)) await this.#rules.start(name);
+    if (!cluster.running.includes(name)) await this.#start(name);
     this.#ready.add(name);
     await cluster.pass(7000);
   }

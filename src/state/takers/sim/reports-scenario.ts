@@ -3,20 +3,21 @@ import { pickRandom } from '../../../core/random.js';
 import { type Arrival, SimTarget } from '../../../features/bridges/sim/sim-target.js';
 import { SimBrokers } from '../../../features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../features/broker/sim/sim-mqtt-client.js';
-import { SimFleet } from '../../../features/devices/sim/sim-fleet.js';
+import { createTimedProtocol, SimFleet } from '../../../features/devices/sim/sim-fleet.js';
 import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { findReportFaults, type TakenReports } from './reports-checker.js';
+import { boilerRule, SimBoilers } from './sim-boilers.js';
 
-/** Reports through the brokers of three nodes with the switch `copies`, to a stream, two rules and a bridge. */
+/** Reports through the brokers of three nodes with the switch `copies`, to a stream, three rules and a bridge. */
 export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,
   summary:
-    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, loses its files, or has a full or hanging disk: each acknowledged one is recorded, bridged and has one alarm',
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, loses its files, or has a full or hanging disk: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new ReportsRun(seed).run(),
 };
 
@@ -32,7 +33,7 @@ alarm: { raise: 'true' }
 name: ticket
 from: /alarm/hot/{device}
 to: /ticket/{device}
-`;
+---${boilerRule}`;
 
 interface Report {
   readonly name: string;
@@ -46,6 +47,9 @@ interface Report {
 class ReportsRun {
   readonly #seed: number;
   readonly #brokers: SimBrokers;
+  readonly #fleet: SimFleet;
+  /** The nodes whose gateways and rules have started. */
+  readonly #started = new Set<string>();
   readonly #arrivals: Arrival[] = [];
   readonly #reports: Report[] = [];
   readonly #counts: Record<string, number> = {};
@@ -54,7 +58,8 @@ class ReportsRun {
   constructor(seed: number) {
     this.#seed = seed;
     this.#brokers = new SimBrokers(seed, names, { slots: 4 }, withCopies(names));
-    const fleet = new SimFleet(this.#brokers.cluster);
+    const fleet = new SimFleet(this.#brokers.cluster, createTimedProtocol());
+    this.#fleet = fleet;
     this.#brokers.openDevices = async (node) => {
       await fleet.open(node, true);
       return {
@@ -73,10 +78,12 @@ class ReportsRun {
     await cluster.settle(streams.define('reports', { topics }));
     await cluster.settle(cluster.node('b').streams.define('alarms', { topics: ['/alarm/**', '/ticket/**'] }));
     const clients = this.#startClients();
+    const boilers = new SimBoilers(this.#fleet, () => cluster.running.filter((name) => this.#started.has(name)));
     await cluster.pass(3000);
     for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
     this.#isSending = false;
-    await cluster.pass(5000);
+    const ofBoilers = await boilers.check();
+    await cluster.pass(2000);
     const faults = clients.some(({ openCount }) => openCount > 0) ? ['reports still wait after the last repair'] : [];
     const sent = this.#reports.map(({ name, payload, client, sendsMax }) => {
       return { name, sendsMax, isAcknowledged: client.acknowledged.has(payload) };
@@ -86,7 +93,7 @@ class ReportsRun {
     if (acknowledged < sent.length / 2) faults.push(`only ${acknowledged} of ${sent.length} reports were acknowledged`);
     const repeated = taken.records.length - new Set(taken.records).size;
     const counts = { ...this.#counts, sent: sent.length, acknowledged, repeated };
-    return toOutcome(cluster.simulator, [...faults, ...findReportFaults(sent, taken)], counts);
+    return toOutcome(cluster.simulator, [...faults, ...ofBoilers, ...findReportFaults(sent, taken)], counts);
   }
 
   async #start(missing: readonly string[]): Promise<void> {
@@ -99,6 +106,7 @@ class ReportsRun {
       await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: topics });
     });
     await cluster.settle(Promise.all(starts));
+    for (const name of missing) this.#started.add(name);
   }
 
   #startClients(): readonly SimMqttClient[] {
@@ -156,6 +164,7 @@ class ReportsRun {
     await cluster.until(() => this.#reports.length > length);
     await cluster.pass(random.below(100) / 10);
     let repairDisk: (() => void) | undefined;
+    if (kind === 'stop' || kind === 'reset' || kind === 'silent') this.#started.delete(name);
     if (kind === 'stop') await cluster.settle(cluster.stop(name));
     else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);

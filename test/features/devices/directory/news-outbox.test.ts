@@ -16,7 +16,12 @@ describe('heavy latest values that wait for their records', () => {
     const outbox = new NewsOutbox(
       { clock, pacer: { take: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: () => 0, call } as unknown as Owners,
-      { evict: () => undefined, findSince: () => 0, reportDrop: (name) => dropped.add(name) },
+      {
+        evict: () => undefined,
+        onOvertaken: () => undefined,
+        findSince: () => 0,
+        reportDrop: (name) => dropped.add(name),
+      },
       640_000,
     );
     // Each takes about 22 kB, and the room is 80 kB.
@@ -47,7 +52,7 @@ describe('the latest values of many devices without a backup', () => {
     const outbox = new NewsOutbox(
       { clock, pacer: { take: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: (name: string) => Number(name) % 100, call } as unknown as Owners,
-      { evict: () => undefined, findSince: () => 0, reportDrop: () => assert.fail() },
+      { evict: () => undefined, onOvertaken: () => undefined, findSince: () => 0, reportDrop: () => assert.fail() },
     );
     for (let device = 0; device < 1000; device += 1) outbox.report(String(device), 1, { temperature: 20 });
     await clock.runAsync(1010);

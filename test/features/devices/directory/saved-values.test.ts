@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { AttachedDevice } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
@@ -6,6 +7,10 @@ import { fillStore } from '../../../fill-store.js';
 
 const names = ['a', 'b', 'c'];
 const port = { clientId: 'one', remote: '10.0.0.1:1', command: () => Promise.resolve(), drop: () => undefined };
+
+function keepNow(device: AttachedDevice | undefined, properties: Record<string, unknown>, timeMs: number): void {
+  device?.keep({ properties, timeMs, isPartial: false, order: device.nextOrder(undefined) });
+}
 
 describe('the last values that the last node of a cluster has saved at its stop', function () {
   this.timeout(180_000);
@@ -117,7 +122,7 @@ describe('the last values that the last node of a cluster has saved at its stop'
     await cluster.settle(fleet.start('b', withCopies(names)));
     const { host } = await cluster.settle(loadDevices(cluster.node('b')));
     const attached = host.attach({ product: 'p', id: 'new' }, port);
-    attached.report({ level: 2 }, cluster.simulator.wallMs());
+    keepNow(attached, { level: 2 }, cluster.simulator.wallMs());
     attached.close('reported');
     await stop('b');
     await start(...names);
@@ -156,10 +161,10 @@ describe('the last values that wait at a node which hears late of a removal', ()
         connections.includes(when) ? host.attach({ product: 'p', id: 'again' }, port) : undefined;
       const first = attach('before');
       await cluster.pass(50);
-      first?.report({ before: 1 }, clock.wallMs());
+      keepNow(first, { before: 1 }, clock.wallMs());
       const removedMs = clock.wallMs();
       await cluster.pass(10);
-      attach('after')?.report({ after: 1 }, clock.wallMs());
+      keepNow(attach('after'), { after: 1 }, clock.wallMs());
       host.held.onRemoved('p/again', removedMs, true);
       await cluster.pass(3000);
       const { devices } = cluster.node('a');
@@ -182,7 +187,7 @@ describe('the last values that only backups have', function () {
     const { host } = await cluster.settle(loadDevices(cluster.node('e')));
     const attached = ids.map((id) => host.attach({ product: 'p', id }, port));
     await cluster.pass(70_000);
-    for (const one of attached) one.report({ level: 2 }, cluster.simulator.wallMs());
+    for (const one of attached) keepNow(one, { level: 2 }, cluster.simulator.wallMs());
     await cluster.settle(Promise.all(attached.map(async (one) => one.backUp?.())));
     cluster.kill('e', 'silent');
     const { host: next } = await cluster.settle(loadDevices(cluster.node('c')));

@@ -96,7 +96,7 @@ describe('events of a rule with state that wait for the steps of a turn', () => 
     rule.send('b', { list: zeros(700), on: false });
     rule.send('a', light({ on: true }));
     const judge = (key: string) =>
-      keyedOf(rule).state.judge({ key, event: toEvent(key, light({ on: false })), takenMs: 0, id: 'id' });
+      keyedOf(rule).state.judge([{ key, event: toEvent(key, light({ on: false })), takenMs: 0, id: 'id' }])[0];
     assert.deepEqual([judge('a'), judge('c')], [null, 'held']);
   });
 

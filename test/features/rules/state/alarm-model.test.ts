@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
+import { createTimedProtocol, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
 import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
@@ -9,10 +11,10 @@ import { ByteWriter } from '../../../../src/core/bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';
 
-/** A reading of a device. Without `t` it has only a pressure. */
+/** A reading of a device. Without `t` it has only a pressure. Two readings of a device never have the same time. */
 interface Reading {
   readonly second: number;
-  readonly t: number | undefined;
+  readonly t: number | null | undefined;
 }
 
 interface Model {
@@ -23,21 +25,21 @@ interface Model {
 
 const topicOf = (id: string): string => `/device/boiler/${id}/message/property/report`;
 const head = `name: r\nfrom: ${topicOf('{device}')}\neach: device\n`;
-const temperatures = fc.array(fc.constantFrom(undefined, 60, 78, 95), { minLength: 1, maxLength: 12 });
+const temperatures = fc.array(fc.constantFrom(undefined, null, 60, 78, 95), { minLength: 1, maxLength: 12 });
 
-function toReport({ second, t }: Reading, startMs: number): object {
+function toReport({ second, t }: Reading, startMs: number): { timeMs: number; properties: object } {
   return { timeMs: startMs + 1000 * second, properties: t === undefined ? { pressure: 2 } : { t } };
 }
 
-/** Whether the alarm is active at `nowMs`. It goes through all readings so far again. */
+/** Whether the alarm is active at `nowMs`. It goes through all readings so far again, and skips those that are older than an earlier one. */
 function isActive(arrived: readonly (Reading & { atMs: number })[], model: Model, nowMs: number): boolean {
-  const known = arrived.filter(({ t }) => t !== undefined);
+  const known = arrived.flatMap(({ t, ...rest }) => (typeof t === 'number' ? [{ t, ...rest }] : []));
   let active = false;
   let sinceMs: number | undefined;
-  let hotSecond = 0;
-  for (const [at, { t = 0, second, atMs }] of known.entries()) {
-    if (second >= hotSecond || (!active && sinceMs === undefined)) {
-      if (t > 80) hotSecond = second;
+  let newestSecond = 0;
+  for (const [at, { t, second, atMs }] of known.entries()) {
+    if (second >= newestSecond) {
+      newestSecond = second;
       sinceMs = (active ? t < model.clearsBelow : t > 80) ? (sinceMs ?? atMs) : undefined;
     }
     const untilMs = known[at + 1]?.atMs ?? nowMs;
@@ -91,56 +93,75 @@ describe('alarms, compared with a naive model', () => {
     fc.assert(property, { numRuns: 400 });
   });
 
-  it('agree in a cluster whose nodes stop, die and return @slow', async () => {
-    const [names, ids] = [
-      ['a', 'b', 'c'],
-      ['k1', 'k2', 'k3', 'k4'],
-    ];
-    const model = { forMs: 0, clearForMs: 0, clearsBelow: 75 };
-    const text = `${head}alarm: { raise: value.properties.t > 80, clear: value.properties.t < 75 }`;
-    const round = fc.record({
-      sent: fc.array(fc.tuple(fc.constantFrom(...ids), fc.nat()), { minLength: 6, maxLength: 12 }),
-      node: fc.constantFrom(...names),
-      fault: fc.constantFrom('stop', 'kill', 'stop all'),
-    });
-    const property = fc.asyncProperty(
-      temperatures,
-      fc.array(round, { minLength: 3, maxLength: 3 }),
-      async (all, rounds) => {
-        const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock), node: { data: '/data' } });
+  const names = ['a', 'b', 'c'];
+  const ids = ['k1', 'k2', 'k3', 'k4'];
+  const sources = {
+    'a program': { data: '/data' },
+    gateways: { data: '/data' },
+    'gateways, with copies': withCopies(names),
+  };
+  for (const [source, node] of Object.entries(sources)) {
+    it(`agree for the reports of ${source} in a cluster whose nodes stop, die and return @slow`, async () => {
+      const text = `${head}alarm: { raise: value.properties.t > 80 }`;
+      const round = fc.record({
+        sent: fc.array(fc.tuple(fc.constantFrom(...ids), fc.nat(), fc.nat()), { minLength: 6, maxLength: 12 }),
+        name: fc.constantFrom(...names),
+        fault: fc.constantFrom('stop', 'kill', 'stop all', 'none'),
+      });
+      const given = fc.array(fc.constantFrom(undefined, 60, 95), { minLength: 4, maxLength: 12 });
+      const property = fc.asyncProperty(given, fc.array(round, { minLength: 4, maxLength: 4 }), async (all, rounds) => {
+        const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock), node });
         const { cluster } = rules;
-        await rules.start(...names);
-        await rules.calm();
-        const startMs = cluster.node('a').parts.clock.wallMs() - 3_600_000;
-        const arrived: (Reading & { id: string; atMs: number })[] = [];
-        for (const { sent, node, fault } of rounds) {
-          for (const [id, pick] of sent) {
-            const reading = { id, second: pick % all.length, t: all[pick % all.length], atMs: 0 };
-            arrived.push(reading);
-            cluster.node(node).bus.publish(topicOf(id), toReport(reading, startMs));
+        const fleet = new SimFleet(cluster, createTimedProtocol());
+        const start = async (missing: readonly string[]): Promise<void> => {
+          await rules.start(...missing);
+          await cluster.settle(Promise.all(missing.map((name) => fleet.open(cluster.node(name)))));
+          await rules.calm();
+        };
+        await start(names);
+        // An hour lies between two readings, so no three of them look like a clock that was set back.
+        const startMs = cluster.simulator.wallMs() - 24 * 3_600_000;
+        const newest = new Map<string, Reading>();
+        for (const { sent, name, fault } of rounds) {
+          const changes = { seen: [] as string[], due: [] as string[] };
+          const watch = cluster
+            .node(cluster.running[0] ?? '')
+            .bus.subscribe('/alarm/r/*', ({ topic }) => void changes.seen.push(topic));
+          await cluster.settle(watch.ready({ scope: 'cluster' }));
+          for (const [id, pick, way] of sent) {
+            const reading = { second: 3600 * (pick % all.length), t: all[pick % all.length] };
+            const last = newest.get(id);
+            if (reading.t !== undefined && reading.second >= (last?.second ?? 0)) {
+              newest.set(id, reading);
+              if ((reading.t === 95) !== (last?.t === 95)) changes.due.push(`/alarm/r/${id}`);
+            }
+            const { timeMs, properties } = toReport(reading, startMs);
+            const through = cluster.running[way % cluster.running.length] ?? '';
+            if (source === 'a program') cluster.node(through).bus.publish(topicOf(id), { timeMs, properties });
+            else
+              assert.ok(
+                await cluster.settle(fleet.connect(through, `boiler/${id}`).report({ ...properties, ts: timeMs })),
+              );
+            await cluster.pass(100);
           }
           await cluster.pass(2000);
-          const gone = fault === 'stop all' ? names : [node];
-          if (fault === 'kill') cluster.kill(node, 'reset');
-          else for (const name of gone) await cluster.settle(cluster.stop(name));
-          if (fault !== 'stop all') await rules.calm();
-          await rules.start(...gone);
-          await rules.calm();
-          const { alarms } = await cluster.settle(clusterAlarms(cluster.node(node)).list());
-          const expected = ids.filter((id) =>
-            isActive(
-              arrived.filter((one) => one.id === id),
-              model,
-              0,
-            ),
-          );
+          watch.stop();
+          assert.deepEqual(changes.seen.toSorted(), changes.due.toSorted());
+          // The node of the last fault returns only now, so the reports above have met the owners that took its keys over.
+          const missing = names.filter((one) => !cluster.running.includes(one));
+          if (missing.length > 0) await start(missing);
+          if (fault === 'kill') cluster.kill(name, 'reset');
+          else if (fault === 'stop') await cluster.settle(cluster.stop(name));
+          else if (fault === 'stop all') await cluster.settle(Promise.all(names.map((one) => cluster.stop(one))));
+          await (fault === 'stop all' ? start(names) : rules.calm());
+          const { alarms } = await cluster.settle(clusterAlarms(cluster.node(cluster.running[0] ?? '')).list());
           assert.deepEqual(
             alarms.map(({ key }) => key),
-            expected,
+            ids.filter((id) => newest.get(id)?.t === 95),
           );
         }
-      },
-    );
-    await fc.assert(property, { numRuns: 6, endOnFailure: true });
-  });
+      });
+      await fc.assert(property, { numRuns: 4, endOnFailure: true });
+    });
+  }
 });

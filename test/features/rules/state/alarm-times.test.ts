@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
 import { isSameState } from '../../../../src/features/rules/state/dry-run.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
@@ -8,19 +9,26 @@ import { head, LocalRule } from './local-rule.js';
 const reports = 'name: r\nfrom: /device/boiler/{device}/message/property/report\n';
 const hot = 'alarm: { raise: value.t > 80 }';
 
+/** The header of a report that has come through a gateway with its own time. */
+const headers = { 'scalebus-order': '1 1 0' };
+
 function report(rule: LocalRule, id: string, t: number, ageMs: number): void {
-  rule.bus.publish(`/device/boiler/${id}/message/property/report`, { t, timeMs: rule.simulator.wallMs() - ageMs });
+  rule.bus.publish(
+    `/device/boiler/${id}/message/property/report`,
+    { t, timeMs: rule.simulator.wallMs() - ageMs },
+    { headers },
+  );
 }
 
 describe('the times of an alarm', () => {
-  it('let no older reading clear it, but let one raise it, since a clock may have gone back', async () => {
+  it('let no older reading clear or raise it', async () => {
     const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
     report(rule, 'a', 95, 0);
     report(rule, 'b', 20, 0);
     await rule.pass(1000);
     report(rule, 'a', 20, 3_600_000);
     report(rule, 'b', 95, 3_600_000);
-    assert.deepEqual([await rule.changes(1000), rule.stats.counters.late], [['b raised'], 1]);
+    assert.deepEqual([await rule.changes(1000), rule.stats.counters.late], [[], 2]);
   });
 
   it('cost no key for a healthy device', async () => {
@@ -32,9 +40,8 @@ describe('the times of an alarm', () => {
     assert.equal(rule.stats.state?.keys, 0);
   });
 
-  it('let a slow clock raise and clear it between reports with the time of their arrival', async () => {
-    const alarm = "alarm: { raise: 'value.?t.orValue(0) > 80', clear: value.t < 75 }";
-    const rule = await LocalRule.start(`${reports}each: device\n${alarm}`);
+  it('let a slow clock raise and clear it between reports that it cannot judge', async () => {
+    const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
     const changes = [];
     for (const t of [95, 20, 95]) {
       rule.bus.publish('/device/boiler/a/message/property/report', { timeMs: rule.simulator.wallMs() });
@@ -48,7 +55,11 @@ describe('the times of an alarm', () => {
     const { machine } = createMachine(`${reports}each: device\n${hot}`);
     const [state, codec] = [new KeyState('k'), createMsgpackCodec()];
     const take = (t: number, timeMs: number): unknown =>
-      machine.take(state, { ...toEvent({ t, timeMs }), topic: '/device/boiler/k/message/property/report' }, timeMs);
+      machine.take(
+        state,
+        { ...toEvent({ t, timeMs }), headers, topic: '/device/boiler/k/message/property/report' },
+        timeMs,
+      );
     take(95, 1000);
     take(20, 2000);
     const before = Object.assign({}, state);
@@ -65,7 +76,8 @@ describe('the times of an alarm', () => {
 
   it('follow a clock that was ahead, or was set back', async () => {
     const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
-    report(rule, 'a', 95, -3_600_000);
+    const ahead = { t: 95, timeMs: rule.simulator.wallMs() + 3_600_000 };
+    rule.bus.publish('/device/boiler/a/message/property/report', ahead);
     report(rule, 'a', 20, 0);
     assert.deepEqual(await rule.changes(1000), ['a raised', 'a cleared']);
     report(rule, 'a', 95, 0);
@@ -83,7 +95,21 @@ describe('the times of an alarm', () => {
     );
     report(rule, 'a', 95, 3_600_000);
     report(rule, 'a', 20, 3_000_000);
-    assert.deepEqual(await rule.changes(1000), ['a raised', 'a cleared']);
+    report(rule, 'a', 95, 1_800_000);
+    report(rule, 'a', 95, 1_740_000);
+    const nowMs = rule.simulator.wallMs();
+    const changes = ((await rule.pass(1000)) as Alarm[]).map(
+      ({ change, atMs }) => `${change} ${(nowMs - atMs) / 1000}`,
+    );
+    // A timer waits for `late`, and an event does not.
+    assert.deepEqual(changes, ['raised 3535', 'cleared 3000', 'raised 1740']);
+  });
+
+  it('do not compare devices of two products that share a key', async () => {
+    const rule = await LocalRule.start(`${reports.replace('boiler', '*')}each: device\n${hot}`);
+    report(rule, 'a', 20, 0);
+    rule.bus.publish('/device/tank/a/message/property/report', { t: 95, timeMs: rule.simulator.wallMs() - 5000 });
+    assert.deepEqual(await rule.changes(1000), ['a raised']);
   });
 
   it('let it wait before it clears, and start that wait again', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { startFleet } from '../../devices/directory/fleet-fixture.js';
@@ -34,6 +35,58 @@ describe('a rule that begins', () => {
     assert.deepEqual(await alarmsAfter(cluster, 5000), ['p/gone']);
     await cluster.settle(clusterAlarms(node).clear({ rule: 'r', key: 'gone' }));
     assert.deepEqual(await alarmsAfter(cluster, 60_000), ['p/slow']);
+  });
+
+  it('judges a device again when its setting is corrected, and names it until then', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    await cluster.settle(node.devices.put('p/a', { settings: { limit: '7,5' } }));
+    await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > settings.limit }`);
+    await cluster.pass(40_000);
+    const device = fleet.connect('n2', 'p/a');
+    for (let count = 0; count < 3; count += 1) device.say('report', { t: 95 });
+    const listConcerns = (): string[] =>
+      cluster.running
+        .flatMap((name) => concernsOf(cluster.node(name)).examine())
+        .flatMap(({ kind, subject, message }) => (subject.includes('rule r') ? `${kind}: ${message}` : []));
+    assert.deepEqual(await alarmsAfter(cluster, 2000), []);
+    assert.match(listConcerns().join('\n'), /^at-risk: .* of p\/a,[^\n]*$/);
+    await cluster.settle(node.devices.put('p/a', { settings: { limit: '90' } }));
+    assert.deepEqual([await alarmsAfter(cluster, 2000), listConcerns()], [['p/a'], []]);
+  });
+
+  it('tries again soon if it cannot read the present state, and says so meanwhile', async () => {
+    const open = new Set<string>();
+    let isAway = true;
+    const rule = await LocalRule.start(`${reports}alarm: { raise: value.t > 80 }`, {
+      host: {
+        async *eachPresent() {
+          if (isAway) throw new Error('no directory');
+          const parts = [{ value: { t: 95 }, headers: {} }];
+          yield { topic: '/device/p/a/message/property/report', read: async () => ({ whole: undefined, parts }) };
+        },
+        concerns: {
+          addCheck: () => () => undefined,
+          raise: ({ subject }) => {
+            open.add(subject);
+            return () => void open.delete(subject);
+          },
+        },
+      },
+    });
+    assert.deepEqual([await rule.changes(10_000), [...open], rule.warnings.length], [[], ['start of rule r'], 1]);
+    isAway = false;
+    assert.deepEqual([await rule.changes(8000), [...open]], [['a raised'], []]);
+  });
+
+  it('fills the keys that a node gets after its first look', async () => {
+    const { fleet, cluster } = await startFleet();
+    const ids = Array.from({ length: 12 }, (_, at) => `p/d${at.toString(16)}`);
+    for (const id of ids) fleet.connect('n1', id).say('report', { t: 95 });
+    await cluster.pass(3000);
+    await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > 80 }`);
+    await cluster.pass(800);
+    cluster.kill('n3', 'reset');
+    assert.deepEqual(await alarmsAfter(cluster, 20_000), ids);
   });
 
   it('gives the devices of a node that has died time to return', async () => {

@@ -1,0 +1,76 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { copyText } from '../../../core/text.js';
+import { skewMsMax } from '../../devices/api/report-order.js';
+import { isOlderReading } from '../machine/device-clock.js';
+import type { KeyState, Reading } from '../machine/key-state.js';
+import type { TenantShare } from '../share/tenant-share.js';
+import type { OwnedSlot } from './owned-slot.js';
+
+interface Entry {
+  readonly ownership: symbol;
+  reading: Reading | undefined;
+  /** No earlier owner of the key has judged a newer one. */
+  isNewest: boolean;
+}
+
+/** All rules of a tenant share this many entries, which is about 5 MiB. */
+const tenantEntriesMax = 20_000;
+const ofTenants = new WeakMap<TenantShare, BoundedMap<string, Entry>>();
+
+/**
+ * The `reading` of each key, which a report that changes nothing else does not write. What this node lacks, after a takeover or at the limit, the
+ * latest values of the device have.
+ */
+export class NewestReadings {
+  readonly #entries: BoundedMap<string, Entry>;
+  readonly #prefix: string;
+
+  constructor(rule: string, keysMax: number, share: TenantShare | undefined) {
+    this.#prefix = share === undefined ? '' : `${rule}\0`;
+    this.#entries = (share && ofTenants.get(share)) ?? new BoundedMap(share === undefined ? keysMax : tenantEntriesMax);
+    if (share !== undefined) ofTenants.set(share, this.#entries);
+  }
+
+  isNewest(slot: OwnedSlot, key: string): boolean {
+    return this.#find(slot, key)?.isNewest === true;
+  }
+
+  /** Gives a state the reading that its record lacks. */
+  restore(slot: OwnedSlot, state: KeyState): void {
+    const entry = this.#find(slot, state.key);
+    if (entry !== undefined) state.reading = entry.reading;
+  }
+
+  /** Remembers the reading of a state that was restored, and has taken an event. */
+  note(slot: OwnedSlot, { key, reading }: KeyState): void {
+    const known = this.#find(slot, key);
+    if (known === undefined && (reading === undefined || reading[2])) return;
+    const entry = known ?? this.#add(slot, key);
+    entry.reading = reading;
+    if (reading === undefined) return;
+    const { 2: arrivedMs, 3: ownMs } = reading[1];
+    entry.isNewest ||= (ownMs === undefined ? arrivedMs : ownMs - skewMsMax) > slot.ownedMs;
+  }
+
+  /** Takes the newest reading of the latest values, for a state that was restored. */
+  adopt(slot: OwnedSlot, { key, reading }: KeyState, found: Reading | undefined): void {
+    const entry = this.#find(slot, key) ?? this.#add(slot, key);
+    entry.reading = found === undefined || isOlderReading(found, reading) ? reading : found;
+    entry.isNewest = true;
+  }
+
+  forget(key: string): void {
+    this.#entries.delete(this.#prefix + key);
+  }
+
+  #find({ ownership }: OwnedSlot, key: string): Entry | undefined {
+    const entry = this.#entries.get(this.#prefix + key);
+    return entry?.ownership === ownership ? entry : undefined;
+  }
+
+  #add({ ownership }: OwnedSlot, key: string): Entry {
+    const entry = { ownership, reading: undefined, isNewest: false };
+    this.#entries.set(copyText(this.#prefix + key), entry);
+    return entry;
+  }
+}

@@ -1,0 +1,19 @@
+/** What the cluster says of a boiler in the end. */
+export interface BoilerEnd {
+  readonly name: string;
+  /** The temperature of its newest report, which was acknowledged. */
+  readonly newest: number;
+  readonly latest: unknown;
+  readonly hasAlarm: boolean;
+}
+
+/** Above it a boiler has an alarm. */
+export const hotAbove = 80;
+
+/** Each latest value and each alarm agrees with the newest acknowledged report of its device. */
+export function findNewestFaults(boilers: readonly BoilerEnd[]): string[] {
+  return boilers.flatMap(({ name, newest, latest, hasAlarm }) => [
+    ...(latest === newest ? [] : [`the latest value of ${name} is ${String(latest)}, and its newest report ${newest}`]),
+    ...(hasAlarm === newest > hotAbove ? [] : [`${name} has ${hasAlarm ? 'an' : 'no'} alarm at ${newest} degrees`]),
+  ]);
+}
