@@ -143,8 +143,7 @@ export class AlarmMachine {
 
   /** The alarm as a list shows it. A mute that begins changes no key, so it is looked up. */
   show(state: KeyState, nowMs: number): Alarm | undefined {
-    // An earlier release has not named each device.
-    const alarm = state.alarm && this.#withDevice(state.alarm, undefined);
+    const { alarm } = state;
     const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
     return alarm && muted ? { ...alarm, muted } : alarm;
   }
