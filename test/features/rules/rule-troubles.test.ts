@@ -69,9 +69,11 @@ describe('a rule that cannot do its job', () => {
       }
       return concernsOf(node)
         .examine()
-        .flatMap(({ kind, subject }) => (kind === 'stopped' ? [subject] : []));
+        .flatMap(({ kind, subject, message }) => (subject.endsWith('rule hot') ? [`${kind}: ${message}`] : []));
     };
-    assert.deepEqual(await findSubjects(), ['events of some devices of rule hot']);
+    assert.deepEqual(await findSubjects(), [
+      'at-risk: The rule cannot judge the last events of boiler/bad, so their alarms may be wrong.',
+    ]);
     const log = await plant.settle(node.devices.log('boiler/bad'));
     assert.match(
       log.map(({ kind, text }) => `${kind}: ${text}`).join('\n'),

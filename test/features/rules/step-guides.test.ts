@@ -41,7 +41,7 @@ const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
     ],
     ...Array.from({ length: 61 }, (_, index) => {
       const minute = index + 1;
-      const [watts, meters] = minute === 1 ? [8, 2] : minute <= 15 ? [9, 2] : minute === 16 ? [2, 1] : [0, 0];
+      const [watts, meters] = minute === 1 ? [8, 2] : minute <= 15 ? [9, 2] : minute === 16 ? [2, 1] : [undefined, 0];
       const total = JSON.stringify({ timeMs: minute * 60_000, properties: { watts, meters } });
       return `/device/site/north/message/property/report ${total}`;
     }),

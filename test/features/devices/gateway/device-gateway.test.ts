@@ -41,9 +41,10 @@ describe('a device gateway', () => {
     const { component, cluster } = await startGateway();
     const seen: unknown[] = [];
     cluster.bus('n2').subscribe('/device/**', (event) => void seen.push(event.headers));
-    const outcome = component.connect('c').say('boiler/b1/report', {}, { headers: { trace: 't1' } });
+    const headers = { trace: 't1', 'scalebus-order': '9 9' };
+    const outcome = component.connect('c').say('boiler/b1/report', {}, { headers });
     assert.equal(outcome, 'taken');
-    assert.deepEqual(seen, [{}, { trace: 't1' }]);
+    assert.deepEqual(seen, [{}, { trace: 't1', 'scalebus-order': '1767225600000002 1' }]);
     assert.deepEqual(
       cluster.log.map(({ key }) => key),
       ['boiler/b1', 'boiler/b1'],

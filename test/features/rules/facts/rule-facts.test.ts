@@ -227,7 +227,7 @@ describe('a rule that reads its device in a cluster', () => {
     const { cluster, got, put, fill } = await start(text);
     await fill();
     const directories = await Promise.all(names.map((name) => loadDevices(cluster.node(name))));
-    const reads = directories.flatMap((one) => [mock.method(one, 'getWithDoubts'), mock.method(one, 'read')]);
+    const reads = directories.flatMap((one) => [mock.method(one, 'getWithDoubts'), mock.method(one, 'readOrdered')]);
     const send = async (n: number): Promise<unknown> => {
       const { bus } = cluster.node(names[n % 3] ?? '');
       bus.publish(topicOf('d1'), { properties: { n } });

@@ -81,8 +81,8 @@ describe('a total', () => {
       '[handler-failed] total: m.w is no number, so it is left out',
       both,
       both,
-      '/out {"sum":5,"avg":5,"min":5,"max":5,"n":1,"on":0}',
-      '/out {"sum":0,"n":0,"on":0}',
+      '/out {"sum":5,"avg":5,"min":5,"max":5,"n":1}',
+      '/out {"n":0}',
     ]);
   });
 
