@@ -16,6 +16,8 @@ import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
 import { cloneData, dataDepthMax, isData, findDataFault, isBytes } from '../../../core/data.js';
+import { headersBytesMax, headersMax } from '../../../core/limits.js';
+import { utf8Length } from '../../../core/text.js';
 import { toOwnName } from '../../../core/tenant-names.js';
 
 /** A device, and a client that sends for it. */
@@ -215,11 +217,17 @@ function settleWith(outcome: MessageOutcome | Promise<MessageOutcome>, settle: (
   return void outcome.then(end, end);
 }
 
+/** The headers of a device can fill their room, in which a bridge needs one more. Its report then goes without the order, and is not refused. */
 function withHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
   // Several times faster than a spread with a new field.
   const all: Record<string, string> = { [orderHeader]: order };
-  for (const name in headers) all[name] = headers[name] ?? '';
-  return all;
+  let [count, bytes] = [2, 256];
+  for (const name in headers) {
+    const text = headers[name] ?? '';
+    all[name] = text;
+    [count, bytes] = [count + 1, bytes + utf8Length(name) + utf8Length(text)];
+  }
+  return count <= headersMax && bytes <= headersBytesMax ? all : headers;
 }
 
 /** Milliseconds since 1970 from a device's count in any unit. `undefined` if it is no time. */

@@ -51,6 +51,14 @@ describe('a device gateway', () => {
     );
   });
 
+  it('takes a report whose headers leave no room for its order', async () => {
+    const { component, cluster } = await startGateway();
+    const seen: unknown[] = [];
+    cluster.bus('n2').subscribe('/device/*/*/message/**', (event) => void seen.push(event.headers));
+    const headers = Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`h${at}`, '']));
+    assert.deepEqual([component.connect('c').say('boiler/b1/report', {}, { headers }), seen], ['taken', [headers]]);
+  });
+
   it('lets no name from outside become more than one segment of a topic', async () => {
     const { component, told } = await startGateway();
     const client = component.connect('c');
