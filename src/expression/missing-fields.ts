@@ -213,7 +213,12 @@ function lacksSome(paths: readonly Path[], message: RuleMessage): boolean {
   return false;
 }
 
-/** `null` is a missing value, as from a broken sensor. A value of another type, such as bytes in place of a map, is a failure and no missing field. */
+/** `null` is a missing value, as from a broken sensor. */
+function isMissing(value: unknown, takesNull: boolean): boolean {
+  return value === undefined || (value === null && !takesNull);
+}
+
+/** A value of another type, such as bytes in place of a map, is a failure and no missing field. */
 function lacks({ names, valuePath, takesNull }: Path, { value, variables, facts }: RuleMessage): boolean {
   const root = names[0] ?? '';
   let inner = root === 'value' ? value : (facts?.[root] ?? variables?.[root]);
@@ -221,7 +226,7 @@ function lacks({ names, valuePath, takesNull }: Path, { value, variables, facts 
   for (let at = 1; at < names.length; at += 1) {
     if (!hasFields(inner)) return false;
     inner = inner[names[at] ?? ''];
-    if (inner === undefined || (inner === null && (takesNull !== true || at < names.length - 1))) return true;
+    if (isMissing(inner, takesNull === true && at === names.length - 1)) return true;
   }
   return valuePath !== undefined && hasFields(inner) && valueAt(inner, valuePath) === null;
 }

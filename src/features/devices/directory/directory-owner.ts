@@ -5,7 +5,7 @@ import type { DeviceEntry } from '../api.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
-import { findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
+import { type Activity, findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
 import { CommandSender } from './command-sender.js';
 import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
@@ -286,10 +286,7 @@ export class DirectoryOwner implements Owners {
     // A stranger must not fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
     const stored = wire.activityOf(record);
-    const [stays, version] = [claimed.claim?.session, findLastConnection(stored)];
-    if (stays !== undefined && version > Math.max(stays, findLastConnection(activity))) {
-      evictions.push({ name, session: -1, version, reason: 'moved', stays });
-    }
+    evictions.push(...findOvertaken(name, claimed.claim, stored, activity));
     const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
     const bytes = wire.encode(merged);
     // What a backup or a data folder has kept is stored already, and has its own limit.
@@ -348,6 +345,13 @@ function toAnswer(record: DeviceRecord, wish: OwnerCalls['get'][0], wire: Direct
   // Only its outcomes tell an otherwise empty record from that of a removed device.
   const ended = record.ended?.filter(([id]) => wish === undefined || isEmpty(record) || id === wish.outcomeOf);
   return mapValues({ ...record, kept, ended }, (value) => wire.unpack(value));
+}
+
+/** See `Eviction.stays`. */
+function findOvertaken(name: string, claim: Claim | undefined, stored: Activity, news: Activity): readonly Eviction[] {
+  const [stays, version] = [claim?.session, findLastConnection(stored)];
+  const isOvertaken = stays !== undefined && version > Math.max(stays, findLastConnection(news));
+  return isOvertaken ? [{ name, session: -1, version, reason: 'moved', stays }] : [];
 }
 
 function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {

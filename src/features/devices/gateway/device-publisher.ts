@@ -47,6 +47,8 @@ interface TimedMessage {
   readonly decoded: PublishedMessage;
   readonly timeMs: number;
   readonly order: ReportOrder | undefined;
+  /** What becomes latest values. */
+  readonly report: KeptReport | undefined;
 }
 
 /** Publishes the reports and events of devices on the bus, and decides how each message is acknowledged. */
@@ -71,26 +73,46 @@ export class DevicePublisher {
     decoded: PublishedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
-    const timing = message.qos === 0 ? undefined : this.#deps.acknowledgements?.begin(this.#deps.clock);
-    const ownMs = this.#findOwnTime(session.device, decoded.timeMs);
-    const timeMs = ownMs ?? this.#arrivals.take(session.device, known?.orderKey ?? orderKeyOf(session.device));
+    const timed = this.#toTimed(session.device, known, decoded);
+    if (message.qos > 0) return this.#publishAcknowledged(session, known, timed, message);
+    const outcome = this.#publish(session, known, timed, message);
+    // Nobody sends it again, so a slow subscriber must not hold back the latest values.
+    if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(timed.report);
+    return outcome;
+  }
+
+  #toTimed(device: DeviceRef, known: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
+    const ownMs = this.#findOwnTime(device, decoded.timeMs);
+    const timeMs = ownMs ?? this.#arrivals.take(device, known?.orderKey ?? orderKeyOf(device));
     const order = known?.attached.nextOrder(ownMs);
     const report = known && decoded.kind === 'report' ? this.#toKept(decoded, timeMs, order) : undefined;
-    const settle = report && message.qos > 0 ? known?.attached.offer(report) : undefined;
-    const outcome = this.#publish(session, known, { decoded, timeMs, order }, message);
-    if (message.qos === 0) {
-      // Nobody sends it again, so a slow subscriber must not hold back the latest values.
-      if (report !== undefined && (outcome === 'overloaded' || isAccepted(outcome))) known?.attached.keep(report);
-      return outcome;
-    }
-    const backup = report && known?.attached.backUp?.();
-    const backedUp = backup === undefined ? outcome : this.#onBackup(session, message.topic, outcome, backup);
-    const held = this.#deps.hold?.keep?.(session.device, decoded);
-    const last = held === undefined ? backedUp : this.#onBackup(session, message.topic, backedUp, held);
+    return { decoded, timeMs, order, report };
+  }
+
+  #publishAcknowledged(
+    session: Sender,
+    known: ReportingDevice | undefined,
+    timed: TimedMessage,
+    message: TransportMessage,
+  ): MessageOutcome | Promise<MessageOutcome> {
+    const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
+    const settle = timed.report && known?.attached.offer(timed.report);
+    const outcome = this.#publish(session, known, timed, message);
+    const backedUp = this.#after(session, message.topic, outcome, timed.report && known?.attached.backUp?.());
+    const last = this.#after(session, message.topic, backedUp, this.#deps.hold?.keep?.(session.device, timed.decoded));
     if (typeof last === 'string') timing?.end();
     else timing?.endAfter(last);
     if (settle !== undefined) settleWith(last, settle);
     return last;
+  }
+
+  #after(
+    session: Sender,
+    topic: string,
+    outcome: MessageOutcome | Promise<MessageOutcome>,
+    backup: Promise<boolean> | undefined,
+  ): MessageOutcome | Promise<MessageOutcome> {
+    return backup === undefined ? outcome : this.#onBackup(session, topic, outcome, backup);
   }
 
   async #onBackup(

@@ -162,9 +162,7 @@ export class KeyedRule {
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn);
     }
-    // The events of a tenant have waited for its steps already.
-    const mustWait = this.#line?.mustWait(taken) ?? this.#backlog.size > 0;
-    if (mustWait) this.#backlog.add(taken, messageToHeapBytes(event));
+    if (this.#mustWait(taken)) this.#backlog.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
     state.writeIfMany();
     return undefined;
@@ -295,6 +293,11 @@ export class KeyedRule {
     this.state.outbox.stop();
     this.state.time.stop();
     return this.#role.placed.erase();
+  }
+
+  /** The events of a tenant have waited for its steps already. */
+  #mustWait(taken: ForwardedEvent): boolean {
+    return this.#line?.mustWait(taken) ?? this.#backlog.size > 0;
   }
 
   #findReadSlots(): readonly OwnedSlot[] {

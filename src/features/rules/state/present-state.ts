@@ -112,7 +112,8 @@ export class PresentState {
     [this.#filled, this.#failureCount] = [new Set(owned.keys()), 0];
     this.#endTrouble?.();
     this.#endTrouble = undefined;
-    return isLast && !keyed.state.isPaused ? undefined : this.#plan(firstRoundMs);
+    // A pause may have begun meanwhile.
+    return isLast && !this.#deps.keyed.state.isPaused ? undefined : this.#plan(firstRoundMs);
   }
 
   async #attempt(work: () => Promise<void>): Promise<boolean> {

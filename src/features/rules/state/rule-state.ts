@@ -153,11 +153,13 @@ export class RuleState {
       pacer?.close();
       monitor.failed(error, event, store.machine.plan.alarm !== undefined);
     }
-    if (state !== undefined) store.onTaken(state, event.value);
-    if (state !== undefined) this.#noteReading(slot, state);
-    if (state !== undefined && before !== undefined && isSameState(before, state, store.machine.plan, codec)) {
-      slot.usedMs.set(key, state.usedMs);
-    } else if (state !== undefined) store.save(slot, state);
+    if (state !== undefined) {
+      store.onTaken(state, event.value);
+      this.#noteReading(slot, state);
+      if (before !== undefined && isSameState(before, state, store.machine.plan, codec)) {
+        slot.usedMs.set(key, state.usedMs);
+      } else store.save(slot, state);
+    }
     this.planWrite();
   }
 

@@ -50,6 +50,14 @@ function isActive(arrived: readonly (Reading & { atMs: number })[], model: Model
   return active;
 }
 
+/** Keeps the newest temperature of each device, and says whether its alarm changes. */
+function takeReading(newest: Map<string, Reading>, id: string, reading: Reading): boolean {
+  const last = newest.get(id);
+  if (reading.t === undefined || reading.second < (last?.second ?? 0)) return false;
+  newest.set(id, reading);
+  return (reading.t === 95) !== (last?.t === 95);
+}
+
 describe('alarms, compared with a naive model', () => {
   it('agree after each report, in any order, with repetitions, missing fields, restarts and other clocks', () => {
     const codec = createMsgpackCodec();
@@ -118,6 +126,11 @@ describe('alarms, compared with a naive model', () => {
           await cluster.settle(Promise.all(missing.map((name) => fleet.open(cluster.node(name)))));
           await rules.calm();
         };
+        const send = async (name: string, id: string, report: ReturnType<typeof toReport>): Promise<void> => {
+          if (source === 'a program') return void cluster.node(name).bus.publish(topicOf(id), report);
+          const device = fleet.connect(name, `boiler/${id}`);
+          return assert.ok(await cluster.settle(device.report({ ...report.properties, ts: report.timeMs })));
+        };
         await start(names);
         // An hour lies between two readings, so no three of them look like a clock that was set back.
         const startMs = cluster.simulator.wallMs() - 24 * 3_600_000;
@@ -130,18 +143,8 @@ describe('alarms, compared with a naive model', () => {
           await cluster.settle(watch.ready({ scope: 'cluster' }));
           for (const [id, pick, way] of sent) {
             const reading = { second: 3600 * (pick % all.length), t: all[pick % all.length] };
-            const last = newest.get(id);
-            if (reading.t !== undefined && reading.second >= (last?.second ?? 0)) {
-              newest.set(id, reading);
-              if ((reading.t === 95) !== (last?.t === 95)) changes.due.push(`/alarm/r/${id}`);
-            }
-            const { timeMs, properties } = toReport(reading, startMs);
-            const through = cluster.running[way % cluster.running.length] ?? '';
-            if (source === 'a program') cluster.node(through).bus.publish(topicOf(id), { timeMs, properties });
-            else
-              assert.ok(
-                await cluster.settle(fleet.connect(through, `boiler/${id}`).report({ ...properties, ts: timeMs })),
-              );
+            if (takeReading(newest, id, reading)) changes.due.push(`/alarm/r/${id}`);
+            await send(cluster.running[way % cluster.running.length] ?? '', id, toReport(reading, startMs));
             await cluster.pass(100);
           }
           await cluster.pass(2000);
