@@ -1,4 +1,4 @@
-import type { ReportOrder } from './api/report-order.js';
+import type { ReportOrder } from '../../core/report-order.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';

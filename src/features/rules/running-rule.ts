@@ -4,7 +4,7 @@ import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
-import { findOrder } from '../devices/api/report-order.js';
+import { findOrder } from '../../core/report-order.js';
 import type { RuleMessage } from './api.js';
 import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
 import { findTopicDevice } from './facts/fact-names.js';

@@ -6,7 +6,7 @@ import { offlineTopic, onlineTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
-import { createOrder, type ReportOrder } from '../api/report-order.js';
+import { createOrder, type ReportOrder } from '../../../core/report-order.js';
 import type { AttachedDevice, DeviceLogEntry, DevicePort } from '../api.js';
 import { nameToRef, refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';

@@ -6,7 +6,7 @@ import { sleep, waitFor } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { KeptReport } from '../api.js';
-import { isOlderValue, type ReportOrder } from '../api/report-order.js';
+import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,

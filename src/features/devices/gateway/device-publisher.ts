@@ -5,7 +5,7 @@ import type { Latency } from '../../../io/metrics/latency.js';
 import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { KeptReport } from '../api.js';
-import { orderHeader, orderToHeader, type ReportOrder } from '../api/report-order.js';
+import { orderHeader, orderToHeader, type ReportOrder } from '../../../core/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';

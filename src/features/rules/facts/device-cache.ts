@@ -7,7 +7,7 @@ import { copyText } from '../../../core/text.js';
 import { nextTurn, sleep } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
-import type { ReportOrder } from '../../devices/api/report-order.js';
+import type { ReportOrder } from '../../../core/report-order.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import {
   findReportMs,

@@ -9,7 +9,7 @@ import {
   propertiesMax,
   toLastValue,
 } from '../../devices/api/device-facts.js';
-import type { ReportOrder } from '../../devices/api/report-order.js';
+import type { ReportOrder } from '../../../core/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { textToValue } from '../cluster/text-to-value.js';
 import { reportEnd } from './fact-names.js';

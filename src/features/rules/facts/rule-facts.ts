@@ -4,7 +4,7 @@ import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { every } from '../../../core/time/every.js';
 import { sleep, waitUntil } from '../../../core/time/waiting.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import { findOrder } from '../../devices/api/report-order.js';
+import { findOrder } from '../../../core/report-order.js';
 import type { RuleMessage } from '../api.js';
 import type { RunActions } from '../flow/flow-runner.js';
 import type { RuleMonitor } from '../rule-monitor.js';

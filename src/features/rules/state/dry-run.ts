@@ -1,6 +1,6 @@
 import { ByteWriter, sameBytes } from '../../../core/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { orderHeader } from '../../devices/api/report-order.js';
+import { orderHeader } from '../../../core/report-order.js';
 import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
 import type { RuleMessage } from '../api.js';
 import { KeyState, type Reading } from '../machine/key-state.js';

@@ -8,7 +8,7 @@ import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { TakerRole } from '../../../state/takers/api.js';
-import type { ReportOrder } from '../../devices/api/report-order.js';
+import type { ReportOrder } from '../../../core/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { KeyLine } from '../pace/key-line.js';
 import { findFillMax } from '../rule-hops.js';

@@ -1,6 +1,6 @@
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { copyText } from '../../../core/text.js';
-import { skewMsMax } from '../../devices/api/report-order.js';
+import { skewMsMax } from '../../../core/report-order.js';
 import { isOlderReading } from '../machine/device-clock.js';
 import type { KeyState, Reading } from '../machine/key-state.js';
 import type { TenantShare } from '../share/tenant-share.js';

@@ -2,7 +2,7 @@ import { must } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { endsInTime } from '../../../core/time/waiting.js';
-import { findOrder, type ReportOrder } from '../../devices/api/report-order.js';
+import { findOrder, type ReportOrder } from '../../../core/report-order.js';
 import { reportEnd } from '../facts/fact-names.js';
 import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';

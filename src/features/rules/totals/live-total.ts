@@ -7,7 +7,7 @@ import { finishWithPauses } from '../../../core/time/slices.js';
 import { createYield } from '../../../core/time/turns.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { shareRetryMs } from '../../../expression/budget.js';
-import { findOrder } from '../../devices/api/report-order.js';
+import { findOrder } from '../../../core/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs } from '../facts/known-device.js';

@@ -1,4 +1,4 @@
-import { readField } from '../../../core/errors.js';
+import { readField } from './errors.js';
 
 /**
  * The place of a report or event among those of its device. See docs/decisions/0117-the-newer-report-wins.md.
