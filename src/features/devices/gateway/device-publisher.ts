@@ -144,7 +144,7 @@ export class DevicePublisher {
       decoded.kind === 'report'
         ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
-    const given = withoutSystemHeaders(message.headers, 'device');
+    const given = toEventHeaders(message);
     const headers = order === undefined ? given : withHeader(given, orderToHeader(order, timeMs));
     const options = { key, headers };
     if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
@@ -257,6 +257,11 @@ export function findReportTimeMs(count: number | undefined, nowMs: number): numb
   const timeMs = count === undefined ? undefined : findEpochMs(count);
   // Milliseconds since the start of a device look like seconds of a year far ahead.
   return timeMs === undefined || (timeMs !== count && timeMs > nowMs + 86_400_000) ? undefined : timeMs;
+}
+
+function toEventHeaders({ headers, publisher }: TransportMessage): TransportMessage['headers'] {
+  const allowed = withoutSystemHeaders(headers, 'device');
+  return publisher === undefined ? allowed : { ...allowed, 'mqtt-publisher': publisher };
 }
 
 /** Most reports have no marks, and their events have no fields for them. */
