@@ -1,7 +1,7 @@
 import { readField } from './errors.js';
 
 /**
- * The place of a report or event among those of its device. See docs/decisions/0117-the-newer-report-wins.md.
+ * The place of a report or event among those of its device. See docs/decisions/0120-the-newer-report-wins.md.
  *
  * - `connection` grows with each connection of the device, at any node. It is 0 if that is unknown.
  * - `arrival` counts the reports of the node that has the connection. It is 0 if no gateway has taken the report, so the latest values lack it.
