@@ -5,10 +5,13 @@ import { toJson } from '../../../core/plain-json.js';
 import { utf8Length } from '../../../core/text.js';
 import { type Alarm, alarmSeverities } from '../api/rule-state.js';
 
+/** An alarm with the display name of its device. */
+export type NamedAlarm = Alarm & { readonly displayName?: string | undefined };
+
 /** The alarms of one rule with the same news. */
 interface Section {
   readonly head: string;
-  readonly alarms: Alarm[];
+  readonly alarms: NamedAlarm[];
 }
 
 const news: Readonly<Record<Alarm['change'], string>> = {
@@ -25,7 +28,7 @@ const namedCounts = [Infinity, 300, 100, 50, 20, 10, 5, 2, 1, 0];
 const valueLengthMax = 120;
 
 /** One line about all these alarms, for the subject of a mail. */
-export function alarmsToTitle(alarms: readonly Alarm[]): string {
+export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
   return cutText(
     toSections(alarms)
       .map((section) => toHead(section))
@@ -35,7 +38,7 @@ export function alarmsToTitle(alarms: readonly Alarm[]): string {
 }
 
 /** The text about these alarms, the most urgent first. If it would be too long, it counts the alarms that it cannot name. */
-export function alarmsToText(alarms: readonly Alarm[], bytesMax: number): string {
+export function alarmsToText(alarms: readonly NamedAlarm[], bytesMax: number): string {
   const sections = toSections(alarms);
   let text = '';
   for (const count of namedCounts) {
@@ -57,7 +60,7 @@ export function cutText(text: string, bytesMax: number): string {
   return `${kept}…`;
 }
 
-function toSections(alarms: readonly Alarm[]): readonly Section[] {
+function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   const sections = new Map<string, Section>();
   for (const alarm of alarms.toSorted((left, right) => rankOf(left) - rankOf(right))) {
     const head = `${alarm.rule} ${news[alarm.change]}${alarm.active ? ` (${alarm.severity})` : ''}`;
@@ -84,15 +87,16 @@ function toLines(section: Section, count: number): readonly string[] {
 }
 
 /** A device chooses its values, so they must not begin a line of their own. */
-function toLine(alarm: Alarm): string {
+function toLine(alarm: NamedAlarm): string {
   const { raisedMs, value, by, note } = alarm;
   const shown = value === null ? undefined : cutText(toJson(findReported(value)), valueLengthMax);
   const parts = [nameOf(alarm), shown, `raised ${timeToText(raisedMs)}`, by && `by ${by}`, note];
   return escapeControls(parts.filter(Boolean).join(', '));
 }
 
-function nameOf({ value, device, key }: Alarm): string {
-  return escapeControls(findValueDevice(value) ?? device ?? key);
+function nameOf({ value, device, key, displayName }: NamedAlarm): string {
+  const name = findValueDevice(value) ?? device ?? key;
+  return escapeControls(displayName === undefined ? name : `${cutText(displayName, valueLengthMax)} (${name})`);
 }
 
 /** The other fields of a report only repeat the device and the time. */

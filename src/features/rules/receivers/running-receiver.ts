@@ -9,6 +9,7 @@ import { endsInTime } from '../../../core/time/waiting.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { hasDirectory, readWholeInfo } from '../../devices/api/device-facts.js';
+import { findDisplayName } from '../../devices/api/display-name.js';
 import { findName } from '../../devices/api/device-names.js';
 import type { Alarm } from '../api/rule-state.js';
 import { actionServicesOf } from '../cluster/action-services.js';
@@ -27,6 +28,8 @@ type Labels = Readonly<Record<string, string>>;
 const firstCompareMs = 10_000;
 const compareMs = 300_000;
 const labelsMs = 3000;
+/** The further alarms of a message show only `product/id`, so that a storm of alarms does not load the directory. */
+const displayNamesMax = 50;
 
 /** One receiver at this node, through all its versions. */
 export class RunningReceiver {
@@ -117,7 +120,9 @@ export class RunningReceiver {
   async #sendBatch(batch: Batch, cancel: CancelToken): Promise<SendResult> {
     const pauseMs = this.settings.groupIntervalMs;
     try {
-      await this.#send(toNotice(toOwnName(this.#name), batch), cancel);
+      const first = batch.messages.flatMap(({ alarm }) => alarm ?? []).slice(0, displayNamesMax);
+      const names = await Promise.all(first.map(async (alarm) => findDisplayName(await this.#readLabels(alarm))));
+      await this.#send(toNotice(toOwnName(this.#name), batch, names), cancel);
       return { kind: 'sent', pauseMs };
     } catch (thrown) {
       const { code, message, ran } = ClusterError.from(thrown, 'unavailable');
@@ -138,12 +143,13 @@ export class RunningReceiver {
 }
 
 /** A batch has either changes of alarms, or texts of steps. */
-function toNotice(receiver: string, { messages }: Batch): Notice {
+function toNotice(receiver: string, { messages }: Batch, displayNames: readonly (string | undefined)[]): Notice {
   const id = hashId(messages.map((message) => `${keyOf(message)} ${message.atMs}`).join());
   const alarms = messages.flatMap(({ alarm }) => (alarm ? { ...alarm, rule: toOwnName(alarm.rule) } : []));
   const texts = messages.flatMap(({ content }) => content?.text ?? []);
   if (texts.length === 0) {
-    return { id, receiver, alarms, title: alarmsToTitle(alarms), toText: (bytesMax) => alarmsToText(alarms, bytesMax) };
+    const named = alarms.map((alarm, at) => ({ ...alarm, displayName: displayNames[at] }));
+    return { id, receiver, alarms, title: alarmsToTitle(named), toText: (bytesMax) => alarmsToText(named, bytesMax) };
   }
   const text = texts.join('\n');
   const title = cutText(text.replaceAll(/\s+/g, ' ').trim(), 200);

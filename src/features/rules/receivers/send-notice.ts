@@ -127,7 +127,7 @@ function toFailure(answer: HttpAnswer, text: string, wallMs: number): ClusterErr
   const code = status === 413 ? 'too-large' : 'unavailable';
   return new ClusterError(
     code,
-    `the server answered with status ${status}: ${why.slice(0, 200)}`,
+    `the server answered with status ${status}${why === '""' ? '' : `: ${why.slice(0, 200)}`}`,
     toRetryAfter(answer, wallMs),
   );
 }

@@ -26,6 +26,15 @@ describe('a receiver', () => {
     assert.match(textsOf(site).join(), /^gateway raised \(critical\): g1\n.*\nleak raised \(warning\): 300 alarms\n/);
   });
 
+  it('names a device by its display name', async () => {
+    const site = await ReceiverSite.start();
+    const rule = "{ kind: rule, name: full, from: '/device/tank/{id}/level', each: id, alarm: { raise: value > 0 } }";
+    await site.apply(receiverOf('ops'), rule);
+    await site.plant.settle(site.plant.node('a').devices.put('tank/n', { displayName: 'North tank' }));
+    await site.send('/device/tank/n/level', 1, 20_000);
+    assert.match(textsOf(site).join(), /^full raised \(warning\): North tank \(tank\/n\)/);
+  });
+
   it('works as the guide shows @slow', async () => {
     const site = await ReceiverSite.start();
     actionServicesOf(site.plant.node('a')).readSecret = async () => 'https://chat.test/slack';
