@@ -15,15 +15,20 @@ async function read(text: string | Buffer, given?: Parameters<typeof readDeviceF
 }
 
 describe('a file of devices', () => {
-  it('gets one note for a product that differs from another one only in its case', async () => {
+  it('gets one note for a product that differs from another one only in its spelling', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'devices-'));
     const path = join(folder, 'devices.csv');
     const notes: string[] = [];
     const terminal = { clock: new KeptTerminal().clock, note: (text: string) => notes.push(text) };
     const work = { terminal, print: () => undefined } as unknown as Work;
-    writeFileSync(path, 'product,id\nboiler,1\nBOILER,2\nBOILER,3\n');
-    await importDevices(work, path, {}, async () => 'added').finally(() => rmSync(folder, { recursive: true }));
-    assert.deepEqual(notes.slice(1), [`${path}:3: BOILER is another product than boiler: case matters`]);
+    writeFileSync(path, 'product,id\nboiler,1\nBOILER,2\nBOILER,3\npump.,4\n');
+    await importDevices(work, path, { products: [{ name: 'pump' }] }, async () => 'added').finally(() =>
+      rmSync(folder, { recursive: true }),
+    );
+    assert.deepEqual(notes.slice(1), [
+      `${path}:3: BOILER is another product than boiler: case matters`,
+      `${path}:5: pump. is another product than pump: each character matters`,
+    ]);
   });
 
   it('keeps rows and line numbers where quotes go over the end of a chunk, and names a quote that stays open', async () => {

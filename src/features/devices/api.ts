@@ -60,6 +60,8 @@ export interface Devices extends SecretRotations {
       readonly signal?: AbortSignal;
     },
   ): Promise<DeviceCommandResult>;
+  /** Cancels a kept command. Returns true if it will never be sent. If it is being sent at this moment, the call waits for the end of that attempt. */
+  cancel(device: DeviceName, id: string): Promise<boolean>;
   /** The last value of each property. */
   read(device: DeviceName): Promise<DeviceValues>;
   /** Earlier reports, oldest first. Rejects with `not-found` if nothing records them. */
@@ -105,7 +107,10 @@ export interface DeviceStatus {
 export interface DeviceEntry {
   /** `product/id` of the device that it sits behind; empty for none. */
   readonly parent?: string;
+  /** A name for people; empty for none. It is stored as the label `name`, so an export has it among the labels. */
+  readonly displayName?: string;
   readonly labels?: Readonly<Record<string, string>>;
+  /** If the product declares settings, `put` converts texts to their types, and refuses what does not fit. */
   readonly settings?: Readonly<Record<string, unknown>>;
   /** Only logins read them. */
   readonly secrets?: Readonly<Record<string, string>>;
@@ -241,7 +246,8 @@ export type DeviceCommandFailure =
   | 'invalid'
   | 'overloaded'
   | 'expired'
-  | 'replaced';
+  | 'replaced'
+  | 'cancelled';
 
 /** The result of a command, or its failure. `output` is what a refusing device said. */
 export type DeviceCommandOutcome =
@@ -327,6 +333,8 @@ export interface PortReply {
   readonly commandId?: string | undefined;
   readonly success: boolean;
   readonly output: unknown;
+  /** Further parts of the reply follow. */
+  readonly more?: boolean | undefined;
 }
 
 /** A command on the node that has its device. */

@@ -55,6 +55,7 @@ export function devicesHandlers(
       return devices.commandAll({ ...filter, scope }, name, input, sign(options, call));
     },
     result: async (input, { signal }) => devices.result(await allowed(input), input.id, { signal }),
+    cancel: async (input) => devices.cancel(await allowed(input), input.id),
     put: async (input) => devices.put(await allowed(input), input.entry),
     tryPut: async (input) => devices.tryPut(await allowed(input), input.entry),
     remove: async (input) => remove(await allowed(input), { history: input.history ?? false }),

@@ -36,7 +36,7 @@ export const devices = defineFeature({
 function createApi(host: FeatureHost): Devices {
   const load = (): Promise<Devices> => loadDevices(host);
   return {
-    ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'read']),
+    ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'cancel', 'read']),
     ...callLater(load, ['history', 'log', 'rotate', 'rotateProduct']),
     ...callLater(load, ['want', 'unwant', 'wanted', 'tryPut']),
     put: async (device, entry) => {

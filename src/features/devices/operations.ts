@@ -97,6 +97,7 @@ const commandAll = defineWire(
   'commandAll',
   stream<Scoped<Command & { filter: DeviceFilter }>, DeviceCommandOutcome & { readonly device: string }>(),
 );
+const cancel = defineWire(service, 'cancel', call<AboutDevice<{ id: string }>, boolean>(idempotent));
 const put = defineWire(
   service,
   'put',
@@ -337,9 +338,42 @@ export const operations = [
     wire: defineWire(service, 'result', call<AboutDevice<{ id: string }>, DeviceCommandResult>(idempotent)),
   }),
   defineOperation({
+    ...changeOne,
+    summary: 'cancel a command that is kept',
+    input: fields({ device, id: required('the id of the kept command') }),
+    send: inScope<{ device: string; id: string }>,
+    wire: cancel,
+    audit: ['device', 'id'],
+    http: 'POST /api/devices/cancel',
+    commands: ['device cancel'],
+  }),
+  defineCommand({
+    usage: 'device cancel <device> <command>',
+    summary: 'cancel a command that is kept, by its name or id',
+    run: async (work, { device: name, command: given }) => {
+      const { kept = [] } = await work.ask(get, { device: name });
+      const found = kept.findLast((one) => one.id === given || one.name === given);
+      if (found === undefined) {
+        const others = kept.map((one) => one.name).join(', ') || 'none';
+        throw new ClusterError('not-found', `no command ${given} is kept for device ${name}; it has ${others}`);
+      }
+      // An attempt that is under way has a timeout of its own.
+      if (!(await work.ask(cancel, { device: name, id: found.id }, { timeoutMs: work.timeoutMs + 30_000 }))) {
+        throw new ClusterError('conflict', `command ${given} has ended meanwhile, and the device may have got it`);
+      }
+      work.print(
+        { device: name, id: found.id, cancelled: true },
+        escapeControls(`cancelled ${found.name} for ${name}`),
+      );
+    },
+  }),
+  defineOperation({
     ...manage,
     summary: 'add or change one device',
-    input: fields({ device, entry: optional('labels, settings, secrets, parent, disabled', unchecked<DeviceEntry>()) }),
+    input: fields({
+      device,
+      entry: optional('displayName, labels, settings, secrets, parent, disabled', unchecked<DeviceEntry>()),
+    }),
     wire: put,
     tenants: { input: toClusterEntry, output: unchanged },
     http: 'POST /api/devices/put',
@@ -350,9 +384,14 @@ export const operations = [
     cli: {
       usage: 'device put <device>',
       flags: fields({
+        displayName: flag('--display-name <TEXT>', 'a name for people'),
         parent: flag('--parent <DEVICE>', 'the device that it sits behind'),
         labels: flag('--label <NAME=VALUE>', 'set a label; can be repeated', pairs('label')),
-        settings: flag('--setting <NAME=VALUE>', 'set a setting; can be repeated', pairs('setting')),
+        settings: flag(
+          '--setting <NAME=VALUE>',
+          'set a setting, with the type that its product declares; can be repeated',
+          pairs('setting'),
+        ),
         secrets: flag('--secret <NAME=VALUE>', 'set a secret, such as password; can be repeated', repeated),
         disable: flag('--disable', 'disconnect it and refuse its logins', toggle),
         enable: flag('--enable', 'let it log in again', toggle),
@@ -366,7 +405,7 @@ export const operations = [
     commands: ['device import'],
     differs: 'one device in each request',
   }),
-  ...createTransferOperations(service, { get, list, put }),
+  ...createTransferOperations(service, { get, list, put, products: productsWire }),
   ...createFleetOperations({ list, read }),
   defineOperation({
     ...changeOne,

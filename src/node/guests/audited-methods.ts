@@ -11,6 +11,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.bridges/skip", {"action":"bridges/skip","subject":["name"],"isBare":true}],
   ["scalebus.device-secrets/rotate", {"action":"devices/rotate","subject":["device","name"],"isFrequent":true}],
   ["scalebus.device-secrets/rotateProduct", {"action":"products/rotate","subject":["product"]}],
+  ["scalebus.devices/cancel", {"action":"devices/cancel","subject":["device","id"]}],
   ["scalebus.devices/command", {"action":"devices/command","subject":["device","name"],"isFrequent":true}],
   ["scalebus.devices/commandAll", {"action":"devices/command-all","subject":["product","parent","label","filter","name"]}],
   ["scalebus.devices/kick", {"action":"devices/kick","subject":["device"]}],

@@ -32,7 +32,7 @@ const openOperations = `
   clients clients/kick clients/end-session retained retained/remove
   devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
   devices/table devices/listeners
-  devices/put devices/try-put devices/export devices/kick devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
+  devices/put devices/try-put devices/export devices/kick devices/cancel devices/remove devices/rotate devices/want devices/unwant devices/wanted products products/rotate
   files files/info files/read files/begin files/write files/finish files/abort files/remove files/sign
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
   rollouts rollouts/status rollouts/devices rollouts/live rollouts/pause rollouts/resume rollouts/cancel rollouts/retry

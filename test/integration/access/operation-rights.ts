@@ -112,6 +112,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/devices/put',
     'POST /api/devices/try-put',
     'POST /api/devices/kick',
+    'POST /api/devices/cancel',
     'POST /api/devices/remove',
     'POST /api/devices/rotate',
     'POST /api/devices/want',

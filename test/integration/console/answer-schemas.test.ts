@@ -129,6 +129,7 @@ describe('the OpenAPI document', function document() {
     await checkHistory(device);
     await checkRollouts();
     await check('devices/kick', { device });
+    await check('devices/cancel', { device, id: 'none' });
     await check('devices/put', { device, entry: { secrets: { password: 'old' } } });
     await check('devices/rotate', { device }, /oldUntilMs/);
     await check('resources/apply', {

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { createProgram } from '../../../src/cli/commands.js';
 import { tryImport } from '../../../src/features/devices/commands/import-devices.js';
 import type { Work } from '../../../src/host/commands/command.js';
-import type { ClusterNode } from '../../../src/index.js';
+import { type ClusterNode, loadProducts } from '../../../src/index.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
 import { readNamedBlock } from '../../docs/snippets.js';
 import { collect } from '../../features/devices/directory/fleet-fixture.js';
@@ -42,6 +42,56 @@ describe('import and export of devices', function () {
     assert.equal((await type(node, first)).out, table);
     assert.match((await type(node, second)).out, /^2 devices are in/);
     assert.equal(readFileSync(brokers.file('devices.jsonl'), 'utf8').split('\n')[0], jsonLine);
+  });
+
+  it('check settings by the product of the reference, and keep those that are stored', async () => {
+    const { node } = await brokers.start({ devices: true });
+    const settingsOf = async (device: string): Promise<unknown> => (await node.devices.get(device)).settings;
+    brokers.file('limits.csv', 'id,setting.limit\nb1,90\nb2,85\nb3,9O\n');
+    const untyped = await type(node, 'device import limits.csv --product boiler');
+    assert.deepEqual([untyped.code, await settingsOf('boiler/b1')], [0, { limit: '90' }]);
+    assert.match(untyped.notes, /limits.csv:4: warning: setting limit of boiler is the text '9O' among numbers/);
+    await node.devices.put('boiler/b3', { settings: { old: 1 } });
+    await loadProducts(node, [brokers.file('boiler.yaml', readNamedBlock('docs/reference/models.md', 'product'))]);
+    const typed = await type(node, 'device import limits.csv --product boiler');
+    assert.match(typed.out, /2 changed, 0 unchanged, 1 bad/);
+    assert.match(typed.notes, /limits.csv:4: setting limit is '9O', not a number/);
+    assert.doesNotMatch(typed.notes, /warning/);
+    await node.devices.put('boiler/b3', { labels: { site: 'north' } });
+    assert.deepEqual(await settingsOf('boiler/b3'), { limit: '9O', old: 1 });
+    await type(node, 'device put boiler/b3 --setting limit=90 --setting old=');
+    assert.deepEqual(await settingsOf('boiler/b3'), { limit: 90 });
+    assert.match((await type(node, 'device put boiler/b3 --setting limit=900')).notes, /above the maximum 110/);
+    await assert.rejects(
+      node.devices.tryPut('boiler/b3', { settings: { limt: 1 } }),
+      /no setting 'limt'; it has limit/,
+    );
+  });
+
+  it('carry the display name, which a spreadsheet, a flag or a program can set', async () => {
+    const { node } = await brokers.start({ devices: true });
+    brokers.file('names.csv', 'product,id,Display name\np,a,Cellar\n');
+    await type(node, 'device import names.csv');
+    assert.equal((await node.devices.list()).devices[0]?.displayName, 'Cellar');
+    await type(node, 'device put p/a --display-name Roof');
+    await node.devices.put('p/b', { displayName: 'Hall' });
+    assert.match((await type(node, 'device ls')).out, /p\/a.*"Roof"\n.*p\/b.*"Hall"$/);
+    await type(node, 'device export --out all.csv');
+    await node.devices.put('p/a', { displayName: '' });
+    assert.equal((await node.devices.get('p/a')).displayName, undefined);
+    await type(node, 'device import all.csv');
+    assert.equal((await node.devices.get('p/a')).displayName, 'Roof');
+  });
+
+  it('have a command that cancels a kept command by its name', async () => {
+    const { node } = await brokers.start({ devices: true });
+    await node.devices.command('p/a', 'fan', 1, { ifOffline: 'keep' });
+    assert.match(
+      (await type(node, 'device cancel p/a fun')).notes,
+      /no command fun is kept for device p\/a; it has fan/,
+    );
+    assert.equal((await type(node, 'device cancel p/a fan')).out, 'cancelled fan for p/a');
+    assert.equal((await node.devices.get('p/a')).kept, undefined);
   });
 
   it('carry more than a page of entries to another cluster, without secrets and strangers', async () => {

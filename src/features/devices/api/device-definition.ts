@@ -44,8 +44,13 @@ export interface FrameMessage {
   readonly properties?: Readonly<Record<string, unknown>>;
   readonly event?: string;
   readonly data?: unknown;
-  /** The answer to the command with this id; without an id, to the one that was sent last. */
-  readonly reply?: { readonly id?: string | number; readonly output?: unknown; readonly error?: unknown };
+  /** The answer to the command with this id; without an id, to the one that was sent last. With `more`, further parts follow. */
+  readonly reply?: {
+    readonly id?: string | number;
+    readonly output?: unknown;
+    readonly error?: unknown;
+    readonly more?: boolean;
+  };
   /** Sent to the device when the message was accepted. */
   readonly send?: Uint8Array | string;
   /** The objects in `properties` have only the fields that have changed. The latest values keep the others. */

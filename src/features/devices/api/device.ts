@@ -269,6 +269,8 @@ export type DeviceMessage = DeviceOrigin &
         readonly commandId?: string | undefined;
         readonly success: boolean;
         readonly output: unknown;
+        /** Further parts follow. The command then ends with the list of the outputs of all parts. */
+        readonly more?: boolean | undefined;
       }
   );
 

@@ -78,6 +78,8 @@ export interface ProductModel extends ThingModel, ProductPolicy {
   readonly name: string;
   /** A name for people to read. */
   readonly title?: string;
+  /** The settings that the entry of a device may have, by name. Without it they are not checked. */
+  readonly settings?: Readonly<Record<string, ValueModel>>;
 }
 
 /** How the devices of a product get their own secrets. It is no part of the model, which people can read. */

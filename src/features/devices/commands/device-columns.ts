@@ -94,6 +94,14 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
   });
 }
 
+/** Says what the import makes of each column. */
+export function columnsToText(columns: readonly Column[]): string {
+  return columns
+    .filter(({ title }) => title !== '')
+    .map(({ title, field }) => (title === field || field === 'rest' ? title : `${title} (${field})`))
+    .join(', ');
+}
+
 /** A column whose title says what it is, such as `label.site`. */
 function findNamedColumn(title: string): Column | undefined {
   if (findJsonName(title)?.toLowerCase() === 'more') return { title, field: 'rest', key: '' };

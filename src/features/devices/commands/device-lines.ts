@@ -9,6 +9,7 @@ import type {
   DeviceValues,
   WantedValues,
 } from '../api.js';
+import { findDisplayName, listOtherLabels } from '../api/display-name.js';
 import type { ProductModel } from '../api/product.js';
 import { escapeControls } from '../../../core/log-text.js';
 
@@ -25,9 +26,11 @@ export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width =
     reason,
     wanted: wanted?.state,
   });
+  const displayName = findDisplayName(labels);
   const words = [
+    ...(displayName === undefined ? [] : [`"${displayName}"`]),
     ...facts.filter(([, value]) => value !== undefined).map((fact) => fact.join(' ')),
-    ...Object.entries(labels).map((label) => label.join('=')),
+    ...listOtherLabels(labels).map((label) => label.join('=')),
     ...(disabled === true ? ['disabled'] : []),
   ];
   return `${pc.cyan(escapeControls(device).padEnd(width))}  ${colours[state](state.padEnd(7))}  ${escapeControls(words.join('  '))}`.trimEnd();
@@ -69,8 +72,15 @@ export function outcomeToText(outcome: DeviceCommandOutcome): string {
 }
 
 /** One line of `product ls`. */
-export function productToLine({ name, title = '', properties = {}, events = {}, commands = {} }: ProductModel): string {
-  const counts = Object.entries({ properties, events, commands }).map(
+export function productToLine({
+  name,
+  title = '',
+  properties = {},
+  events = {},
+  commands = {},
+  settings,
+}: ProductModel): string {
+  const counts = Object.entries({ properties, events, commands, ...(settings && { settings }) }).map(
     ([part, own]) => `${part} ${Object.keys(own).length}`,
   );
   return escapeControls([name, ...counts, title].join('  ').trimEnd());

@@ -5,13 +5,17 @@ import { findTenant } from '../../../core/tenant-names.js';
 import type { Work } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
+import type { ProductModel } from '../api/product.js';
 import { fullText } from '../directory/registrations.js';
+import { columnsToText } from './device-columns.js';
 import { type DeviceFile, type DeviceFileOptions, type DeviceRow, readDeviceFile } from './read-device-file.js';
+import { StrayTexts } from './setting-cells.js';
 
-/** Flags of `scalebus device import`. */
+/** Flags of `scalebus device import`, and the products of the cluster. */
 export interface ImportFlags {
   readonly product?: string;
   readonly delimiter?: string;
+  readonly products?: readonly ProductModel[];
 }
 
 type Result = DevicePutTrial['result'];
@@ -95,17 +99,17 @@ async function* putRows<Answer>(
   flags: ImportFlags,
   put: Put<Answer>,
 ): AsyncGenerator<Settled<Answer>> {
-  const { columns, rows } = await openDeviceFile(path, flags);
-  const meanings = columns
-    .filter(({ title }) => title !== '')
-    .map(({ title, field }) => (title === field || field === 'rest' ? title : `${title} (${field})`));
-  if (meanings.length > 0) terminal.note(`columns: ${meanings.join(', ')}`);
-  const noteProduct = watchProducts((line, text) => terminal.note(`${path}:${line}: ${text}`));
+  const { products = [] } = flags;
+  const { columns, delimiter, rows } = await openDeviceFile(path, flags);
+  if (columns.length > 0) terminal.note(`columns: ${columnsToText(columns)}`);
+  const strays = new StrayTexts(products, delimiter);
+  const noteProduct = watchProducts(products, (line, text) => terminal.note(`${path}:${line}: ${text}`));
   const noteProgress = createProgress(terminal);
   const settle = async (row: DeviceRow): Promise<Settled<Answer>> => {
     if ('fault' in row) return { line: row.line, error: new ClusterError('invalid-value', row.fault) };
     const { line, device, entry } = row;
     noteProduct(row);
+    strays.add(row);
     try {
       return { line, device, answer: await put({ device, entry }) };
     } catch (cause) {
@@ -119,16 +123,34 @@ async function* putRows<Answer>(
     noteProgress(() => `${path}: at line ${row.line}`);
   }
   yield* await Promise.all(batch.map(settle));
+  for (const { line, text } of strays.list()) terminal.note(escapeControls(`${path}:${line}: warning: ${text}`));
 }
 
-/** Says once for each spelling that it is another product, because people expect `BOILER` to mean `boiler`. */
-function watchProducts(note: (line: number, text: string) => void): (row: { line: number; device: string }) => void {
+/** Says once for each spelling that it is another product, because people expect `BOILER` to mean `boiler`, and to get its settings. */
+function watchProducts(
+  models: readonly ProductModel[],
+  note: (line: number, text: string) => void,
+): (row: { line: number; device: string }) => void {
   const spellings = new Map<string, Set<string>>();
+  const spellingsOf = (product: string): Set<string> => {
+    const word = product
+      .normalize('NFKC')
+      .toLowerCase()
+      .replace(/[.,;]$/, '');
+    const known = spellings.get(word) ?? new Set([product]);
+    spellings.set(word, known);
+    return known;
+  };
+  for (const { name } of models) spellingsOf(name).add(name);
   return ({ line, device }) => {
     const product = device.slice(0, device.indexOf('/'));
-    const known = spellings.get(product.toLowerCase()) ?? new Set([product]);
-    spellings.set(product.toLowerCase(), known);
-    if (!known.has(product)) note(line, `${product} is another product than ${[...known].join(' and ')}: case matters`);
+    const known = spellingsOf(product);
+    if (known.has(product)) return;
+    const isCase = [...known].some((one) => one.toLowerCase() === product.toLowerCase());
+    note(
+      line,
+      `${product} is another product than ${[...known].join(' and ')}: ${isCase ? 'case' : 'each character'} matters`,
+    );
     known.add(product);
   };
 }

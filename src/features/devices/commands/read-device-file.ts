@@ -6,9 +6,11 @@ import { decodeTextFile } from '../../../config/text-file.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';
 import type { DeviceEntry } from '../api.js';
+import type { ProductModel, ValueModel } from '../api/product.js';
 import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
 import { readJsonRow, readJsonText } from './device-json.js';
+import { checkOneNumber, checkTimeCell, readNumberCell, withSettings } from './setting-cells.js';
 
 /** A row of a device file, or what is wrong with it. `line` is where it begins. */
 export type DeviceRow = { readonly line: number } & (
@@ -20,6 +22,7 @@ export type DeviceRow = { readonly line: number } & (
 export interface DeviceFile {
   /** JSON lines have none. */
   readonly columns: readonly Column[];
+  readonly delimiter?: string;
   /** They are read when they are asked for, once. */
   readonly rows: AsyncIterable<DeviceRow>;
 }
@@ -28,6 +31,8 @@ export interface DeviceFile {
 export interface DeviceFileOptions {
   readonly product?: string | undefined;
   readonly delimiter?: string | undefined;
+  /** A column is a setting if the product of its row declares that. */
+  readonly products?: readonly ProductModel[];
   /** In JSON lines, a device may come again with other values. */
   readonly takesRepeats?: boolean;
 }
@@ -36,6 +41,17 @@ interface Header {
   readonly index: number;
   readonly delimiter: string;
   readonly columns: readonly Column[];
+}
+
+/** What the columns mean for a product that declares settings. */
+interface TypedColumns {
+  readonly columns: readonly Column[];
+  readonly settings: ProductModel['settings'];
+}
+
+interface Table extends Header {
+  readonly product: string | undefined;
+  readonly typed: ReadonlyMap<string, TypedColumns>;
 }
 
 /** Lines that may stand above the header, such as a title. */
@@ -64,7 +80,15 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   if (isJson) return { columns: [], rows: readJsonLines(text, given) };
   const header = checkHeader(findHeader(lines, given));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
-  return { columns: header.columns, rows: readRows(text.slice(start), header, given.product) };
+  const { product, products = [] } = given;
+  const typed = new Map<string, TypedColumns>();
+  for (const model of products) {
+    const { name, settings } = model;
+    if (settings !== undefined) typed.set(name, { settings, columns: withSettings(header.columns, model) });
+  }
+  const meant = [...typed].flatMap(([name, { columns }]) => (name === (product ?? name) ? [columns] : []));
+  const columns = header.columns.map((one, at) => meant.find((own) => own[at]?.field === 'setting')?.[at] ?? one);
+  return { columns, delimiter: header.delimiter, rows: readRows(text.slice(start), { ...header, product, typed }) };
 }
 
 async function* readJsonLines(
@@ -91,11 +115,8 @@ async function* readJsonLines(
   }
 }
 
-async function* readRows(
-  body: string,
-  { index, delimiter, columns }: Header,
-  product: string | undefined,
-): AsyncGenerator<DeviceRow> {
+async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> {
+  const { index, delimiter, columns } = table;
   const seen = new Map<string, number>();
   const findRow = (record: readonly string[], line: number): DeviceRow | undefined => {
     // Spreadsheets write ="007" to keep the zeros.
@@ -106,7 +127,7 @@ async function* readRows(
       columns.every(({ title }, at) => title === (cells[at] ?? ''));
     if (isSkipped) return undefined;
     try {
-      const { device, entry } = readRow(columns, cells, product);
+      const { device, entry } = readRow(table, cells);
       return isFirst(seen, device, entry, line) ? { line, device, entry } : undefined;
     } catch (error) {
       return { line, fault: withoutCode(errorText(error)) };
@@ -207,11 +228,8 @@ function checkHeader(header: Header): Header {
   return header;
 }
 
-function readRow(
-  columns: readonly Column[],
-  cells: readonly string[],
-  defaultProduct: string | undefined,
-): { device: string; entry: DeviceEntry } {
+function readRow(table: Table, cells: readonly string[]): { device: string; entry: DeviceEntry } {
+  let { columns } = table;
   const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
   if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
   const pairs = (wanted: Column['field']): (readonly [string, string])[] =>
@@ -225,17 +243,20 @@ function readRow(
   const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
   const { device: named, entry: more } = readJsonRow(one('rest') ?? '{}', `the cell ${restTitle}`);
   const isNamedThere = named !== undefined && one('id') === undefined;
-  const device = isNamedThere ? toName(named) : readName(one('product') ?? defaultProduct, one('id'));
+  const device = isNamedThere ? toName(named) : readName(one('product') ?? table.product, one('id'));
+  const product = device.slice(0, device.indexOf('/'));
+  const typed = table.typed.get(product);
+  if (typed !== undefined) ({ columns } = checkHeader({ ...table, columns: typed.columns }));
   const parent = one('parent');
   if (isRounded(parent)) throw roundedError(`the parent to ${parent}`);
   for (const [name, secret] of pairs('secret')) checkSecret(name, secret);
   const enabled = readFlag(one('enabled'));
   const settings = pairs('setting').map(([name, text]) => {
     const column = columns.find(({ field, key }) => field === 'setting' && key === name);
-    return [name, column?.isJson === true ? readJsonCell(column.title, text) : text] as const;
+    return [name, column && readSettingCell(column, text, typed?.settings?.[name]?.type, table.delimiter)] as const;
   });
   const own = withoutUndefined({
-    parent: parent === undefined || parent.includes('/') ? parent : `${device.slice(0, device.indexOf('/'))}/${parent}`,
+    parent: parent === undefined || parent.includes('/') ? parent : `${product}/${parent}`,
     labels: { ...more.labels, ...Object.fromEntries([...readLabels(one('labels')), ...pairs('label')]) },
     settings: { ...more.settings, ...Object.fromEntries(settings) },
     secrets: { ...more.secrets, ...Object.fromEntries(pairs('secret')) },
@@ -244,6 +265,23 @@ function readRow(
   const entry = { ...more, ...own };
   checkEntry(device, entry);
   return { device, entry };
+}
+
+function readSettingCell(
+  { title, isJson }: Column,
+  cell: string,
+  type: ValueModel['type'] | undefined,
+  delimiter: string,
+): unknown {
+  if (isJson === true) {
+    checkOneNumber(title, cell, delimiter);
+    return readJsonCell(title, cell);
+  }
+  if (type === undefined) return cell;
+  if (type !== 'number' && isRounded(cell) && cell.includes('E')) throw roundedError(`${title} to ${cell}`);
+  if (type === 'number' || type === 'integer') return readNumberCell(title, cell, delimiter);
+  if (type === 'time') checkTimeCell(title, cell);
+  return type === 'boolean' ? readFlag(cell) : cell;
 }
 
 function readJsonCell(title: string, cell: string): unknown {

@@ -9,6 +9,7 @@ import { page } from '../../../host/operations/paging.js';
 import { unchanged } from '../../../host/operations/tenant-call.js';
 import { type BuiltInService, defineWire, idempotent, type Wire } from '../../../host/operations/wire.js';
 import type { DeviceEntry, DeviceInfo, DevicePage, DevicePutTrial, DeviceQuery, ExportedDevices } from '../api.js';
+import type { ProductModel } from '../api/product.js';
 import { inScope, type Scoped, toFilter } from '../caller-scope.js';
 import { exportEntries, pageToExport } from '../export-entries.js';
 import { anyState, filter, labels, product, stateFlag } from '../operation-inputs.js';
@@ -22,6 +23,7 @@ export interface TransferWires {
   readonly get: Call<Scoped<{ readonly device: string }>, DeviceInfo>;
   readonly list: Call<Scoped<DeviceQuery> | undefined, DevicePage>;
   readonly put: Call<Put, DevicePutTrial['result']>;
+  readonly products: Call<void, readonly ProductModel[]>;
 }
 
 /** Import, its dry run, and export. */
@@ -56,8 +58,14 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       usage: 'device import <file>',
       summary: 'add or change the devices of a CSV file, or of JSON lines',
       flags: importFlags,
-      run: async (work, { file, dryRun, ...format }) => {
+      run: async (work, { file, dryRun, ...flags }) => {
         await work.require(service);
+        const products = await work.ask(wires.products, undefined).catch((error: unknown) => {
+          // A release without this method has no types of settings.
+          if (readField(error, 'code') === 'not-found') return [];
+          throw error;
+        });
+        const format = { ...flags, products };
         const { importDevices, tryImport } = await import('./import-devices.js');
         if (dryRun) await tryImport(work, file, format, (row) => work.ask(tryPut, row));
         else await importDevices(work, file, format, (row) => work.ask(wires.put, row));

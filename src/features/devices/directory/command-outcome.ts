@@ -59,6 +59,7 @@ const codes: Record<DeviceCommandFailure, ErrorCode> = {
   overloaded: 'overloaded',
   expired: 'no-responders',
   replaced: 'conflict',
+  cancelled: 'cancelled',
 };
 
 /** Throws the error of a failed command. */
@@ -77,7 +78,13 @@ export function failureToError({ reason, message, output }: DeviceCommandOutcome
   );
 }
 
-const neverSent: ReadonlySet<unknown> = new Set<DeviceCommandFailure>([...unsent, 'invalid', 'expired', 'replaced']);
+const neverSent: ReadonlySet<unknown> = new Set<DeviceCommandFailure>([
+  ...unsent,
+  'invalid',
+  'expired',
+  'replaced',
+  'cancelled',
+]);
 
 /** The error of a call says `ran` once its handler was entered. For a command, this makes it say whether it was sent to the device. */
 export function markUnsent<Result>(calling: Promise<Result>): Promise<Result> {

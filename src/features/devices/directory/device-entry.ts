@@ -15,7 +15,7 @@ import { toName } from './device-name.js';
 import type { DirectoryWire } from './device-record.js';
 import { sealedMark } from './sealed-secrets.js';
 
-const fields: ReadonlySet<string> = new Set(['parent', 'labels', 'settings', 'secrets', 'disabled']);
+const fields: ReadonlySet<string> = new Set(['parent', 'displayName', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;
 const usualSecretsBytes = 256;
 /** Enough for a change that removes all of a full entry and fills it again. An item of a list counts as a third, because it can be that short. */
@@ -24,10 +24,11 @@ const changedFieldsMax = 6000;
 /** Throws `invalid-options` or `invalid-value` for a wrong entry, and `too-large` for one with far too many fields. */
 export function checkEntry(name: string, entry: DeviceEntry): void {
   checkOptionNames(entry, fields, 'a device');
-  const { parent = '', labels, secrets, settings = {}, disabled = false } = entry;
+  const { parent = '', displayName = '', labels, secrets, settings = {}, disabled = false } = entry;
   if (parent !== '' && (typeof parent !== 'string' || toName(parent) === name)) {
     throw optionError('parent', 'give product/id of another device', parent);
   }
+  if (typeof displayName !== 'string') throw optionError('displayName', 'give a text', displayName);
   if (countDown([labels, secrets, settings], changedFieldsMax + 1, 0) < 0) {
     const text = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
     throw new ClusterError('too-large', text);

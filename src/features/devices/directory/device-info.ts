@@ -1,6 +1,7 @@
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { findTenant, toOwnName } from '../../../core/tenant-names.js';
 import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus, DeviceWanted } from '../api.js';
+import { findDisplayName } from '../api/display-name.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import { secretNamesOf } from './sealed-secrets.js';
@@ -52,6 +53,7 @@ export function toInfo(device: string, record: DeviceRecord, wanted?: DeviceWant
   const { secrets, ...entry } = record.entry ?? {};
   const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({
+    displayName: findDisplayName(entry.labels),
     secretNames: secrets && secretNamesOf(secrets),
     kept: kept.length > 0 ? kept : undefined,
     wanted,

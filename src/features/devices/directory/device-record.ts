@@ -29,6 +29,8 @@ export interface KeptCommand extends Order {
   readonly untilMs: number;
   /** An owner has begun to send it, so no other owner may. */
   readonly isSending?: boolean;
+  /** It was cancelled during an attempt to send it, and gets no further one. */
+  readonly isCancelled?: boolean;
 }
 
 /** Everything that the cluster keeps of one device. At its owner, each `input` and `output` may be a `PackedValue`. */

@@ -54,6 +54,8 @@ export interface OwnerCalls {
   /** The device has said that it is offline, at a node that does not have it. */
   readonly leave: [undefined, void];
   readonly keep: [KeptCommand, undefined];
+  /** Takes the id of a kept command. */
+  readonly cancel: [string, void];
   readonly tell: [readonly DeviceNews[], readonly Eviction[]];
   /** If the digest differs: the devices that the records give to this holder, with the hashes of their versions. */
   readonly compare: [

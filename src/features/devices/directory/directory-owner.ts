@@ -80,6 +80,7 @@ export class DirectoryOwner implements Owners {
       await this.#context.pacer.take((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#kept.keep(key, command);
     },
+    cancel: ({ key }, id) => this.#kept.cancel(key, id),
     tell: (_call, news) => this.tell(news),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),

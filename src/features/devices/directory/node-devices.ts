@@ -1,6 +1,7 @@
 import { toClusterName } from '../../../core/tenant-names.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
+import { optionError } from '../../../core/option-checks.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
@@ -13,10 +14,12 @@ import type {
   DirectoryAnswer,
   DirectoryQuestion,
 } from '../api/device.js';
+import { toNameLabel } from '../api/display-name.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createSecretCheck } from '../gateway/own-secret.js';
 import type { Proof } from '../machine/secret-notes.js';
+import { checkSettings } from '../models/check-settings.js';
 import { rotateDevice, rotateProduct } from '../provisioning/rotations.js';
 import type {
   DeviceCommandOptions,
@@ -201,18 +204,18 @@ export class NodeDevices implements Devices {
     return new DeviceWatch(this.#context, this.#owner, options, this.#watches);
   }
 
-  async put(device: DeviceName, entry: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
+  async put(device: DeviceName, given: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
     const name = toName(device);
-    checkEntry(name, entry);
+    const entry = await this.#toChange(name, given);
     const result = await this.#registrations.put(name, { entry, bySelf: false });
     if (result !== 'full') return result;
     this.#context.count('refused');
     throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
   }
 
-  async tryPut(device: DeviceName, entry: DeviceEntry = {}): Promise<DevicePutTrial> {
+  async tryPut(device: DeviceName, given: DeviceEntry = {}): Promise<DevicePutTrial> {
     const name = toName(device);
-    checkEntry(name, entry);
+    const entry = await this.#toChange(name, given);
     const trial = await this.#owner.call(name, 'tryPut', entry);
     const room = trial.result === 'added' ? await this.#registrations.findRoom(name) : undefined;
     if (room === undefined || room > 0) return room === undefined ? trial : { ...trial, room };
@@ -273,6 +276,14 @@ export class NodeDevices implements Devices {
     options?: { readonly signal?: AbortSignal },
   ): Promise<DeviceCommandResult> {
     return outcomeToResult(await this.#commands.awaitEnd(toName(device), id, options?.signal));
+  }
+
+  async cancel(device: DeviceName, id: string): Promise<boolean> {
+    const name = toName(device);
+    if (typeof id !== 'string') throw optionError('id', 'give the id of a kept command', id);
+    await this.#owner.call(name, 'cancel', id);
+    const outcome = await this.#commands.awaitEnd(name, id, undefined);
+    return outcome.status === 'failed' && outcome.reason === 'cancelled';
   }
 
   async read(device: DeviceName): Promise<DeviceValues> {
@@ -374,6 +385,17 @@ export class NodeDevices implements Devices {
     return proof === undefined
       ? { kind: 'refused', reason: 'bad-credentials' }
       : { ...toAdmission(user, proof, token), user };
+  }
+
+  /** Checks a change of an entry, and gives it the form that is stored. */
+  async #toChange(name: string, given: DeviceEntry): Promise<DeviceEntry> {
+    checkEntry(name, given);
+    const { displayName, ...entry } = given;
+    const product = this.#context.products.find(nameToRef(name).product)?.model;
+    if (entry.settings !== undefined) entry.settings = checkSettings(product, entry.settings);
+    if (displayName === undefined) return entry;
+    const label = toNameLabel((await this.#record(name)).entry?.labels);
+    return { ...entry, labels: { ...entry.labels, [label]: displayName } };
   }
 
   async #prove(

@@ -58,7 +58,9 @@ export class ClientClaims {
       clientId,
       hasConnection: onlineForMs === undefined,
       isMessage: message !== undefined,
-      ...(reply && { reply: { commandId: reply.commandId, success: reply.success, output: reply.output } }),
+      ...(reply && {
+        reply: { commandId: reply.commandId, success: reply.success, output: reply.output, more: reply.more },
+      }),
     };
   }
 }

@@ -1,8 +1,11 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { cloneData, findDataFault } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
+import { toLiveBytes } from '../../../core/heap-bytes.js';
 import type { Random } from '../../../core/random.js';
+import type { PortReply } from '../api.js';
 import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
 
 /** What sending commands needs. */
@@ -33,13 +36,6 @@ export interface CommandRequest {
   readonly wait?: 'sent' | 'replied' | undefined;
   /** Cancelled when the caller has gone or its deadline has passed. */
   readonly cancel: CancelToken;
-}
-
-/** A device's reply to a command. */
-export interface CommandReply {
-  readonly commandId?: string | undefined;
-  readonly success: boolean;
-  readonly output: unknown;
 }
 
 /**
@@ -136,15 +132,21 @@ export class DeviceCommands {
    * Gives a reply to its command. `late`: nobody waits for it any more. `unknown`: this session got no such command. `unasked`: it has no
    * id, and no command waits.
    */
-  answer(session: DeviceSession, reply: CommandReply): 'matched' | 'late' | 'unknown' | 'unasked' {
+  answer(session: DeviceSession, reply: PortReply): 'matched' | 'late' | 'unknown' | 'unasked' {
     const { commandId } = reply;
     const pending = this.#find(session, commandId);
     if (pending === undefined) {
       if (commandId === undefined) return 'unasked';
-      return this.#expired.delete(commandId) ? 'late' : 'unknown';
+      const isLate = reply.more === true ? this.#expired.has(commandId) : this.#expired.delete(commandId);
+      return isLate ? 'late' : 'unknown';
+    }
+    if (reply.success && (reply.more === true || pending.parts !== undefined)) {
+      const why = addPart(pending, reply.output);
+      if (why !== undefined) this.#fail(pending.id, new ClusterError('link-lost', `the reply was given up: ${why}`));
+      if (why !== undefined || reply.more === true) return 'matched';
     }
     this.#settle(pending);
-    if (reply.success) pending.resolve(reply.output);
+    if (reply.success) pending.resolve(pending.parts?.outputs ?? reply.output);
     else pending.reject(new ClusterError('remote', refusalText(session, reply.output), { details: reply.output }));
     this.#sendNext(session);
     return 'matched';
@@ -226,6 +228,8 @@ interface Pending {
   readonly wait: CommandRequest['wait'];
   /** `undefined` while it waits for the command before it. */
   sentTo: DeviceClient | undefined;
+  /** What has come of a reply in parts. */
+  parts?: { readonly outputs: unknown[]; bytes: number };
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: ClusterError) => void;
   /** Stop the timers and the listener for the caller's cancellation. */
@@ -234,6 +238,21 @@ interface Pending {
 
 /** These ids only separate late from unknown replies in the counters, so a few are enough. */
 const expiredMax = 1024;
+
+/** The memory for the parts of one reply, which goes to its caller as one message. Above it, the command fails. */
+const replyBytesMax = 1_048_576;
+
+/** Keeps a copy, because bytes of a message are valid only during its call. Returns why it cannot. */
+function addPart(pending: Pending, output: unknown): string | undefined {
+  const parts = (pending.parts ??= { outputs: [], bytes: 0 });
+  if (output === undefined) return undefined;
+  // A part without memory of its own still has a place in the list.
+  parts.bytes += 8 + toLiveBytes(output, replyBytesMax, true);
+  if (parts.bytes > replyBytesMax) return `its parts take more than ${replyBytesMax} bytes`;
+  const fault = findDataFault(output);
+  if (fault === undefined) parts.outputs.push(cloneData(output));
+  return fault?.why;
+}
 
 /** A command that has failed must not reach its device later. Returns an error if it is certain that it was not sent. */
 function withdraw({ sentTo, session, message }: Pending): ClusterError | undefined {

@@ -141,5 +141,6 @@ function addContent(
     commandId: reply.id?.toString(),
     success,
     output: success ? reply.output : reply.error,
+    ...(reply.more === true && { more: true }),
   });
 }

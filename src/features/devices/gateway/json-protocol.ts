@@ -25,6 +25,7 @@ import { decodeQuestion, questionNames } from './json-questions.js';
  *     {product}/{device}/event/{event}     any JSON, or nothing                          something happened
  *     {product}/{device}/command/{name}    { "id": "k3-1", "input": … }                  a command to the device
  *     {product}/{device}/reply             { "id": "k3-1", "output": … }                 the command succeeded
+ *     {product}/{device}/reply             { "id": "k3-1", "output": …, "more": true }   a part of the reply
  *     {product}/{device}/reply             { "id": "k3-1", "error": "no such fan" }      the command failed
  *     {product}/{device}/ask/{name}        { "id": "1", … }                              a question of the device
  *     {product}/{device}/answer/{name}     { "id": "1", "output": … }                    its answer, or `error`
@@ -157,9 +158,16 @@ function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | De
   const reply = read.value;
   const commandId = isRecord(reply) ? reply['id'] : undefined;
   if (!isRecord(reply) || typeof commandId !== 'string') return payloadFault('a reply needs the id of its command');
-  const { output, error } = reply;
+  const { output, error, more } = reply;
   const success = noErrors.has(error);
-  return { kind: 'reply', device, commandId, success, output: success ? output : error };
+  return {
+    kind: 'reply',
+    device,
+    commandId,
+    success,
+    output: success ? output : error,
+    ...(more === true && { more }),
+  };
 }
 
 /** Many devices write the field although nothing went wrong. */

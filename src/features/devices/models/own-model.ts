@@ -2,16 +2,17 @@ import { isRecord } from '../../../config/faults.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import type { Sliced } from '../../../core/time/slices.js';
-import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
+import type { CommandModel, EventModel, ProductModel, ThingModel, ValueModel } from '../api/product.js';
 import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
 import type { DocumentField } from './document-field.js';
 
-/** Reads `properties`, `events` and `commands` in the YAML of scalebus. Like all readers of models, it yields after each member. */
-export function* readOwnModel(root: DocumentField): Sliced<ThingModel> {
+/** Reads `properties`, `events`, `commands` and `settings` in the YAML of scalebus. Like all readers of models, it yields after each member. */
+export function* readOwnModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
     properties: yield* readMembers(root.part('properties'), readValue),
     events: yield* readMembers(root.part('events'), readEvent),
     commands: yield* readMembers(root.part('commands'), readCommand),
+    settings: yield* readMembers(root.part('settings'), readValue),
   });
 }
 

@@ -25,7 +25,7 @@ export function* readProductInSlices(
   const foreign = root.part('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
   root.part('kind').given?.word(['product']);
-  const settings = root.fields(productFields, [
+  const policy = root.fields(productFields, [
     'kind',
     'name',
     'product',
@@ -33,16 +33,18 @@ export function* readProductInSlices(
     'properties',
     'events',
     'commands',
+    'settings',
     'provisioning',
   ]);
   const base = yield* readModelField(root.part('model'));
   const own = yield* joinSteps(readOwnModel(root), membersPerSlice);
   const model: ProductModel = withoutUndefined({
     name: findName(root) ?? defaultName,
-    ...settings,
+    ...policy,
     properties: merge(base.properties, own.properties),
     events: merge(base.events, own.events),
     commands: merge(base.commands, own.commands),
+    settings: own.settings,
   });
   readProvisioning(root.part('provisioning'), model, variables);
   return model;

@@ -89,6 +89,8 @@ export const productFields = fields({
   events: map(eventFields),
   /** The commands that devices understand, by name. Without it they are not checked. */
   commands: map(commandFields),
+  /** The settings that the entry of a device may have, by name. Without it they are not checked. */
+  settings: map(value),
   /** A message with a wrong value passes and is counted, or the whole message is dropped. @defaultValue `count` */
   ifInvalid: choice(['count', 'refuse']),
   /** What happens to a device that is not in the directory. @defaultValue `refuse` with a login, else `accept` */

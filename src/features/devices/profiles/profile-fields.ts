@@ -38,6 +38,8 @@ export const topicFields = fields({
   output: expression,
   /** Why the command failed. `null`, `false`, 0 and an empty text mean success. */
   error: expression,
+  /** `true` if further parts of the reply follow. The result is then the list of all parts. */
+  more: expression,
 });
 
 /** How some commands are sent. */

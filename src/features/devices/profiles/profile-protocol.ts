@@ -261,7 +261,8 @@ function findReply(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): Decod
   const error = entry.error?.(scope) ?? false;
   const success = error === false || error === '' || error === 0;
   const commandId = id === undefined ? undefined : toName('reply', id);
-  return { kind: 'reply', ...origin, commandId, success, output: success ? orValue(entry.output, scope) : error };
+  const output = success ? orValue(entry.output, scope) : error;
+  return { kind: 'reply', ...origin, commandId, success, output, ...(entry.more?.(scope) === true && { more: true }) };
 }
 
 function orValue(expression: Expression | undefined, scope: Scope, missing?: ClusterError[]): unknown {

@@ -118,6 +118,7 @@ const partners = {
   retained: meanings,
   output: ['reply'],
   error: ['reply'],
+  more: ['reply'],
   payload: meanings,
   each: meanings,
   device: meanings,

@@ -30,6 +30,7 @@ const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
   unreachable: ({ received, wasCalm }) => received === 0 && !wasCalm,
   expired: isUnsentKept,
   replaced: isUnsentKept,
+  cancelled: isUnsentKept,
 };
 
 /** Each half of a split cluster has the kept command, and speaks only for itself. */

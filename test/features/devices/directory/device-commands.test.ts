@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { collect, endOf, startFleet, watchTopics } from './fleet-fixture.js';
 import { ClusterError, mayHaveRun, readField } from '../../../../src/core/errors.js';
 import { planCommand } from '../../../../src/features/devices/directory/cluster-commands.js';
+import { SimDevice } from '../../../../src/features/devices/sim/sim-fleet.js';
 
 describe('commands from any node', () => {
   it('give the answer or the true reason', async () => {
@@ -100,6 +101,80 @@ describe('commands from any node', () => {
     fleet.connect('n2', 'p/a').subscribe();
     await cluster.pass(3000);
     assert.deepEqual(fleet.received, ['bell']);
+  });
+
+  it('can be cancelled at any node while they are kept, and are then never sent', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    const results = watchTopics(node, '/device/p/a/command-result');
+    const keep = async (name: string): Promise<string> =>
+      String(readField(await cluster.settle(devices.command('p/a', name, name, { ifOffline: 'keep' })), 'id'));
+    const cancel = (id: string): Promise<boolean> => cluster.settle(cluster.node('n3').devices.cancel('p/a', id));
+    const [fan, bell] = [await keep('fan'), await keep('bell')];
+    assert.deepEqual([await cancel(fan), await cancel(fan), await cancel('other')], [true, true, false]);
+    assert.equal(await cluster.settle(endOf(devices.result('p/a', fan))), 'cancelled');
+    fleet.connect('n2', 'p/a').subscribe();
+    await cluster.pass(3000);
+    assert.deepEqual([fleet.received, await cancel(bell)], [['bell'], false]);
+    assert.deepEqual(
+      results.map(({ reason, status }) => reason ?? status),
+      ['cancelled', 'replied'],
+    );
+  });
+
+  it('are cancelled during an attempt only if that attempt does not reach the device', async () => {
+    for (const isFetched of [false, true]) {
+      const { fleet, cluster, devices } = await startFleet();
+      const kept = await cluster.settle(devices.command('p/a', 'fan', 1, { ifOffline: 'keep' }));
+      const device = fleet.connect('n2', 'p/a');
+      const send = device.send.bind(device);
+      let release: (() => void) | undefined;
+      const held = new Promise<void>((resolve) => void (release = resolve));
+      device.send = async (message) => {
+        await held;
+        if (!isFetched) throw new ClusterError('unavailable', 'not fetched');
+        return send(message);
+      };
+      device.subscribe();
+      await cluster.pass(2000);
+      const cancelling = devices.cancel('p/a', String(readField(kept, 'id')));
+      await cluster.pass(500);
+      release?.();
+      assert.equal(await cluster.settle(cancelling), !isFetched);
+      device.send = send;
+      await cluster.pass(12_000);
+      assert.equal(fleet.received.length, Number(isFetched));
+    }
+  });
+
+  it('take a reply in parts, also from a second client at another node', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    const device = fleet.connect('n2', 'p/a').subscribe();
+    let id: unknown;
+    device.send = async ({ payload }) => void (id = readField(JSON.parse(Buffer.from(payload).toString()), 'id'));
+    const ask = async (from: Pick<typeof device, 'say'>, ...parts: object[]): Promise<unknown> => {
+      const result = devices.command('p/a', 'log').then((one) => readField(one, 'output'), String);
+      await cluster.pass(500);
+      for (const part of parts) from.say('reply', { id, ...part });
+      return cluster.settle(result);
+    };
+    const first = { output: 'a', more: true };
+    assert.deepEqual(await ask(device, first, { output: 'b', more: true }, { output: 'c' }), ['a', 'b', 'c']);
+    assert.deepEqual(await ask(device, first, {}), ['a']);
+    const second = new SimDevice(fleet, cluster.node('n3'), 'p/a');
+    fleet.accept('n3', {
+      clientId: 'second',
+      remote: second.remote,
+      user: undefined,
+      allows: () => true,
+      listen: (handlers) => second.listen(handlers),
+      send: (message) => second.send(message),
+      close: (end) => second.close(end),
+    });
+    assert.deepEqual(await ask(second, first, { output: 'b' }), ['a', 'b']);
+    assert.match(String(await ask(device, first, { error: 'disk' })), /refused.*disk/);
+    assert.match(String(await ask(device, first)), /no-answer/);
+    const large = Array.from({ length: 30 }, () => ({ output: 'x'.repeat(50_000), more: true }));
+    assert.match(String(await ask(device, ...large)), /unknown-answer: .*its parts take more than/);
   });
 
   it('are refused as overloaded when too many are kept', async () => {

@@ -26,6 +26,16 @@ describe('a profile', () => {
     }
   });
 
+  it('marks the parts of a reply that are not the last one', async () => {
+    const { protocol } = await speak(profile(`\n  - { topic: 'r/{device}', reply: value.id, more: value.left > 0 }`));
+    const marks = [1, 0].map((left) => {
+      const payload = Buffer.from(JSON.stringify({ id: 'c', left }));
+      const [item] = [protocol.decode({ topic: 'r/d', payload, qos: 0, headers: {} }, {} as never)].flat();
+      return item !== undefined && 'more' in item;
+    });
+    deepEqual(marks, [true, false]);
+  });
+
   // Bytes and values: vendor/dragino/lht65-codec.yaml of The Things Network's LoRaWAN device repository (MIT).
   it('decodes the published uplink of a Dragino LHT65', async () => {
     const { hear } = await speak(

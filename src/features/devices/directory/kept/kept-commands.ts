@@ -17,6 +17,7 @@ const longAttemptMs = 900;
 const bytesMax = 16_384;
 /** Enough for an outcome without an answer of the device. */
 const failureBytes = 128;
+const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
 interface Delivery {
   isRunning: boolean;
@@ -57,6 +58,16 @@ export class KeptCommands {
     throwRefusal(this.#records.findRefusal(name, 'asked', findGrowth));
     this.#context.count('kept');
     await this.#records.write([{ name, before, after: { ...before, kept: [...kept, command] } }]);
+    this.wake(name);
+  }
+
+  /** Ends a command that waits. An attempt that is under way may still succeed. */
+  async cancel(name: string, id: string): Promise<void> {
+    const command = this.#records.read(name).kept?.find((one) => one.id === id);
+    if (command === undefined) return;
+    // An owner of an earlier release knows only `untilMs`.
+    if (command.isSending === true) await this.#mark(name, command, { isCancelled: true, untilMs: 0 });
+    else await this.#end(name, command, cancelled);
     this.wake(name);
   }
 
@@ -105,14 +116,14 @@ export class KeptCommands {
     }
     const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
     if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
-    await this.#mark(name, first, true);
+    await this.#mark(name, first, { isSending: true });
     const outcome = await this.#sender.send(name, claim, this.#unpack(first));
     // Many devices can answer or fail in one turn.
     const weight = this.#records.weigh(name);
     if (weight > 0) await this.#context.pacer.take(weight);
     if (!canWait(outcome)) return this.#end(name, first, outcome);
     // A device often reports before it subscribes to its commands.
-    await this.#mark(name, first, false);
+    await this.#mark(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
     delivery.pauses += 1;
     // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
@@ -120,10 +131,9 @@ export class KeptCommands {
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
 
-  #mark(name: string, command: KeptCommand, isSending: boolean): Promise<void> {
+  #mark(name: string, command: KeptCommand, marks: Partial<KeptCommand>): Promise<void> {
     const before = this.#records.read(name);
-    const marked = { ...command, isSending };
-    const kept = before.kept?.map((one) => (one.id === command.id ? marked : one));
+    const kept = before.kept?.map((one) => (one.id === command.id ? { ...one, ...marks } : one));
     return this.#records.write([{ name, before, after: { ...before, kept } }]);
   }
 
@@ -164,6 +174,7 @@ function findEnd(command: KeptCommand, kept: readonly KeptCommand[], nowMs: numb
   if (command.isSending === true) {
     return failure('unknown-answer', 'the node that sent the command lost the record of the device');
   }
+  if (command.isCancelled === true) return cancelled;
   if (kept.findLast(({ name }) => name === command.name) !== command) {
     return failure('replaced', `a newer command ${command.name} was kept`);
   }

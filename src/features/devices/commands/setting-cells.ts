@@ -1,0 +1,121 @@
+import { ClusterError } from '../../../core/errors.js';
+import { describeGiven } from '../../../core/option-checks.js';
+import type { DeviceEntry } from '../api.js';
+import type { ProductModel, ValueModel } from '../api/product.js';
+import { unitToText } from '../api/unit-text.js';
+import { isRounded } from './device-cells.js';
+import type { Column } from './device-columns.js';
+
+/** Makes a setting of each column whose title is the name or the title of one that the product declares. The title may end with the unit, as in `Limit (°C)`. */
+export function withSettings(columns: readonly Column[], product: ProductModel | undefined): readonly Column[] {
+  const models = Object.entries(product?.settings ?? {});
+  return columns.map((column) => {
+    const { field, key, title } = column;
+    if (field !== 'setting' && (field !== 'label' || key !== title)) return column;
+    if (models.some(([name]) => name === key)) return { ...column, field: 'setting' };
+    const word = toWord(key);
+    const found = word === '' ? undefined : models.find(([name, model]) => listWords(name, model).includes(word));
+    if (found !== undefined) return { ...column, field: 'setting', key: found[0] };
+    // With another unit it would be a wrong value, and as a label it would be lost. So the product refuses it.
+    const bare = toWord(key.replace(/[([].*/s, ''));
+    const hasOtherUnit = bare !== '' && models.some(([name, model]) => listWords(name, model).includes(bare));
+    return hasOtherUnit ? { ...column, field: 'setting' } : column;
+  });
+}
+
+function listWords(name: string, { title = name, unit = '' }: ValueModel): readonly string[] {
+  return [name, title].flatMap((text) => [text, text + unit, text + unitToText(unit)]).map(toWord);
+}
+
+function toWord(title: string): string {
+  return title.toLowerCase().replaceAll(/\((?:required|optional)\)|[\s_.*#()[\]-]/g, '');
+}
+
+/** Throws if a cell can mean two numbers. Where semicolons divide the cells, a comma is usual for decimals, and a point for thousands. */
+export function checkOneNumber(title: string, cell: string, delimiter: string): void {
+  if (!isAmbiguous(cell, delimiter)) return;
+  const [whole, rest] = cell.split(/[.,]/);
+  throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole}${rest} or ${whole}.${rest}0`);
+}
+
+function isAmbiguous(cell: string, delimiter: string | undefined): boolean {
+  const sign = /^[-\u2212]?[1-9]\d{0,2}([.,])\d{3}$/.exec(cell)?.[1];
+  return sign === ',' || (sign === '.' && delimiter === ';');
+}
+
+/** Reads a number as spreadsheets write it. The product checks the result. */
+export function readNumberCell(title: string, cell: string, delimiter: string): string {
+  checkOneNumber(title, cell, delimiter);
+  const text = cell.replace('\u2212', '-');
+  return /^-?\d+,\d+$/.test(text) ? text.replace(',', '.') : text;
+}
+
+/** Throws for the count of days as which a spreadsheet saves a date without a format. It would be a time in 1970. */
+export function checkTimeCell(title: string, cell: string): void {
+  if (!/^\d{1,6}(?:[.,]\d+)?$/.test(cell)) return;
+  throw new ClusterError('invalid-value', `${title} is ${cell}: write a date such as 2030-01-31`);
+}
+
+interface Finding {
+  readonly line: number;
+  readonly text: string;
+}
+
+interface Tally {
+  numbers: number;
+  texts: number;
+  firstText?: Finding;
+  /** The first number in a form that a reader of the setting would misread. */
+  firstDoubt?: Finding;
+}
+
+/** More names than a table has columns are not looked at. */
+const talliesMax = 1000;
+
+/** Finds the likely mistakes in settings that have no type, such as `9O` among `90` and `85`. */
+export class StrayTexts {
+  readonly #typed: ReadonlySet<string>;
+  readonly #delimiter: string | undefined;
+  readonly #tallies = new Map<string, Tally>();
+
+  constructor(products: readonly ProductModel[], delimiter?: string) {
+    this.#typed = new Set(products.filter(({ settings }) => settings !== undefined).map(({ name }) => name));
+    this.#delimiter = delimiter;
+  }
+
+  add({ line, device, entry }: { readonly line: number; readonly device: string; readonly entry: DeviceEntry }): void {
+    const product = device.slice(0, device.indexOf('/'));
+    if (this.#typed.has(product)) return;
+    for (const [name, value] of Object.entries(entry.settings ?? {})) {
+      const key = `setting ${name} of ${product}`;
+      const tally = this.#tallies.get(key) ?? { numbers: 0, texts: 0 };
+      if (this.#tallies.size < talliesMax) this.#tallies.set(key, tally);
+      if (typeof value === 'number') tally.numbers += 1;
+      else if (typeof value === 'string' && value !== '') this.#addText(tally, line, value);
+    }
+  }
+
+  /** One warning for each setting with a doubtful number, or with a text where at least half the values are numbers. */
+  list(): readonly Finding[] {
+    return [...this.#tallies].flatMap(([key, { numbers, texts, firstText, firstDoubt }]) => {
+      const stray = numbers >= texts ? firstText : undefined;
+      const found = stray ?? firstDoubt;
+      if (found === undefined) return [];
+      const others = texts > 1 ? `, as are ${texts - 1} more` : '';
+      const why =
+        stray === undefined ? ', which may not be read as the number that it means' : ` among numbers${others}`;
+      const text = `${key} is the text ${describeGiven(found.text)}${why}; declare its type under settings in the product`;
+      return [{ line: found.line, text }];
+    });
+  }
+
+  #addText(tally: Tally, line: number, text: string): void {
+    if (/^-?\d+,\d+$/.test(text) || isRounded(text) || isAmbiguous(text, this.#delimiter)) {
+      tally.firstDoubt ??= { line, text };
+    } else if (/^[+-]?\d*\.?\d+$/.test(text)) tally.numbers += 1;
+    else {
+      tally.texts += 1;
+      tally.firstText ??= { line, text };
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import { dataDepthMax } from '../../../core/data.js';
+import { ClusterError } from '../../../core/errors.js';
+import { describeGiven } from '../../../core/option-checks.js';
+import { parseExactJson } from '../../../core/parse-json.js';
+import type { ProductModel, ValueModel } from '../api/product.js';
+import { findOwn } from './document-field.js';
+import { listNames, ValueCheck } from './value-check.js';
+
+type Settings = Readonly<Record<string, unknown>>;
+
+/** Gives the settings of a change the types that their product declares. Throws `invalid-value` for the first one that does not fit. */
+export function checkSettings(product: ProductModel | undefined, given: Settings): Settings {
+  const models = product?.settings;
+  if (models === undefined) return given;
+  const check = new ValueCheck(true);
+  const typed = Object.entries(given).map(([name, value]) => {
+    // An empty text removes a setting, also one from before the product had its list.
+    if (value === '' || value === undefined) return [name, value] as const;
+    const model = findOwn(models, name);
+    if (model === undefined) {
+      throw new ClusterError(
+        'invalid-value',
+        `the product has no setting ${describeGiven(name)}; ${listNames(models)}`,
+      );
+    }
+    return [name, check.value(`setting ${name}`, fromText(name, value, model), model)] as const;
+  });
+  if (check.why !== undefined) throw new ClusterError('invalid-value', check.why);
+  return Object.fromEntries(typed);
+}
+
+/** A flag and a cell can hold only text. */
+function fromText(name: string, value: unknown, { type }: ValueModel): unknown {
+  if (typeof value !== 'string') return value;
+  // A spreadsheet saves true as TRUE.
+  if (type === 'boolean' && /^(?:true|false)$/i.test(value)) return value.toLowerCase();
+  if (type !== 'object' && type !== 'list') return value;
+  try {
+    return parseExactJson(value, dataDepthMax - 2);
+  } catch (cause) {
+    const example = type === 'list' ? '[1, 2]' : '{"on": true}';
+    const text = `setting ${name} is ${describeGiven(value)}: give JSON, such as ${example}`;
+    throw new ClusterError('invalid-value', text, { cause });
+  }
+}
