@@ -19,12 +19,11 @@ const pictures = {
   rule: ['rules?name=too-hot', /\d{3} received/],
 } as const;
 
-const showCharts = `document.querySelector('[aria-label=Charts] .card').scrollIntoView(false); scrollBy(0, 16)`;
-
 /** The pages that are no entry of the navigation. */
 const forms = ['resources?new=1', 'resources?new=product', 'resources?new=bridge', 'rules?new=1', 'rollouts?new=1'];
 const details = [
   'devices?device=boiler/b7',
+  'sites?site=south',
   'products?product=boiler',
   'history?devices=boiler/b1,boiler/b7,boiler/b23',
   'alarms?show=past',
@@ -57,8 +56,7 @@ async function savePictures(tab: ConsoleTab): Promise<void> {
     await tab.open(place);
     await tab.see(text);
     await tab.settle();
-    // The charts of a device are below its values.
-    await tab.page.evaluate(name === 'device' ? showCharts : 'scrollTo(0, 0)');
+    await tab.page.evaluate('scrollTo(0, 0)');
     const { data } = await browser.send('Page.captureScreenshot', { format: 'webp', quality: 60 });
     const picture = Buffer.from(data, 'base64');
     assert.ok(picture.length < pictureBytesMax, `the picture ${name} has ${picture.length} bytes`);

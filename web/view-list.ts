@@ -46,6 +46,17 @@ export const views: readonly View[] = [
   },
   {
     group: 'Fleet',
+    name: 'sites',
+    title: 'Sites',
+    area: 'devices',
+    about: 'Devices, alarms, totals and charts for each value of a label.',
+    command: 'device ls --label site=NAME',
+    icon: 'M12 21c-4-4-7-7-7-11a7 7 0 0 1 14 0c0 4-3 7-7 11zM12 8a2 2 0 1 0 .01 0',
+    needs: noDevices,
+    Content: lazy(async () => (await import('./views/sites/sites.js')).Sites),
+  },
+  {
+    group: 'Fleet',
     name: 'devices',
     title: 'Devices',
     area: 'devices',

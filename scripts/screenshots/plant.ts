@@ -10,6 +10,8 @@ properties:
   temperature: { type: number, title: Temperature, unit: °C, min: 0, max: 120 }
   pressure: { type: number, title: Pressure, unit: bar, min: 0, max: 4 }
   target: { type: integer, title: Target, unit: °C, min: 40, max: 80, write: true }
+settings:
+  limit: { type: number, title: Alarm limit, unit: Cel, min: 40, max: 110 }
 commands:
   boost:
     title: Boost

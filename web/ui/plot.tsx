@@ -164,7 +164,7 @@ function createPlot(box: HTMLElement, latest: { readonly current: Latest }): uPl
     },
     axes: [
       { ...axis, size: 28, space: 80, values: (_plot, ticks) => timesToTexts(ticks) },
-      { ...axis, size: 56, space: 32, values: (_plot, ticks) => ticksToTexts(ticks) },
+      { ...axis, size: 56, space: 32, values: (plot, ticks) => toValueTexts(plot, ticks) },
     ],
     series: [{}, ...series],
     hooks: { setSelect: [zoom], setCursor: [({ cursor }) => latest.current.onCursor(cursor.idx ?? undefined)] },
@@ -200,4 +200,10 @@ function ticksToTexts(ticks: readonly number[]): string[] {
   const write = (maximumSignificantDigits: number): string[] =>
     ticks.map((tick) => tick.toLocaleString('en', { notation: 'compact', maximumSignificantDigits }));
   return new Set(write(5)).size === ticks.length ? write(5) : write(8);
+}
+
+/** There is no half alarm, so whole numbers get no fractions on their axis. */
+function toValueTexts({ data }: uPlot, ticks: number[]): string[] {
+  const isWhole = data.slice(1).every((values) => Array.from(values).every((one) => Number.isInteger(one ?? 0)));
+  return ticksToTexts(ticks).map((text, at) => (isWhole && !Number.isInteger(ticks[at]) ? '' : text));
 }

@@ -101,7 +101,7 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
 
   inPage('begins the Overview with where and what, and marks the devices', async () => {
     await tab.open('overview');
-    await tab.row('Active alarms', /hot.*boiler\/b1Boiler b1, site=north.*Heat 95 °C/).waitFor();
+    await tab.row('Active alarms', /hot.*Boiler b1boiler\/b1, site=north.*Heat 95 °C/).waitFor();
     assert.equal(await tab.page.locator('.figures dt, main h2').first().innerText(), 'Active alarms');
     await tab.look('overview-alarms');
     await tab.lookOnPhone('overview-alarms');
@@ -144,6 +144,7 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
     await tab.see('0 added, 1 removed, 0 changed, 1 same');
     await tab.row('Alarms that differ', /removed.*boiler\/b2.*Heat 85 °C/).waitFor();
     await tab.page.getByRole('img', { name: 'Alarms of each version: last value 1, 2' }).waitFor();
+    await tab.page.getByRole('img', { name: 'Heat (°C): last value 95 °C, 20 °C' }).waitFor();
     await tab.look('history-trial');
     await apply(
       `{ kind: rule, name: tell, from: /a, notify: { webhook: 'https://chat.test/', timeout: 5s, text: Hi } }`,

@@ -38,7 +38,7 @@ const tenant = `
 const harmless = [
   /^(?:Check again|Hide|Search|Read|Tap|Explain|Find a topic|Table|Columns|Export|Show|Save as CSV|Copy|New token)$/,
   /^(?:\d+ ?[a-z]|[a-z]+ \d+|Other range|Show the last 30 days|Compare with other devices|\+\s+\S+\/\w+|[-+−←→])$/,
-  /^(?:Active|Past|Mutes|Receivers|Past alarms|Alarms of this rule|All its devices|All|Locks|Elections|Directory|Jobs)$/,
+  /^(?:Active|Past|Mutes|Receivers|Past alarms|Alarms of this rule|All its devices|Show the devices|All|Locks|Elections|Directory|Jobs)$/,
 ];
 /** The administrator of a tenant may have every button but those for the whole cluster. */
 const ofTenant =

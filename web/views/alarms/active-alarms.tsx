@@ -28,7 +28,7 @@ export function ActiveAlarms({
 }): VNode {
   const [selected, select] = useState<ReadonlySet<string>>(new Set());
   const findModel = useModels(session);
-  const findLabels = useLabels(session, hasDevices ? alarms : []);
+  const findLabels = useLabels(session, hasDevices ? alarms.map(findDevice) : []);
   const maySelect = hasDevices && session.manage.includes('alarms') && alarms.length > 1;
   return (
     <div class={maySelect ? 'selectable-rows' : undefined}>
@@ -55,7 +55,12 @@ export function ActiveAlarms({
           hasDevices && [
             'Device or key',
             (alarm) => (
-              <Subject device={findDevice(alarm)} name={alarm.key} labels={findLabels(alarm)} session={session} />
+              <Subject
+                device={findDevice(alarm)}
+                name={alarm.key}
+                labels={findLabels(findDevice(alarm))}
+                session={session}
+              />
             ),
           ],
           ['Raised', ({ raisedMs }) => timeToText(raisedMs)],

@@ -1,6 +1,7 @@
 import { useRef } from 'preact/hooks';
 import { alarmToDevice } from '../../../src/cluster/access/alarm-device.js';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { type Alarm, type AlarmPage, alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 import { address } from '../../data/addresses.js';
@@ -33,13 +34,24 @@ export function useModels(session: SessionInfo): (device: string | undefined) =>
   return (device) => data?.find(({ name }) => device?.startsWith(`${name}/`));
 }
 
-/** Finds the labels of the device of an alarm as one line, if the session may read them. Each device is read once while it is shown. */
-export function useLabels(session: SessionInfo, alarms: readonly Alarm[]): (alarm: Alarm) => string | undefined {
-  const devices = new Set(canRead(session, 'devices') ? alarms.flatMap((alarm) => findDevice(alarm) ?? []) : []);
-  const lines = useRef(new Map<string, string>()).current;
+type Labels = Readonly<Record<string, string>>;
+
+/** What the labels of a device tell people. */
+export interface DeviceWords {
+  readonly displayName?: string | undefined;
+  readonly line: string;
+}
+
+/** Finds the labels of the devices of alarms, if the session may read them. Each device is read once while it is shown. */
+export function useLabels(
+  session: SessionInfo,
+  named: readonly (string | undefined)[],
+): (device: string | undefined) => DeviceWords | undefined {
+  const devices = new Set(canRead(session, 'devices') ? named.filter((one) => one !== undefined) : []);
+  const lines = useRef(new Map<string, DeviceWords>()).current;
   const read = async (device: string): Promise<void> => {
     const { labels = {} } = await get(address('devices/get', { device }));
-    lines.set(device, labelsToLine(labels));
+    lines.set(device, { displayName: findDisplayName(labels), line: labelsToLine(labels) });
   };
   const load = async (): Promise<ReadonlySet<string>> => {
     for (const device of lines.keys()) if (!devices.has(device)) lines.delete(device);
@@ -48,14 +60,12 @@ export function useLabels(session: SessionInfo, alarms: readonly Alarm[]): (alar
     return new Set(failures.map(({ item }) => item));
   };
   const failed = useLoad(JSON.stringify([...devices].toSorted()), load, 0).data;
-  return (alarm) => {
-    const device = findDevice(alarm) ?? '';
-    return failed?.has(device) === true ? 'Its labels were not read.' : lines.get(device);
-  };
+  return (device = '') => (failed?.has(device) === true ? { line: 'Its labels were not read.' } : lines.get(device));
 }
 
 /** A line may be cut, so the labels that say where a device is come first. */
-function labelsToLine({ name, site, ...others }: Readonly<Record<string, string>>): string {
+function labelsToLine(labels: Labels): string {
+  const { site, ...others } = Object.fromEntries(listOtherLabels(labels));
   const rest = Object.entries({ site, ...others }).flatMap(([label, text]) => (text ? `${label}=${text}` : []));
-  return [name, ...rest].filter(Boolean).join(', ');
+  return rest.join(', ');
 }

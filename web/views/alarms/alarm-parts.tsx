@@ -6,6 +6,7 @@ import { toVisible } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
 import { Link, Text, Value } from '../../ui/basics.js';
 import { findOwn, titleOf, valueWithUnit } from '../devices/model-values.js';
+import type { DeviceWords } from './alarm-facts.js';
 
 /** Which alarms a list shows. An empty field selects all. */
 export interface AlarmFilter {
@@ -27,20 +28,21 @@ export function RuleLink({ rule, session }: { rule: string; session: SessionInfo
 export function Subject({
   device,
   name = '',
-  labels = '',
+  labels: { displayName, line = '' } = { line: '' },
   session,
 }: {
   device: string | undefined;
   name?: string;
-  labels?: string | undefined;
+  labels?: DeviceWords | undefined;
   session: SessionInfo;
 }): VNode {
   if (device === undefined) return <Text of={name || '–'} />;
   const saysMore = name !== '' && name !== device && !device.endsWith(`/${name}`);
+  const labels = [displayName && device, line].filter(Boolean).join(', ');
   return (
     <>
       {session.view.includes('devices') ? (
-        <Link of={device} href={linkTo('devices', { device })} />
+        <Link of={displayName ?? device} href={linkTo('devices', { device })} />
       ) : (
         <Text of={device} />
       )}

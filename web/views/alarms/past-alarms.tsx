@@ -11,7 +11,7 @@ import { NoHistory } from '../history/no-history.js';
 import { RangeBar, readRange } from '../history/range-bar.js';
 import { spanToRange } from '../history/time-range.js';
 import { entriesToEpisodes, type Episode } from './alarm-episodes.js';
-import { useModels } from './alarm-facts.js';
+import { useLabels, useModels } from './alarm-facts.js';
 import { type AlarmFilter, AlarmValue, RuleLink, Subject } from './alarm-parts.js';
 
 const usual = '24h';
@@ -47,6 +47,7 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
   const range = readRange(usual);
   const query = { ...range, device, name: rule ?? '', kind: 'alarm', after: parameter('after'), limit: changesMax };
   const loaded = useApi(address('timeline', query), range.to === '' ? 5000 : 0);
+  const findLabels = useLabels(session, loaded.data?.items.map((one) => one.device || undefined) ?? []);
   return (
     <>
       <div class="stack">
@@ -70,7 +71,12 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
               columns={[
                 ['Severity', (one) => <Badge of={one.severity} />],
                 ['Rule', (one) => <RuleLink rule={one.rule} session={session} />],
-                ['Device or key', (one) => <Subject device={one.device} name={one.key} session={session} />],
+                [
+                  'Device or key',
+                  (one) => (
+                    <Subject device={one.device} name={one.key} labels={findLabels(one.device)} session={session} />
+                  ),
+                ],
                 ['Raised', ({ raisedMs }) => timeToText(raisedMs)],
                 ['Ended', (one) => <End of={one} isKnown={range.to === '' && next === undefined} />],
                 ['Value', (one) => <AlarmValue of={one.value} product={findModel(one.device)} />, 'wide'],

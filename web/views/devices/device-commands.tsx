@@ -1,14 +1,40 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import type { DeviceCommandResult } from '../../../src/features/devices/api.js';
+import type { CommandModel } from '../../../src/features/devices/api/product.js';
 import { post } from '../../data/api.js';
 import { timeToText, toVisible } from '../../data/format.js';
-import { Card, Notice } from '../../ui/basics.js';
+import { Card, Notice, Text } from '../../ui/basics.js';
 import { Action, Dialog } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { AnyCommandFields, CommandFields, readAnyCommand, readCommand } from './command-fields.js';
 import type { DeviceProps } from './device-values.js';
 import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.js';
 import { Opener, Titled } from './parts.js';
+
+function Kept({
+  device,
+  of: { id, untilMs },
+  title,
+  mayChange,
+}: {
+  device: string;
+  of: { readonly id: string; readonly untilMs: number };
+  title: string;
+  mayChange: boolean;
+}): VNode {
+  const cancel = async (): Promise<void> => {
+    if (!(await post('devices/cancel', { device, id }))) {
+      throw new Error('The command has ended meanwhile, and the device may have got it.');
+    }
+  };
+  return (
+    <div class="notice info top kept-command">
+      <Text of={`${title} waits for the device until ${timeToText(untilMs)}.`} />
+      {mayChange && <Action label="Cancel the command" question={`${device} will not get ${title}.`} run={cancel} />}
+    </div>
+  );
+}
 
 /** The commands of the model, each with its form, and those that wait for the device. */
 export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
@@ -17,20 +43,9 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
   const send = async (command: ReturnType<typeof readCommand>): Promise<void> => {
     setAnswer('');
     const result = await post('devices/command', { ...command, device });
-    const model = findOwn(commands, command.name);
-    const output = result.status === 'replied' ? valueWithUnit(result.output ?? undefined, model?.output) : '';
-    const ends = {
-      replied: output === '' ? 'the device has done it.' : `the device replied ${output}`,
-      sent: 'sent.',
-      kept: 'kept until the device connects.',
-    };
-    setAnswer(`${titleOf(command.name, model)} at ${timeToText(Date.now())}: ${ends[result.status]}`);
+    setAnswer(resultToText(result, command.name, findOwn(commands, command.name)));
   };
   const question = `The command goes to ${device}.`;
-  const waiting = kept.map(
-    ({ name, untilMs }) =>
-      `${titleOf(name, findOwn(commands, name))} waits for the device until ${timeToText(untilMs)}.`,
-  );
   if (!mayChange && kept.length === 0) return null;
   const tools = mayChange && commands === undefined && (
     <Action label="Send a command" question={question} run={async (values) => send(readAnyCommand(values, product))}>
@@ -44,7 +59,15 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
       tools={tools}
     >
       <Notice tone="good" text={answer} />
-      <Notice tone="info" text={waiting.join('\n')} />
+      {kept.map((one) => (
+        <Kept
+          key={one.id}
+          device={device}
+          of={one}
+          title={titleOf(one.name, findOwn(commands, one.name))}
+          mayChange={mayChange}
+        />
+      ))}
       {mayChange && commands !== undefined && (
         <Table
           name="Commands"
@@ -77,4 +100,14 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
       )}
     </Card>
   );
+}
+
+function resultToText(result: DeviceCommandResult, name: string, model: CommandModel | undefined): string {
+  const output = result.status === 'replied' ? valueWithUnit(result.output ?? undefined, model?.output) : '';
+  const ends = {
+    replied: output === '' ? 'the device has done it.' : `the device replied ${output}`,
+    sent: 'sent.',
+    kept: 'kept until the device connects.',
+  };
+  return `${titleOf(name, model)} at ${timeToText(Date.now())}: ${ends[result.status]}`;
 }

@@ -2,27 +2,29 @@ import type { VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
 import type { DeviceInfo } from '../../../src/features/devices/api.js';
+import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import { address } from '../../data/addresses.js';
 import { post, useApi } from '../../data/api.js';
 import { timeToText } from '../../data/format.js';
 import { linkTo, linkWith, parameter } from '../../data/place.js';
-import { Badge, Card, Link, Notice, Show } from '../../ui/basics.js';
+import { Badge, Card, Link, Notice, Show, Text } from '../../ui/basics.js';
 import { Action } from '../../ui/forms.js';
 import { lazy } from '../../ui/lazy.js';
 import { Table } from '../../ui/table.js';
 import { changeDevice, isKnownDevice } from './change-device.js';
 import { Commands } from './device-commands.js';
 import { Connect } from './device-connect.js';
-import { Values } from './device-values.js';
-import { settingsToPairs } from './entry-changes.js';
+import { type DeviceProps, Values } from './device-values.js';
+import { settingToText } from './entry-changes.js';
 import { EditDialog, freshPassword, SecretDialog } from './entry-dialogs.js';
-import { titleOf } from './model-values.js';
+import { findOwn, titleOf, valueWithUnit } from './model-values.js';
 import { Chips, Facts, Opener, StateBadge, Tick } from './parts.js';
 
 const DeviceAlarms = lazy(async () => (await import('../alarms/device-alarms.js')).DeviceAlarms);
 const DeviceHistory = lazy(async () => (await import('../history/device-history.js')).DeviceHistory);
+const DeviceRecords = lazy(async () => (await import('../history/device-records.js')).DeviceRecords);
 
 /** One device, as its model describes it. */
 export function Device({
@@ -47,15 +49,21 @@ export function Device({
           const isNew = info.node === undefined || freshPassword.has(device);
           const connect = <Connect key="connect" info={info} product={product} session={session} />;
           return [
-            <Card key="head" title={device} tools={mayChange && <Tools info={info} />}>
-              <Notice tone="warn" text={isKnown ? '' : 'Nobody has added this device, and it has not connected.'} />
-              <DeviceFacts info={info} product={product} />
-            </Card>,
+            <Head key="head" info={info} product={product} mayChange={mayChange} />,
+            <Notice
+              key="unknown"
+              tone="warn"
+              text={isKnown ? '' : 'Nobody has added this device, and it has not connected.'}
+            />,
             isNew && connect,
+            <DeviceHistory key="history" device={device} />,
+            <DeviceAlarms key="alarms" device={device} session={session} />,
             <Values key="values" info={info} product={product} mayChange={mayChange} />,
             <Commands key="commands" info={info} product={product} mayChange={mayChange} />,
-            <DeviceAlarms key="alarms" device={device} session={session} />,
-            <DeviceHistory key="history" device={device} />,
+            <Card key="facts" title="Details">
+              <DeviceFacts info={info} product={product} />
+            </Card>,
+            <DeviceRecords key="records" device={device} product={product} />,
             <Log key="log" device={device} />,
             !isNew && connect,
           ];
@@ -71,14 +79,39 @@ function linkToList(): string {
   return linkTo('devices', Object.fromEntries(kept.map((name) => [name, parameter(name)])));
 }
 
+/** It is short, so that the charts are in view. */
+function Head({ info, product, mayChange }: DeviceProps): VNode {
+  const name = findDisplayName(info.labels);
+  return (
+    <section class="top device-head">
+      <div class="row">
+        <h2 tabIndex={-1}>
+          <Text of={name ?? info.device} />
+        </h2>
+        {name !== undefined && (
+          <span class="muted">
+            <Text of={info.device} />
+          </span>
+        )}
+        <StateBadge of={info} />
+      </div>
+      <div class="row">{mayChange && <Tools info={info} product={product} />}</div>
+    </section>
+  );
+}
+
 function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductModel | undefined }): VNode {
   const { device, sinceMs, reason, node, edge, via, parent = via, labels, settings, secretNames } = info;
   const name = nameToRef(device).product;
+  const others = listOtherLabels(labels);
+  const toSetting = ([own, value]: readonly [string, unknown]): readonly [string, string] => {
+    const model = findOwn(product?.settings, own);
+    return [titleOf(own, model), model === undefined ? settingToText(value) : valueWithUnit(value, model)];
+  };
   return (
     <Facts
       of={[
-        ['State', <StateBadge key="state" of={info} />],
-        ['Since', sinceMs && timeToText(sinceMs)],
+        ['In this state since', sinceMs && timeToText(sinceMs)],
         ['Reason', reason],
         [
           'Product',
@@ -92,14 +125,14 @@ function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductMode
         ['Edge', edge],
         ['Behind', parent && <Link of={parent} href={linkWith({ device: parent })} />],
         ['Secrets', secretNames?.join(', ') ?? 'none'],
-        ['Labels', labels && <Chips of={Object.entries(labels)} />],
-        ['Settings', settings && <Chips of={settingsToPairs(settings)} />],
+        ['Labels', others.length > 0 && <Chips of={others} linkOf={(by, site) => linkTo('sites', { by, site })} />],
+        ['Settings', settings && <Chips of={Object.entries(settings).map(toSetting)} />],
       ]}
     />
   );
 }
 
-function Tools({ info }: { info: DeviceInfo }): VNode {
+function Tools({ info, product }: Omit<DeviceProps, 'mayChange'>): VNode {
   const { device, state, edge, disabled = false } = info;
   const remove = async (withHistory: boolean): Promise<void> => {
     await post('devices/remove', { device, ...(withHistory && { history: true }) });
@@ -107,7 +140,7 @@ function Tools({ info }: { info: DeviceInfo }): VNode {
   };
   return (
     <>
-      <Opener label="Edit">{(close) => <EditDialog info={info} onClose={close} />}</Opener>
+      <Opener label="Edit">{(close) => <EditDialog info={info} product={product} onClose={close} />}</Opener>
       <Opener label="Set a secret">{(close) => <SecretDialog info={info} onClose={close} />}</Opener>
       {(state === 'online' || state === 'silent') && edge === undefined && (
         <Action

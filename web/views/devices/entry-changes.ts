@@ -1,12 +1,14 @@
 /** A label or a setting as a person types it. */
 export type Pair = readonly [name: string, text: string];
 
-/** The settings of a device as texts. A text keeps its quotes only if it would otherwise be read as another value. */
+/** A text keeps its quotes only if it would otherwise be read as another value. */
+export function settingToText(value: unknown): string {
+  return typeof value === 'string' && readSetting(value) === value ? value : JSON.stringify(value);
+}
+
+/** The settings of a device as texts. */
 export function settingsToPairs(settings: Readonly<Record<string, unknown>> = {}): readonly Pair[] {
-  return Object.entries(settings).map(([name, value]) => [
-    name,
-    typeof value === 'string' && readSetting(value) === value ? value : JSON.stringify(value),
-  ]);
+  return Object.entries(settings).map(([name, value]) => [name, settingToText(value)]);
 }
 
 /** JSON, or else a text. A long row of digits stays a text, because a number would lose some. */

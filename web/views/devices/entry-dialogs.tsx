@@ -1,6 +1,8 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { DeviceEntry, DeviceInfo } from '../../../src/features/devices/api.js';
+import { findDisplayName, listOtherLabels, toNameLabel } from '../../../src/features/devices/api/display-name.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { refToName } from '../../../src/features/devices/directory/device-name.js';
 import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
@@ -9,6 +11,8 @@ import { Dialog, type FormValues } from '../../ui/forms.js';
 import { changeDevice } from './change-device.js';
 import { checkInScope, type DeviceScope } from './device-scope.js';
 import { drawSecret, findChanges, type Pair, readSetting, settingsToPairs } from './entry-changes.js';
+import { ModelField } from './model-field.js';
+import { listTypedSettings, readModelField, toFieldKey } from './model-values.js';
 import { Choice, Labelled, Suggesting } from './parts.js';
 
 /** The password that was set last. The line that connects its device shows it, until the user leaves that page. */
@@ -27,11 +31,11 @@ export function AddDialog({
   onClose: () => void;
 }): VNode {
   const [labels, setLabels] = useState<readonly Pair[]>([]);
-  const add = async ({ product: chosen = '', id = '', secret = '' }: FormValues): Promise<void> => {
+  const add = async ({ product: chosen = '', id = '', displayName = '', secret = '' }: FormValues): Promise<void> => {
     const device = refToName({ product: chosen.trim(), id: id.trim() });
     checkInScope(scope, device, true);
     const entry = {
-      labels: Object.fromEntries(findChanges('label', [], labels)),
+      labels: Object.fromEntries(findChanges('label', [], withName(labels, 'name', displayName))),
       ...(secret !== '' && { secrets: { password: secret } }),
     };
     if ((await get(address('devices/get', { device }))).registered) {
@@ -58,6 +62,7 @@ export function AddDialog({
         offers={[]}
         isRequired
       />
+      <NameField initial="" />
       <SecretField
         label="Password"
         hint="Optional. The device needs it at a listener with logins. It cannot be read again."
@@ -68,18 +73,50 @@ export function AddDialog({
   );
 }
 
-/** Changes labels, settings and parent. It sends only what differs. */
-export function EditDialog({ info, onClose }: { info: DeviceInfo; onClose: () => void }): VNode {
+function NameField({ initial }: { initial: string }): VNode {
+  return (
+    <Suggesting
+      name="displayName"
+      label="Display name"
+      hint="Optional. Lists and alarms show it."
+      initial={initial}
+      offers={[]}
+    />
+  );
+}
+
+function withName(labels: readonly Pair[], label: string, displayName: string): readonly Pair[] {
+  return displayName.trim() === '' ? labels : [...labels, [label, displayName.trim()]];
+}
+
+/** Changes display name, labels, settings and parent. It sends only what differs. */
+export function EditDialog({
+  info,
+  product,
+  onClose,
+}: {
+  info: DeviceInfo;
+  product: ProductModel | undefined;
+  onClose: () => void;
+}): VNode {
   const { device, parent: oldParent = '' } = info;
-  const [oldLabels, oldSettings] = [Object.entries(info.labels ?? {}), settingsToPairs(info.settings)];
-  const [labels, setLabels] = useState<readonly Pair[]>(oldLabels);
-  const [settings, setSettings] = useState(oldSettings);
-  const save = async ({ parent = '' }: FormValues): Promise<unknown> => {
+  const declared = listTypedSettings(product, info.settings);
+  const oldSettings = settingsToPairs(info.settings).filter(([name]) => !declared.some((one) => one.name === name));
+  const [labels, setLabels] = useState(listOtherLabels(info.labels));
+  const [settings, setSettings] = useState<readonly Pair[]>(oldSettings);
+  const save = async (typed: FormValues): Promise<unknown> => {
+    const { parent = '', displayName = '' } = typed;
+    const allLabels = withName(labels, toNameLabel(info.labels), displayName);
+    const changed = declared.flatMap(({ name, model, value }) => {
+      const now = readModelField(typed, toFieldKey('setting', name), name, model);
+      return JSON.stringify(now) === JSON.stringify(value) ? [] : [[name, now ?? ''] as const];
+    });
     const entry: DeviceEntry = {
-      labels: Object.fromEntries(findChanges('label', oldLabels, labels)),
-      settings: Object.fromEntries(
-        findChanges('setting', oldSettings, settings).map(([name, text]) => [name, readSetting(text)]),
-      ),
+      labels: Object.fromEntries(findChanges('label', Object.entries(info.labels ?? {}), allLabels)),
+      settings: Object.fromEntries([
+        ...changed,
+        ...findChanges('setting', oldSettings, settings).map(([name, text]) => [name, readSetting(text)] as const),
+      ]),
       ...(parent !== oldParent && { parent: parent.trim() }),
     };
     return changeDevice(device, entry);
@@ -87,12 +124,21 @@ export function EditDialog({ info, onClose }: { info: DeviceInfo; onClose: () =>
   return (
     <Dialog
       label="Save the device"
-      question={`Labels select ${device} in filters, rules and rights. A setting is JSON or a text.`}
+      question={`Labels select ${device} in filters, rules and rights.${product?.settings === undefined ? ' A setting is JSON or a text.' : ''}`}
       run={save}
       onClose={onClose}
     >
+      <NameField initial={findDisplayName(info.labels) ?? ''} />
       <Pairs what="label" legend="Labels" pairs={labels} onChange={setLabels} />
-      <Pairs what="setting" legend="Settings" pairs={settings} onChange={setSettings} />
+      {declared.length > 0 && <TypedSettings of={declared} />}
+      {(product?.settings === undefined || oldSettings.length > 0) && (
+        <Pairs
+          what="setting"
+          legend={product?.settings === undefined ? 'Settings' : 'Settings as text'}
+          pairs={settings}
+          onChange={setSettings}
+        />
+      )}
       <Suggesting
         name="parent"
         label="Parent"
@@ -101,6 +147,24 @@ export function EditDialog({ info, onClose }: { info: DeviceInfo; onClose: () =>
         offers={[]}
       />
     </Dialog>
+  );
+}
+
+function TypedSettings({ of }: { of: ReturnType<typeof listTypedSettings> }): VNode {
+  return (
+    <fieldset class="device-fields">
+      <legend>Settings</legend>
+      {of.map(({ name, model, value }) => (
+        <ModelField
+          key={name}
+          fieldKey={toFieldKey('setting', name)}
+          name={name}
+          model={model}
+          initial={value}
+          isRequired={false}
+        />
+      ))}
+    </fieldset>
   );
 }
 

@@ -1,7 +1,9 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { DevicePutTrial } from '../../../src/features/devices/api.js';
-import { type Loaded, messageOf, post } from '../../data/api.js';
+import { columnsToText } from '../../../src/features/devices/commands/device-columns.js';
+import { address } from '../../data/addresses.js';
+import { get, type Loaded, messageOf, post } from '../../data/api.js';
 import { bytesToText, numberToText } from '../../data/format.js';
 import { Notice, Show, Text } from '../../ui/basics.js';
 import { Table } from '../../ui/table.js';
@@ -57,7 +59,7 @@ export function ImportDialog({ products, product: first, scope, onClose }: Impor
           <>
             <Labelled
               label="File"
-              hint="CSV with a header such as product,id,password,site, or JSON lines. Other columns become labels."
+              hint="CSV with a header such as product,id,password,site, or JSON lines. Other columns become settings if the product declares them, or else labels."
             >
               {(own) => (
                 <input {...own} type="file" onChange={({ currentTarget }) => setFile(currentTarget.files?.[0])} />
@@ -114,7 +116,7 @@ async function readPreview(file: File, product: string, scope: DeviceScope, sign
   if (file.size > fileBytesMax) {
     throw new Error(`The file is larger than ${bytesToText(fileBytesMax)}. Use scalebus device import in a terminal.`);
   }
-  const plan = await readImportPlan(new Uint8Array(await file.arrayBuffer()), product);
+  const plan = await readImportPlan(new Uint8Array(await file.arrayBuffer()), product, await get(address('products')));
   const trials = plan.faults.map(({ line, fault }): Trial => ({ line, result: 'refused', note: fault }));
   const tryRow = async (row: ImportRow): Promise<void> => {
     checkInScope(scope, row.device, false);
@@ -151,15 +153,10 @@ function PreviewRows({ preview, products }: { preview: Preview; products: readon
           text={`There is no model for the product ${unknown.slice(0, 10).join(', ')}. Capital letters matter.`}
         />
       )}
+      <Notice tone="warn" text={preview.warnings.join('\n')} />
       {columns.length > 0 && (
         <p class="muted">
-          Columns:{' '}
-          <Text
-            of={columns
-              .map(({ title, field }) => (title === field || field === 'rest' ? title : `${title} (${field})`))
-              .join(', ')}
-            max={2000}
-          />
+          Columns: <Text of={columnsToText(columns)} max={2000} />
         </p>
       )}
       <Table

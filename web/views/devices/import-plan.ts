@@ -1,7 +1,9 @@
 import { errorText, withoutCode } from '../../../src/core/errors.js';
 import type { DeviceEntry } from '../../../src/features/devices/api.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { Column } from '../../../src/features/devices/commands/device-columns.js';
 import { type DeviceFile, readDeviceFile } from '../../../src/features/devices/commands/read-device-file.js';
+import { StrayTexts } from '../../../src/features/devices/commands/setting-cells.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 
 /** A row that can be imported. */
@@ -17,29 +19,39 @@ export interface ImportPlan {
   readonly rows: readonly ImportRow[];
   readonly faults: readonly { readonly line: number; readonly fault: string }[];
   readonly products: ReadonlySet<string>;
+  readonly warnings: readonly string[];
 }
 
 /** The largest file that a tab holds without trouble. */
 export const fileBytesMax: number = 64 * 1024 * 1024;
 
 /** Reads a file as `device import` does. `product` is for rows that name none. Rejects if the file as a whole cannot be read. */
-export async function readImportPlan(bytes: Uint8Array, product: string): Promise<ImportPlan> {
-  const file = openFile(bytes, product);
+export async function readImportPlan(
+  bytes: Uint8Array,
+  product: string,
+  models: readonly ProductModel[] = [],
+): Promise<ImportPlan> {
+  const file = openFile(bytes, product, models);
+  const strays = new StrayTexts(models, file.delimiter);
   const rows: ImportRow[] = [];
   const faults: { line: number; fault: string }[] = [];
   for await (const row of file.rows) {
     if ('fault' in row) faults.push({ ...row, fault: row.fault.replace('give --product', 'give a product above') });
-    else rows.push(row);
+    else {
+      rows.push(row);
+      strays.add(row);
+    }
     // Lets the browser draw and take clicks.
     if ((rows.length + faults.length) % 2000 === 0) await new Promise((resolve) => void setTimeout(resolve));
   }
   const products = new Set(rows.map(({ device }) => nameToRef(device).product));
-  return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults, products };
+  const warnings = strays.list().map(({ line, text }) => `Line ${line}: ${text}.`);
+  return { columns: file.columns.filter(({ title }) => title !== ''), rows, faults, products, warnings };
 }
 
-function openFile(bytes: Uint8Array, product: string): DeviceFile {
+function openFile(bytes: Uint8Array, product: string, products: readonly ProductModel[]): DeviceFile {
   try {
-    return readDeviceFile(bytes, { product: product === '' ? undefined : product });
+    return readDeviceFile(bytes, { product: product === '' ? undefined : product, products });
   } catch (cause) {
     throw new Error(`The file cannot be read: ${withoutCode(errorText(cause))}`, { cause });
   }

@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import { findDisplayName, listOtherLabels } from '../../../src/features/devices/api/display-name.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
 import type { DeviceTableRow } from '../../../src/features/devices/fleet-operations.js';
@@ -68,7 +69,7 @@ export function listColumns(
     return isNumber ? [labelOf(name, model), read, 'right'] : [labelOf(name, model), read];
   });
   return [
-    ['Device', ({ device }) => <Link of={device} href={linkOf(device)} />],
+    ['Device', (row) => <DeviceLink of={row} />],
     ['State', (row) => <StateBadge of={row} />],
     alarmColumn(alarms),
     ...(values ?? [['Latest values', (row) => toSummary(row, products)] satisfies Column<DeviceTableRow>]),
@@ -80,8 +81,22 @@ export function listColumns(
       'Wanted',
       ({ wanted }) => wanted && <WantedBadge of={wanted.state} />,
     ],
-    ['Labels', ({ labels = {} }) => <Chips of={Object.entries(labels)} most={3} />, 'wide'],
+    ['Labels', ({ labels }) => <Chips of={listOtherLabels(labels)} most={3} />, 'wide'],
   ];
+}
+
+function DeviceLink({ of: { device, labels } }: { of: DeviceTableRow }): VNode {
+  const name = findDisplayName(labels);
+  return (
+    <>
+      <Link of={name ?? device} href={linkOf(device)} />
+      {name !== undefined && (
+        <div class="muted">
+          <Text of={device} />
+        </div>
+      )}
+    </>
+  );
 }
 
 /** The highest severity of each device. An empty cell says that it has no alarm, so it needs all alarms. */

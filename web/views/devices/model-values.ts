@@ -1,4 +1,5 @@
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
+import { unitToText } from '../../../src/features/devices/api/unit-text.js';
 import { readingToText, timeToText } from '../../data/format.js';
 
 /** A field of an object whose names come from outside, such as `constructor`. */
@@ -11,9 +12,14 @@ export function titleOf(name: string, model: { readonly title?: string } | undef
   return model?.title ?? name;
 }
 
+/** The unit of a value as people write it. */
+export function unitOf(model: Pick<ValueModel, 'unit'> | undefined): string | undefined {
+  return model?.unit === undefined ? undefined : unitToText(model.unit);
+}
+
 /** The title of a value with its unit, for a column or a field. */
 export function labelOf(name: string, model: ValueModel | undefined): string {
-  return model?.unit === undefined ? titleOf(name, model) : `${titleOf(name, model)} (${model.unit})`;
+  return model?.unit === undefined ? titleOf(name, model) : `${titleOf(name, model)} (${unitOf(model)})`;
 }
 
 /** A value for people, without its unit. */
@@ -26,7 +32,7 @@ export function valueToText(value: unknown, model?: ValueModel): string {
 /** A value for people. Only a number gets the unit. */
 export function valueWithUnit(value: unknown, model: ValueModel | undefined): string {
   const text = valueToText(value, model);
-  return typeof value === 'number' && model?.unit !== undefined ? `${text} ${model.unit}` : text;
+  return typeof value === 'number' && model?.unit !== undefined ? `${text} ${unitOf(model)}` : text;
 }
 
 /** What a model allows, such as `5 to 90`; empty if it allows every value of its type. */
@@ -96,6 +102,37 @@ export function readModelField(
   // A number would lose digits of a 64-bit counter.
   if (model.type === 'integer') return Number.isSafeInteger(Number(text)) ? Number(text) : text;
   return model.type === 'number' ? Number(text) : readJson(text, titleOf(name, model));
+}
+
+/** The settings of a product that its inputs can hold, each with its stored value. An input would show a value that does not fit as empty, and so remove it. */
+export function listTypedSettings(
+  product: ProductModel | undefined,
+  stored: Readonly<Record<string, unknown>> | undefined,
+): readonly { readonly name: string; readonly model: ValueModel; readonly value: unknown }[] {
+  return Object.entries(product?.settings ?? {})
+    .map(([name, model]) => ({ name, model, value: findOwn(stored, name) }))
+    .filter(({ model, value }) => fitsInput(value, model));
+}
+
+function fitsInput(value: unknown, model: ValueModel): boolean {
+  const { type, fields } = model;
+  if (value === undefined) return true;
+  const choices = choicesOf(model);
+  if (choices !== undefined) return choices.includes(value);
+  if (type === 'text') return typeof value === 'string';
+  if (type === 'number' || type === 'integer') return fitsNumberInput(value, model);
+  if (type !== 'object' || fields === undefined) return type !== 'time';
+  if (typeof value !== 'object' || value === null) return false;
+  return Object.entries(value).every(([name, one]) => {
+    const field = findOwn(fields, name);
+    return field !== undefined && field.write !== false && fitsInput(one, field);
+  });
+}
+
+function fitsNumberInput(value: unknown, { type, min = -Infinity, max = Infinity }: ValueModel): boolean {
+  // A text such as "90" is from before the type, and is saved as a number.
+  const number = typeof value === 'string' && /^-?\d+(?:\.\d+)?$/.test(value) ? Number(value) : value;
+  return typeof number === 'number' && number >= min && number <= max && (type === 'number' || number % 1 === 0);
 }
 
 /** The values of a model that a list can offer. */

@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { DeviceInfo } from '../../../src/features/devices/api.js';
 import { toVisible } from '../../data/format.js';
-import { Badge, Figures, Text } from '../../ui/basics.js';
+import { Badge, Figures, Link, Text } from '../../ui/basics.js';
 
 /** A button that shows a dialog. `name` tells it from equal buttons in other rows. */
 export function Opener({
@@ -185,13 +185,22 @@ export function WantedBadge({ of }: { of: keyof typeof wantedBadges }): VNode {
 }
 
 /** Labels or settings. */
-export function Chips({ of, most = 100 }: { of: readonly (readonly [string, string])[]; most?: number }): VNode {
+export function Chips({
+  of,
+  most = 100,
+  linkOf,
+}: {
+  of: readonly (readonly [string, string])[];
+  most?: number;
+  linkOf?: (name: string, text: string) => string;
+}): VNode {
   if (of.length === 0) return <span class="muted">–</span>;
   return (
     <span class="device-chips">
       {of.slice(0, most).map(([name, text]) => (
         <span key={name}>
-          <Text of={name} max={40} />=<Text of={text} max={60} />
+          <Text of={name} max={40} />=
+          {linkOf === undefined ? <Text of={text} max={60} /> : <Link of={text} href={linkOf(name, text)} />}
         </span>
       ))}
       {of.length > most && <small class="muted">and {of.length - most} more</small>}

@@ -13,7 +13,7 @@ import { useActiveAlarms } from '../alarms/alarm-facts.js';
 import { AnyValueFields, findWritable, hasChoice, readAnyValue } from './command-fields.js';
 import { hasName } from './device-scope.js';
 import { listAskedProperties, listColumns } from './list-columns.js';
-import { findOwn, limitsToText, titleOf, valueWithUnit } from './model-values.js';
+import { findOwn, limitsToText, titleOf, unitOf, valueWithUnit } from './model-values.js';
 import { Facts, Opener, StateFigures, Titled } from './parts.js';
 
 const shownDevices = 5;
@@ -77,7 +77,24 @@ export function Product({
       </Card>
       <Properties product={product} target={target} mayChange={mayChange} />
       <Messages product={product} />
+      {product.settings !== undefined && <Settings of={product.settings} />}
     </>
+  );
+}
+
+function Settings({ of }: { of: Readonly<Record<string, ValueModel>> }): VNode {
+  return (
+    <Card title="Settings" note="What the entry of each device may have.">
+      <Table
+        name="Settings"
+        rows={Object.entries(of)}
+        empty="Its devices have no settings."
+        columns={[
+          ['Setting', ([own, model]) => <Titled name={own} model={model} />],
+          ['Values', ([, model]) => describe(model), 'wide'],
+        ]}
+      />
+    </Card>
   );
 }
 
@@ -114,7 +131,7 @@ function Messages({ product: { commands = {}, events = {} } }: { product: Produc
 function describe(model: ValueModel | undefined): string {
   if (model === undefined) return '';
   return model.fields === undefined
-    ? [model.type, limitsToText(model), model.unit].filter(Boolean).join(', ')
+    ? [model.type, limitsToText(model), unitOf(model)].filter(Boolean).join(', ')
     : limitsToText(model);
 }
 
@@ -196,7 +213,7 @@ function Properties({
         columns={[
           ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
           ['Type', (name) => modelOf(name)?.type],
-          ['Unit', (name) => modelOf(name)?.unit],
+          ['Unit', (name) => unitOf(modelOf(name))],
           ['Writable', (name) => (modelOf(name)?.write === true ? 'yes' : '')],
           ['Values', (name) => limitsToText(modelOf(name) ?? { type: 'any' }), 'wide'],
           wanted !== undefined && [

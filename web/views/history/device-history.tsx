@@ -13,9 +13,5 @@ export function DeviceHistory({ device }: { device: string }): VNode {
       Compare with other devices
     </a>
   );
-  return (
-    <HistoryCharts key={device} devices={[device]} tools={compare}>
-      <h2 tabIndex={-1}>History</h2>
-    </HistoryCharts>
-  );
+  return <HistoryCharts key={device} devices={[device]} tools={compare} />;
 }

@@ -162,7 +162,8 @@ function go(query: Readonly<Record<string, string>>): void {
   location.hash = linkWith(query);
 }
 
-function Select({
+/** A list whose choice takes effect at once. */
+export function Select({
   label,
   value,
   choices,

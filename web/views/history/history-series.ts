@@ -3,6 +3,7 @@ import type { ProductModel, ValueModel } from '../../../src/features/devices/api
 import type { HistoryAggregate, HistoryAnswer, HistoryInfo } from '../../../src/features/history/api.js';
 import { compareNames } from '../../data/format.js';
 import { joinLines, type Lines } from '../../ui/chart-lines.js';
+import { unitOf } from '../devices/model-values.js';
 
 /** The values of one property of one device. */
 export interface Series {
@@ -140,7 +141,7 @@ export function describeProperty(
     titles.push(known?.title ?? name);
     model = known ?? model?.items;
   }
-  return { title: titles.join(' · '), unit: model?.unit };
+  return { title: titles.join(' · '), unit: unitOf(model) };
 }
 
 /** The unit of an aggregate of values that have the unit `measured`. */

@@ -19,7 +19,7 @@ export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; s
     .toSorted((left, right) => Number(left.seen) - Number(right.seen) || compareUrgency(left, right))
     .slice(0, rowsMax);
   const findModel = useModels(session);
-  const findLabels = useLabels(session, rows);
+  const findLabels = useLabels(session, rows.map(findDevice));
   return (
     <Card
       title="Active alarms"
@@ -50,7 +50,12 @@ export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; s
                 'Where and what',
                 (alarm) => (
                   <>
-                    <Subject device={findDevice(alarm)} name={alarm.key} labels={findLabels(alarm)} session={session} />
+                    <Subject
+                      device={findDevice(alarm)}
+                      name={alarm.key}
+                      labels={findLabels(findDevice(alarm))}
+                      session={session}
+                    />
                     <div>
                       <AlarmValue of={alarm.value} product={findModel(findDevice(alarm))} />
                     </div>

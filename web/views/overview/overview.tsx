@@ -138,7 +138,7 @@ function workCards({ view }: SessionInfo, { alarms, backlogs, cluster }: Present
     (view.includes('bridges') || view.includes('streams')) && [
       'Waiting messages',
       backlogs && sumOf(backlogs, ({ waiting }) => waiting),
-      ['in all queues', '1 queue needs a look'][stuck] ?? `${stuck} queues need a look`,
+      ['for bridges, consumers and edges', '1 queue needs a look'][stuck] ?? `${stuck} queues need a look`,
     ],
     view.includes('cluster') && ['Nodes', cluster && countNodes(cluster), 'answer now', linkTo('nodes')],
   ];

@@ -59,7 +59,7 @@ export function HistoryTrial({ text, session }: { text: string; session: Session
           <Fill {...tried} />
         )}
       </Card>
-      {tried !== undefined && <Details run={tried.run} session={session} />}
+      {tried !== undefined && <Details run={tried.run} text={tried.text} session={session} />}
     </>
   );
 }
@@ -122,9 +122,12 @@ function spanToText({ raisedMs, clearedMs }: AlarmSpan): string {
   return `${timeToText(raisedMs)}, ${clearedMs === undefined ? 'to the end' : `for ${durationToText(clearedMs - raisedMs)}`}`;
 }
 
-function Details({ run, session }: { run: PastRun; session: SessionInfo }): VNode {
+function Details({ run, text, session }: { run: PastRun; text: string; session: SessionInfo }): VNode {
   const findModel = useModels(session);
-  const charts = useMemo(() => runToCharts(run), [run]);
+  // With several products, one name can have several units.
+  const [only, other] = new Set(text.match(/(?<=\/device\/)[^/\s]+\//g));
+  const product = findModel(other === undefined ? only : undefined);
+  const charts = useMemo(() => runToCharts(run, product), [run, product]);
   const { added, removed, changed, same } = run.counts;
   const rows = run.alarms.filter(({ difference }) => difference !== 'same').slice(0, shownMax);
   const count = added + removed + changed;

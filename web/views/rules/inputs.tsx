@@ -3,6 +3,7 @@ import { useId, useLayoutEffect, useState } from 'preact/hooks';
 import type { ValueModel } from '../../../src/features/devices/api/product.js';
 import { toVisible } from '../../data/format.js';
 import { Code } from '../../ui/basics.js';
+import { unitOf } from '../devices/model-values.js';
 import { useComposing } from './composing.js';
 import { choicesOf, isLiteral, isNumeric, literalToTyped, typedToLiteral } from './conditions.js';
 import type { Phase } from './sources.js';
@@ -154,7 +155,7 @@ export function LiteralInput({
   };
   return (
     <Input
-      label={model?.unit === undefined ? label : `${label} (${model.unit})`}
+      label={model?.unit === undefined ? label : `${label} (${unitOf(model)})`}
       value={literalToTyped(value)}
       hint={isNumeric(model) ? range : undefined}
       onInput={take}

@@ -1,25 +1,22 @@
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { PastRun } from '../../../src/features/rules/trial/past-answers.js';
 import { durationToText } from '../../data/format.js';
 import type { Line, Lines } from '../../ui/chart-lines.js';
+import { describeProperty } from '../history/history-series.js';
 
 interface RunChart {
   readonly title: string;
   readonly note: string;
+  readonly unit?: string | undefined;
   readonly data: Lines;
   readonly isFromZero: boolean;
 }
 
 /** The charts of a run over the history. They end where the run was cut, because a 0 after that would be invented. */
-export function runToCharts({
-  timesMs,
-  periodMs,
-  reachedMs,
-  edited,
-  stored,
-  counts,
-  alarms,
-  series,
-}: PastRun): RunChart[] {
+export function runToCharts(
+  { timesMs, periodMs, reachedMs, edited, stored, counts, alarms, series }: PastRun,
+  product?: ProductModel,
+): RunChart[] {
   const reached = timesMs.filter((ms) => ms < reachedMs);
   const each = `In each period of ${durationToText(periodMs)}.`;
   const toChart = (title: string, lines: readonly Line[], isFromZero = true, note = each): RunChart => ({
@@ -53,7 +50,10 @@ export function runToCharts({
           { name: 'highest', values: max },
           { name: 'lowest', values: min },
         ];
-        return toChart(property, lines, false);
+        const { title, unit } = describeProperty(product ? [product] : [], { device: `${product?.name}/`, property });
+        return unit === undefined
+          ? toChart(title, lines, false)
+          : Object.assign(toChart(`${title} (${unit})`, lines, false), { unit });
       }),
   ];
 }

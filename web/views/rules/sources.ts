@@ -1,5 +1,6 @@
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
+import { unitOf } from '../devices/model-values.js';
 import { comparisons, findCondition, literalToTyped } from './conditions.js';
 import type { Spot } from './spot.js';
 
@@ -159,7 +160,7 @@ export function conditionToWords(expression: string, { list, base }: Offers): st
   const words = condition?.clauses.map(({ field, comparison, literal }) => {
     const offer = list.find((one) => one.expression === field);
     const verb = Object.entries(comparisons).find(([sign]) => sign === comparison)?.[1];
-    const value = comparison === 'has' ? [] : [literalToTyped(literal) || '…', offer?.model?.unit ?? []].flat();
+    const value = comparison === 'has' ? [] : [literalToTyped(literal) || '…', unitOf(offer?.model) ?? []].flat();
     return [offer?.label ?? field.replace(base, ''), verb, ...value].join(' ');
   });
   return words?.join(condition?.join === '||' ? ' or ' : ' and ') ?? expression;

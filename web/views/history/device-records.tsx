@@ -1,0 +1,112 @@
+import type { VNode } from 'preact';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { address } from '../../data/addresses.js';
+import { get, useApi } from '../../data/api.js';
+import { compareNames, timeToText } from '../../data/format.js';
+import { useLoad } from '../../data/use-load.js';
+import { Card, Show, Value } from '../../ui/basics.js';
+import type { Span } from '../../ui/chart-lines.js';
+import { type Column, Table } from '../../ui/table.js';
+import { findOwn, titleOf, valueToText } from '../devices/model-values.js';
+import { chartsMax, describeProperty, findHistory } from './history-series.js';
+import { readRange } from './range-bar.js';
+import { readNewest } from './read-newest.js';
+import { findSpan } from './time-range.js';
+
+interface RecordsProps {
+  readonly device: string;
+  readonly product: ProductModel | undefined;
+}
+
+const [rowsMax, pageRows] = [20, 200];
+const lookBackMs = 30 * 86_400_000;
+/** The clock of this computer may be behind that of the node. */
+const aheadMs = 300_000;
+
+/** The newest readings and events of a device, up to the end of the range of its charts. Without a history, the charts say what to do. */
+export function DeviceRecords(props: RecordsProps): VNode | null {
+  const histories = useApi(address('readings/histories'), 30_000).data ?? [];
+  if (findHistory(histories, props.device) === undefined) return null;
+  return (
+    <>
+      <Events {...props} />
+      <Readings {...props} />
+    </>
+  );
+}
+
+function useNewest<Item extends { readonly timeMs: number }>(
+  device: string,
+  read: (query: {
+    device: string[];
+    from: string;
+    to: string;
+    limit: number;
+  }) => Promise<{ readonly items: readonly Item[]; readonly next?: string }>,
+): ReturnType<typeof useLoad<readonly Item[]>> & { readonly note: string } {
+  const range = readRange('1h');
+  const ask = ({ fromMs, toMs }: Span): ReturnType<typeof read> =>
+    read({ device: [device], from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), limit: pageRows });
+  const load = async (): Promise<readonly Item[]> => {
+    const { toMs = Date.now() } = findSpan(range, Date.now()) ?? {};
+    const span = { fromMs: Math.max(0, toMs - lookBackMs), toMs: range.to === '' ? toMs + aheadMs : toMs };
+    return (await readNewest(ask, span, rowsMax)).toReversed();
+  };
+  const loaded = useLoad(`${device} ${range.to}`, load, range.to === '' ? 10_000 : 0);
+  const end = range.to === '' ? '' : ` before ${timeToText(Date.parse(range.to))}`;
+  return { ...loaded, note: `The last ${rowsMax}${end}. Move the range of the charts to see earlier ones.` };
+}
+
+function Readings({ device, product }: RecordsProps): VNode {
+  const loaded = useNewest(device, (query) => get(address('readings', query)));
+  const rows = loaded.data ?? [];
+  const reported = new Set(rows.flatMap(({ properties }) => Object.keys(properties)).toSorted(compareNames));
+  const paths = [
+    ...new Set([...Object.keys(product?.properties ?? {}).filter((one) => reported.has(one)), ...reported]),
+  ];
+  const columns = paths.slice(0, chartsMax).map((property): Column<(typeof rows)[number]> => {
+    const { title, unit } = describeProperty(product === undefined ? [] : [product], { device, property });
+    return [
+      unit === undefined ? title : `${title} (${unit})`,
+      ({ properties }) => valueToText(findOwn(properties, property), findOwn(product?.properties, property)),
+      'right',
+    ];
+  });
+  const cut = paths.length > chartsMax ? ` ${chartsMax} of ${paths.length} properties are shown.` : '';
+  return (
+    <Card title="Readings" note={loaded.note + cut}>
+      <Show of={loaded}>
+        {() => (
+          <Table
+            name="Readings"
+            rows={rows}
+            empty="It has reported nothing in 30 days."
+            columns={[['Time', ({ timeMs }) => timeToText(timeMs)], ...columns]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}
+
+function Events({ device, product }: RecordsProps): VNode {
+  const loaded = useNewest(device, (query) => get(address('timeline', { ...query, kind: 'event' })));
+  return (
+    <Card title="Events" note={loaded.note}>
+      <Show of={loaded}>
+        {(rows) => (
+          <Table
+            name="Events"
+            rows={rows}
+            empty="It has sent no event in 30 days."
+            columns={[
+              ['Time', ({ timeMs }) => timeToText(timeMs)],
+              ['Event', ({ name }) => titleOf(name, findOwn(product?.events, name))],
+              ['Data', ({ value }) => ((value ?? undefined) === undefined ? undefined : <Value of={value} />), 'wide'],
+            ]}
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}

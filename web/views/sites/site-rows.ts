@@ -1,0 +1,58 @@
+import type { DeviceInfo, DeviceState } from '../../../src/features/devices/api.js';
+import { listOtherLabels } from '../../../src/features/devices/api/display-name.js';
+import { findLabel } from '../../../src/features/devices/directory/device-info.js';
+import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
+import { compareNames } from '../../data/format.js';
+
+/** What the pages of sites know of a device. */
+export type SiteDevice = Pick<DeviceInfo, 'device' | 'state' | 'labels'>;
+
+/** The devices with one value of a label. */
+export interface SiteRow {
+  readonly site: string;
+  readonly devices: ReadonlySet<string>;
+  readonly counts: Readonly<Record<DeviceState, number>>;
+}
+
+/** The labels by which devices can be grouped: `site` first, and then those that most devices have. Filters ignore the case of a name, and so does this. */
+export function listLabelNames(devices: readonly SiteDevice[]): readonly string[] {
+  const counts = new Map<string, { readonly name: string; count: number }>();
+  for (const [name] of devices.flatMap(({ labels }) => listOtherLabels(labels))) {
+    const known = counts.get(name.toLowerCase()) ?? { name, count: /^site$/i.test(name) ? devices.length : 0 };
+    counts.set(name.toLowerCase(), { ...known, count: known.count + 1 });
+  }
+  return [...counts.values()].toSorted((left, right) => right.count - left.count).map(({ name }) => name);
+}
+
+/** One row for each value of a label, sorted by name. */
+export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly SiteRow[] {
+  const rows = new Map<string, { site: string; devices: Set<string>; counts: Record<DeviceState, number> }>();
+  for (const { device, state, labels = {} } of devices) {
+    const site = findLabel(labels, by);
+    if (site === undefined) continue;
+    const row = rows.get(site) ?? {
+      site,
+      devices: new Set(),
+      counts: { online: 0, offline: 0, silent: 0, unknown: 0 },
+    };
+    rows.set(site, row);
+    row.devices.add(device);
+    row.counts[state] += 1;
+  }
+  return [...rows.values()].toSorted((left, right) => compareNames(left.site, right.site));
+}
+
+/** An alarm belongs to the site of its device. That of a total has the site as its key, or is about the device `LABEL/SITE`. */
+export function isOfSite(
+  { key }: Pick<Alarm, 'key'>,
+  device: string | undefined,
+  by: string,
+  { site, devices }: Pick<SiteRow, 'site' | 'devices'>,
+): boolean {
+  return device === undefined ? key === site : devices.has(device) || device === toTotalDevice(by, site);
+}
+
+/** The device as which a rule usually publishes the totals of a site. */
+export function toTotalDevice(by: string, site: string): string {
+  return `${by.toLowerCase()}/${site}`;
+}

@@ -1,0 +1,110 @@
+import type { VNode } from 'preact';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import type { HistoryAggregate } from '../../../src/features/history/api.js';
+import { linkWith, parameter } from '../../data/place.js';
+import { useLoad } from '../../data/use-load.js';
+import { Card, Notice, Show } from '../../ui/basics.js';
+import { LinesChart } from '../../ui/chart.js';
+import { type Column, Table } from '../../ui/table.js';
+import { valueWithUnit } from '../devices/model-values.js';
+import { Select } from '../history/history-charts.js';
+import { NoHistory } from '../history/no-history.js';
+import { goToRange, RangeBar, readRange } from '../history/range-bar.js';
+import { spanToRange } from '../history/time-range.js';
+import { loadTotals, type Total, type TotalsWish } from './load-totals.js';
+
+const usual = '24h';
+const kinds = [
+  ['mean', 'Mean'],
+  ['sumOfLast', 'Sum of the last values'],
+  ['increase', 'Increase'],
+] as const;
+const notes = {
+  mean: 'The readings of each',
+  sumOfLast: 'Sum of all devices at the end of each',
+  increase: 'Increase of all devices in each',
+};
+
+/** The totals of a site in a range of time, as a table and as charts. */
+export function SiteTotals({
+  products,
+  ...site
+}: Pick<TotalsWish, 'label' | 'used' | 'totalDevice'> & { products: readonly ProductModel[] }): VNode {
+  const wish = { ...site, ...readRange(usual), kind: kinds.find(([name]) => name === parameter('aggregate'))?.[0] };
+  const loaded = useLoad(
+    JSON.stringify([wish, products]),
+    () => loadTotals(wish, products),
+    wish.to === '' ? 60_000 : 0,
+  );
+  const { totals = [], span, hasHistory = true } = loaded.data ?? {};
+  return (
+    <>
+      <Card
+        title="Totals"
+        note="Over all devices of each product, in this range of time."
+        tools={hasHistory && <RangeBar usual={usual} />}
+      >
+        <Notice tone="warn" text={loaded.data?.notes.join('\n')} />
+        <Show of={loaded}>
+          {() =>
+            hasHistory || totals.length > 0 ? (
+              <TotalsTable totals={totals} />
+            ) : (
+              <NoHistory text="No history records these reports. With a history, totals and charts appear here." />
+            )
+          }
+        </Show>
+      </Card>
+      {span !== undefined && totals.length > 0 && (
+        <>
+          <div class="row">
+            <Select
+              label="Charts show"
+              value={wish.kind ?? ''}
+              choices={[['', 'What fits the unit'], ...kinds]}
+              take={(aggregate) => void (location.hash = linkWith({ aggregate }))}
+            />
+          </div>
+          <div class="columns" role="group" aria-label="Charts" aria-busy={loaded.isStale ? true : undefined}>
+            {totals.map(({ key, title, unit, kind, every, data }) => (
+              <LinesChart
+                key={key}
+                title={unit === undefined ? title : `${title} (${unit})`}
+                note={`${notes[kind]} ${every}`}
+                unit={unit}
+                data={data}
+                span={span}
+                onZoom={(marked) => goToRange(spanToRange(marked))}
+              />
+            ))}
+          </div>
+        </>
+      )}
+    </>
+  );
+}
+
+function TotalsTable({ totals }: { totals: readonly Total[] }): VNode {
+  const toColumn = (title: string, aggregate: HistoryAggregate): Column<Total> | false =>
+    totals.some(({ values }) => values[aggregate] !== undefined) && [
+      title,
+      ({ values, unit }) => valueWithUnit(values[aggregate], { type: 'number', ...(unit !== undefined && { unit }) }),
+      'right',
+    ];
+  return (
+    <Table
+      name="Totals"
+      rows={totals}
+      keyOf={({ key }) => key}
+      empty="No numbers were reported in this range."
+      columns={[
+        ['Property', ({ title }) => title, 'wide'],
+        toColumn('Sum at the end', 'sumOfLast'),
+        toColumn('Increase', 'increase'),
+        toColumn('Mean reading', 'mean'),
+        toColumn('Lowest', 'min'),
+        toColumn('Highest', 'max'),
+      ]}
+    />
+  );
+}

@@ -1,0 +1,121 @@
+import type { VNode } from 'preact';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { nameToRef } from '../../../src/features/devices/directory/device-name.js';
+import type { AlarmPage } from '../../../src/features/rules/api/rule-state.js';
+import { address } from '../../data/addresses.js';
+import { type Loaded, useApi } from '../../data/api.js';
+import { numberToText } from '../../data/format.js';
+import { linkTo, parameter } from '../../data/place.js';
+import { canRead } from '../../data/session.js';
+import { Card, NextStep, Notice, Show, Text } from '../../ui/basics.js';
+import { Pages, Table } from '../../ui/table.js';
+import { ActiveAlarms } from '../alarms/active-alarms.js';
+import { findDevice, useActiveAlarms } from '../alarms/alarm-facts.js';
+import { listAskedProperties, listColumns } from '../devices/list-columns.js';
+import { StateFigures } from '../devices/parts.js';
+import { isOfSite, toTotalDevice } from './site-rows.js';
+import { SiteTotals } from './site-totals.js';
+import { siteDevicesMax, useDevices } from './use-devices.js';
+
+interface SiteProps {
+  readonly by: string;
+  readonly site: string;
+  readonly session: SessionInfo;
+}
+
+const none: readonly ProductModel[] = [];
+const cutText = `Alarms and products are those of the first ${numberToText(siteDevicesMax)} devices.`;
+
+/** All that the session may see of the devices with one label. */
+export function Site({ by, site, session }: SiteProps): VNode {
+  const label = `${by}=${site}`;
+  const loaded = useDevices(label);
+  const products = useApi(address('products'), 60_000).data ?? none;
+  const counts = useApi(address('devices/count', { label }), 10_000).data;
+  const page = useApi(
+    address('devices/table', { label, after: parameter('after'), property: listAskedProperties(products, '') }),
+    5000,
+  );
+  const alarms = useActiveAlarms(session);
+  return (
+    <>
+      <a href={linkTo('sites', { by })}>← All sites</a>
+      <h2 class="site-name" tabIndex={-1}>
+        <span class="muted">
+          <Text of={by} />
+        </span>{' '}
+        <Text of={site} />
+      </h2>
+      <Show of={loaded}>
+        {({ devices, isCut }) => {
+          if (devices.length === 0) return <NextStep text="No device that you may see has this label." />;
+          const names = new Set(devices.map(({ device }) => device));
+          const totalDevice = toTotalDevice(by, site);
+          return (
+            <>
+              <StateFigures of={counts} />
+              <Notice tone="warn" text={isCut ? cutText : ''} />
+              {canRead(session, 'alarms') && (
+                <Alarms by={by} site={site} session={session} devices={names} loaded={alarms} />
+              )}
+              <SiteTotals
+                label={label}
+                used={[...new Set(devices.map(({ device }) => nameToRef(device).product))]}
+                totalDevice={session.hasAllDevices && !names.has(totalDevice) ? totalDevice : undefined}
+                products={products}
+              />
+              <Card title="Devices" tools={<a href={linkTo('devices', { label })}>Open in the list</a>}>
+                <Show of={page}>
+                  {({ devices: rows, next }) => (
+                    <>
+                      <Table
+                        name="Devices"
+                        rows={rows}
+                        keyOf={({ device }) => device}
+                        columns={listColumns(rows, products, alarms)}
+                      />
+                      <Pages next={next} />
+                    </>
+                  )}
+                </Show>
+              </Card>
+            </>
+          );
+        }}
+      </Show>
+    </>
+  );
+}
+
+function Alarms({
+  by,
+  site,
+  session,
+  devices,
+  loaded,
+}: SiteProps & { devices: ReadonlySet<string>; loaded: Loaded<AlarmPage> }): VNode {
+  return (
+    <Card title="Alarms">
+      <Notice
+        tone="warn"
+        text={
+          loaded.data?.next &&
+          `Only the first 1,000 of the ${numberToText(loaded.data.total)} alarms of all sites were read.`
+        }
+      />
+      <Show of={loaded}>
+        {({ alarms: all, partial }) => (
+          <ActiveAlarms
+            page={{
+              alarms: all.filter((one) => isOfSite(one, findDevice(one), by, { site, devices })),
+              partial,
+            }}
+            session={session}
+            empty="No alarm of this site is active."
+          />
+        )}
+      </Show>
+    </Card>
+  );
+}

@@ -1,0 +1,117 @@
+import type { VNode } from 'preact';
+import { useMemo } from 'preact/hooks';
+import type { SessionInfo } from '../../../src/console/access/session-answers.js';
+import type { ViewProps } from '../../data/cluster.js';
+import { numberToText } from '../../data/format.js';
+import { linkTo, parameter } from '../../data/place.js';
+import { canRead } from '../../data/session.js';
+import { Badge, Card, Link, NextStep, Notice, Show } from '../../ui/basics.js';
+import { Filter } from '../../ui/forms.js';
+import { Table } from '../../ui/table.js';
+import { compareUrgency, findDevice, useActiveAlarms } from '../alarms/alarm-facts.js';
+import { Select } from '../history/history-charts.js';
+import { isOfSite, listLabelNames, type SiteDevice, type SiteRow, toSiteRows } from './site-rows.js';
+import { Site } from './site.js';
+import { siteDevicesMax, useDevices } from './use-devices.js';
+
+const [rowsMax, namesMax] = [500, 100];
+
+/** The values of a label, or the page of one of them. */
+export function Sites({ session }: ViewProps): VNode {
+  const [by, site] = [parameter('by') || 'site', parameter('site')];
+  return site === '' ? (
+    <AllSites session={session} />
+  ) : (
+    <Site key={`${by}=${site}`} by={by} site={site} session={session} />
+  );
+}
+
+function AllSites({ session }: { session: SessionInfo }): VNode {
+  return <Show of={useDevices()}>{(data) => <List {...data} session={session} />}</Show>;
+}
+
+function List({
+  devices,
+  isCut,
+  session,
+}: {
+  devices: readonly SiteDevice[];
+  isCut: boolean;
+  session: SessionInfo;
+}): VNode {
+  const names = useMemo(() => listLabelNames(devices).slice(0, namesMax), [devices]);
+  const by = parameter('by') || (names[0] ?? 'site');
+  const rows = useMemo(() => toSiteRows(devices, by), [devices, by]);
+  if (names.length === 0 && !isCut) {
+    return (
+      <div class="card">
+        <NextStep
+          text="No device has a label yet. Give devices one such as site=north, and each of its values gets a page here."
+          action={{ label: 'Show the devices', href: linkTo('devices') }}
+        />
+      </div>
+    );
+  }
+  const choices = [...new Set([...names, by])].map((name) => [name, name] as const);
+  const limit = isCut
+    ? `The list counts only the first ${numberToText(siteDevicesMax)} devices.`
+    : rows.length > rowsMax
+      ? `The list has the first ${rowsMax} of ${numberToText(rows.length)} values.`
+      : '';
+  return (
+    <Card title="Sites">
+      <div class="filter">
+        <Select
+          label="Label"
+          value={by}
+          choices={choices}
+          take={(name) => void (location.hash = linkTo('sites', { by: name }))}
+        />
+      </div>
+      <Notice tone="info" text={limit && `${limit} Open any site by its name.`} />
+      {limit !== '' && (
+        <Filter
+          button="Show"
+          fields={[
+            { name: 'by', label: 'Name of the label', initial: by },
+            { name: 'site', label: 'Value', isRequired: true },
+          ]}
+        />
+      )}
+      <Rows rows={rows.slice(0, rowsMax)} by={by} session={session} />
+    </Card>
+  );
+}
+
+function Rows({ rows, by, session }: { rows: readonly SiteRow[]; by: string; session: SessionInfo }): VNode {
+  const { data, error } = useActiveAlarms(session);
+  const urgentFirst = data?.alarms.toSorted(compareUrgency).map((one) => [one, findDevice(one)] as const) ?? [];
+  const hasAll = error === undefined && data?.next === undefined && data?.partial !== true;
+  const toAlarms = (row: SiteRow): VNode | string => {
+    const own = urgentFirst.filter(([one, device]) => isOfSite(one, device, by, row));
+    if (own[0] === undefined) return hasAll ? '' : 'not known';
+    return (
+      <>
+        <Badge of={own[0][0].severity} /> {hasAll ? '' : 'at least '}
+        {numberToText(own.length)} active
+      </>
+    );
+  };
+  return (
+    <Table
+      name="Sites"
+      rows={rows}
+      keyOf={({ site }) => site}
+      empty="No device has this label."
+      columns={[
+        ['Name', ({ site }) => <Link of={site} href={linkTo('sites', { by, site })} />],
+        canRead(session, 'alarms') && ['Alarms', toAlarms, 'wide'],
+        ['Devices', (row) => row.devices.size, 'right'],
+        ['Online', ({ counts }) => counts.online, 'right'],
+        ['Offline', ({ counts }) => counts.offline, 'right'],
+        ['Silent', ({ counts }) => counts.silent, 'right'],
+        ['Unknown', ({ counts }) => counts.unknown, 'right'],
+      ]}
+    />
+  );
+}
