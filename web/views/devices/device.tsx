@@ -113,6 +113,7 @@ function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductMode
       of={[
         ['In this state since', sinceMs && timeToText(sinceMs)],
         ['Reason', reason],
+        ['Refused', info.refused && `${timeToText(info.refused.timeMs)}: ${info.refused.why}`],
         [
           'Product',
           product === undefined ? (
