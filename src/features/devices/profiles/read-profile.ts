@@ -158,6 +158,7 @@ const partners = {
   retained: meanings,
   output: ['reply'],
   error: ['reply'],
+  more: ['reply'],
   payload: meanings,
   each: meanings,
   device: meanings,

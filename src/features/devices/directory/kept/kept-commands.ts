@@ -2,6 +2,7 @@ import { throwRefusal } from '../../../../cluster/access/usage.js';
 import { after, type CancelTimer } from '../../../../core/clock.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
+import { dueNowMs } from '../../../../core/time/cautious-time.js';
 import type { DeviceCommandOutcome } from '../../api.js';
 import { canWait, failure } from '../command-outcome.js';
 import type { CommandSender } from '../command-sender.js';
@@ -17,6 +18,7 @@ const longAttemptMs = 900;
 const bytesMax = 16_384;
 /** Enough for an outcome without an answer of the device. */
 const failureBytes = 128;
+const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
 interface Delivery {
   isRunning: boolean;
@@ -60,6 +62,16 @@ export class KeptCommands {
     this.wake(name);
   }
 
+  /** Ends a command that waits. An attempt that is under way may still succeed. */
+  async cancel(name: string, id: string): Promise<void> {
+    const command = this.#records.read(name).kept?.find((one) => one.id === id);
+    if (command === undefined) return;
+    // An owner of an earlier release knows only `untilMs`.
+    if (command.isSending === true) await this.#mark(name, command, { isCancelled: true, untilMs: 0 });
+    else await this.#end(name, command, cancelled);
+    this.wake(name);
+  }
+
   /** Looks at the commands of a device, because something may have changed. */
   wake(name: string): void {
     const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, pauses: 0 };
@@ -96,7 +108,7 @@ export class KeptCommands {
   async #step(name: string, delivery: Delivery): Promise<number | undefined> {
     if (this.#isStopped || !this.#records.role.owns(name)) return undefined;
     const { kept = [], claim } = this.#records.read(name);
-    const nowMs = this.#context.clock.wallMs();
+    const nowMs = dueNowMs(this.#context.clock);
     const [first] = kept;
     if (first === undefined) return undefined;
     for (const command of kept) {
@@ -105,25 +117,24 @@ export class KeptCommands {
     }
     const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
     if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
-    await this.#mark(name, first, true);
+    await this.#mark(name, first, { isSending: true });
     const outcome = await this.#sender.send(name, claim, this.#unpack(first));
     // Many devices can answer or fail in one turn.
     const weight = this.#records.weigh(name);
     if (weight > 0) await this.#context.pacer.take(weight);
     if (!canWait(outcome)) return this.#end(name, first, outcome);
     // A device often reports before it subscribes to its commands.
-    await this.#mark(name, first, false);
+    await this.#mark(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.pauses, this.#context.random);
     delivery.pauses += 1;
     // An attempt that waited for the device to ask was its own pause. The device may ask only for a moment.
-    const waitedMs = this.#context.clock.wallMs() - nowMs;
+    const waitedMs = dueNowMs(this.#context.clock) - nowMs;
     return waitedMs >= longAttemptMs ? 0 : Math.min(pauseMs, expiryMs);
   }
 
-  #mark(name: string, command: KeptCommand, isSending: boolean): Promise<void> {
+  #mark(name: string, command: KeptCommand, marks: Partial<KeptCommand>): Promise<void> {
     const before = this.#records.read(name);
-    const marked = { ...command, isSending };
-    const kept = before.kept?.map((one) => (one.id === command.id ? marked : one));
+    const kept = before.kept?.map((one) => (one.id === command.id ? { ...one, ...marks } : one));
     return this.#records.write([{ name, before, after: { ...before, kept } }]);
   }
 
@@ -164,6 +175,7 @@ function findEnd(command: KeptCommand, kept: readonly KeptCommand[], nowMs: numb
   if (command.isSending === true) {
     return failure('unknown-answer', 'the node that sent the command lost the record of the device');
   }
+  if (command.isCancelled === true) return cancelled;
   if (kept.findLast(({ name }) => name === command.name) !== command) {
     return failure('replaced', `a newer command ${command.name} was kept`);
   }
