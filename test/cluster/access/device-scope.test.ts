@@ -15,7 +15,18 @@ const mqttTopics = ['report', 'event/open', 'command/fan', 'reply', 'ask/wanted'
 const needsRollout = '/api/rollouts/retry';
 
 /** A value for each input that some operation requires. */
-const inputs: Readonly<Record<string, unknown>> = { name: 'password', values: { target: 1 }, rule: 'hot', key: 'k' };
+const inputs: Readonly<Record<string, unknown>> = {
+  name: 'password',
+  values: { target: 1 },
+  rule: 'hot',
+  key: 'k',
+  id: 'c1',
+};
+/** Inputs without which an operation fails before it looks at the device. */
+const moreInputs: Readonly<Record<string, readonly [string, unknown]>> = {
+  '/api/readings/remove-range': ['time', '0'],
+  '/api/readings/move': ['device', own],
+};
 
 describe('the right devices', function suite() {
   this.timeout(60_000);
@@ -80,6 +91,7 @@ describe('the right devices', function suite() {
         if (name === 'device' || name === 'target') return [[name, foreign]];
         return traits.required === true ? [[name, inputs[name]]] : [];
       });
+      if (path in moreInputs) given.push([...(moreInputs[path] ?? [])]);
       const address = path.slice('/api/'.length);
       const query = new URLSearchParams(Object.fromEntries(given)).toString();
       if (operation.events !== undefined) {
