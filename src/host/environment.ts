@@ -71,6 +71,8 @@ export interface OpenStorage extends NodeStorage {
   readonly pause?: () => FolderPause;
   /** Only a data folder has it. */
   readonly readRoom?: () => Promise<DiskRoom>;
+  /** Grows while the disk is slow. Only a data folder has it. */
+  readonly countSlowSyncs?: () => number;
   /** What the opening has found to be missing in the state. */
   readonly loss?: string | undefined;
   close(): Promise<void>;

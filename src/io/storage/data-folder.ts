@@ -39,6 +39,8 @@ export interface DataFolder {
   /** Holds all writes back, for a backup. */
   readonly pause: () => FolderPause;
   readonly readRoom: () => Promise<DiskRoom>;
+  /** See `DiskWatch.slowSyncs`. */
+  readonly countSlowSyncs: () => number;
   /** Stores everything and lets another process have the folder. */
   close(): Promise<void>;
 }
@@ -66,7 +68,8 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
       check.stop();
       return mark.stop().then(() => closeFolder(logs, state, unlock));
     };
-    return { logs, state, loss: state.loss, pause: () => files.pause(), readRoom: () => disk.readRoom(), close };
+    const watched = { readRoom: () => disk.readRoom(), countSlowSyncs: () => disk.slowSyncs };
+    return { logs, state, loss: state.loss, pause: () => files.pause(), ...watched, close };
   } catch (error) {
     await unlock();
     throw error;

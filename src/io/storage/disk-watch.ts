@@ -18,8 +18,12 @@ export interface DiskRoom {
   readonly untilFullBytes: number;
 }
 
-/** Watches the free space of the disk, so that a full one is a stated behaviour and not a surprise in the middle of a write. */
+/** Watches the free space of the disk, so that a full one is a stated behaviour and not a surprise in the middle of a write, and its speed. */
 export class DiskWatch {
+  /** Grows with each slow sync while most of the last syncs were slow. So one hiccup does not count. */
+  slowSyncs = 0;
+  /** For each of the last syncs, whether it was slow. */
+  readonly #syncs: boolean[] = [];
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #metrics: StorageMetrics;
@@ -46,6 +50,12 @@ export class DiskWatch {
   fullError(): ClusterError {
     const { freeBytes, totalBytes } = this.#space;
     return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of ${this.#disk} are free`);
+  }
+
+  noteSync(durationMs: number): void {
+    const isSlow = durationMs >= slowSyncMs;
+    if (this.#syncs.push(isSlow) > syncsJudged) this.#syncs.shift();
+    if (isSlow && 2 * this.#syncs.filter(Boolean).length > syncsJudged) this.slowSyncs += 1;
   }
 
   /** Looks at the disk. Without an answer the level stays as it is. */
@@ -86,4 +96,7 @@ function levelOf(space: DiskSpace): DiskLevel {
   return space.freeBytes < Math.min(space.totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';
 }
 
+/** Several times what a sound rotating disk takes. */
+const slowSyncMs = 100;
+const syncsJudged = 16;
 const mebibyte = 0x10_0000;

@@ -117,12 +117,14 @@ export class LogDisk implements WriterEffects {
 
   /** A sync is slow enough to time each one. */
   async #syncTimed(file: OpenFile): Promise<void> {
-    const { clock, metrics } = this.#log.shared;
+    const { clock, metrics, disk } = this.#log.shared;
     const begunAt = clock.now();
     try {
       await file.sync();
     } finally {
-      metrics.syncLatency.record(clock.now() - begunAt);
+      const durationMs = clock.now() - begunAt;
+      metrics.syncLatency.record(durationMs);
+      disk.noteSync(durationMs);
     }
   }
 

@@ -22,6 +22,7 @@ import type { Copies } from '../../host/copies.js';
 import type { Startup } from '../../host/startup.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { SharedTable, TableChange } from '../../cluster/table/api.js';
+import type { DegradedNodes } from './api/degraded-nodes.js';
 import { acceptCall, type ArrivingCallsDeps } from './arriving-calls.js';
 import { checkKey, checkRole } from './check-role.js';
 import { KeyCaller } from './key-caller.js';
@@ -46,6 +47,7 @@ export interface NodePlacementDeps {
   readonly exposeStacks: boolean;
   readonly transferBytesPerSecond: number;
   readonly concerns: Pick<Concerns, 'raise'>;
+  readonly degraded: DegradedNodes;
   readonly startup: Pick<Startup, 'add'>;
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
@@ -191,12 +193,13 @@ export class NodePlacement implements Placement {
       const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', text);
     }
-    const { table, clock, logger, state, registry, concerns, copies, folders } = this.#deps;
+    const { table, clock, logger, state, registry, concerns, copies, folders, degraded } = this.#deps;
     const home = new RoleHome(role, {
       self: this.#self,
       clock,
       logger,
       concerns,
+      degraded,
       table,
       view,
       state,

@@ -7,6 +7,7 @@ import type { Registry } from '../registry/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { RoleView } from './role-view.js';
 import type { PlacementRole } from './api.js';
+import type { DegradedNodes } from './api/degraded-nodes.js';
 import type { PlacementMachine } from './machine/placement-machine.js';
 import type { PlacementEvent } from './machine/role-context.js';
 import type { MemberFolders } from './role-outsiders.js';
@@ -17,6 +18,7 @@ export interface RoleHomeDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly concerns: Pick<Concerns, 'raise'>;
+  readonly degraded: DegradedNodes;
   readonly table: SharedTable;
   readonly machine: PlacementMachine;
   readonly view: RoleView;

@@ -282,7 +282,7 @@ export class RoleHome implements PlacedRole {
   tick(now: MonotonicMs): void {
     this.#checkMode(now);
     this.#checkDisk(now);
-    const phase = this.#phases.next(this.#rows.phase, now);
+    const phase = this.#phases.next(this.#rows.phase, this.#checkDegraded(now), now);
     if (phase !== this.#rows.phase) {
       this.#rows.setPhase(phase);
       this.nodesChanged();
@@ -342,6 +342,16 @@ export class RoleHome implements PlacedRole {
     this.#calls.end();
     this.#markReady();
     this.#whenLeft?.();
+  }
+
+  /** Returns true if this node should leave its slots to the others. */
+  #checkDegraded(now: MonotonicMs): boolean {
+    const { self, degraded } = this.#deps;
+    const { ranking } = this.#machine.context;
+    if (this.isStrict) degraded.look();
+    const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
+    this.#machine.avoid(avoided, now);
+    return avoided.includes(self);
   }
 
   #checkDisk(now: MonotonicMs): void {

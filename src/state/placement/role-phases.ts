@@ -38,15 +38,18 @@ export class RolePhases {
     context.isRestoring = members.length > 0;
   }
 
-  /** A new node gets slots when it has served for a while, so that a node which fails at once moves nothing. The first nodes need not wait. */
-  next(phase: RolePhase, now: MonotonicMs): RolePhase {
+  /**
+   * A new node gets slots when it has served for a while, so that a node which fails at once moves nothing. The first nodes need not wait.
+   * A node that `isAvoided` counts as new, which nodes of all releases rank last. So it hands its slots over, and keeps copies only if no other node can.
+   */
+  next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger, limits } = this.#context;
     if (this.#context.isRestoring) this.#checkRestored(now);
     this.#context.absent = ledger === undefined ? [] : this.#findAbsent();
     this.missingNodes = this.missingNodes.filter((node) => !this.#view.nodes.has(node));
     if (phase === 'leaving') return phase;
     if (phase === 'settled') this.#isFirst = false;
-    if (ledger !== undefined && ledger.session === undefined) {
+    if (isAvoided || (ledger !== undefined && ledger.session === undefined)) {
       this.#servingSince = undefined;
       return 'new';
     }

@@ -7,6 +7,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
 import { nodeTakersOf } from '../takers/api/keeper-of.js';
+import { degradedNodesOf } from './api/degraded-nodes.js';
 import { hasStoredRole } from './api/stored-roles.js';
 import { TakerCopies } from './taker-copies.js';
 import { folderContract, type SlotEnd } from './folder-contract.js';
@@ -41,6 +42,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const placement = new NodePlacement({
     ...shared,
     concerns: concernsOf(host),
+    degraded: degradedNodesOf(host),
     copies: copiesOf(host),
     state,
     folders: {

@@ -10,6 +10,7 @@ import { LayoutDecoder } from '../../io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Logs } from '../../io/storage/log.js';
 import { createExemptTable } from '../../io/storage/state/exempt-table.js';
+import { degradedNodesOf } from '../placement/api/degraded-nodes.js';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
@@ -67,6 +68,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       : await startCopies({
           ...shared,
           concerns: concernsOf(host),
+          degraded: degradedNodesOf(host),
           ownCopies: copiesOf(host),
           storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),

@@ -4,6 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
+import { degradedNodesOf } from '../../../state/placement/api/degraded-nodes.js';
 import type { Takers } from '../../../state/takers/api.js';
 import type {
   Admission,
@@ -135,7 +136,7 @@ export class NodeDevices implements Devices {
     const { node, keeper, store, wire } = deps;
     if (keeper !== undefined) {
       const held = new HeldValues(context, this.#owner, store && new SavedValues(context, store, wire));
-      outbox.backups = new ValueBackups(context, { rpc: node.rpc, keeper }, held, outbox);
+      outbox.backups = new ValueBackups(context, { rpc: node.rpc, keeper, degraded: degradedNodesOf(node) }, held, outbox);
     }
     this.index = this.#owner.index;
     this.secrets = new SecretChanges({ ...deps, context, owners: this.#owner, held: this.host.held, register });

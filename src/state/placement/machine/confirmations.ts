@@ -36,8 +36,9 @@ export function confirmWhenStored(context: RoleContext, slot: SlotState, ownersh
 export function isComplete(context: RoleContext, ownership: Ownership): boolean {
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
-  const { ranking, settings, self } = context;
-  const wanted = Math.max(1, Math.min(settings.copies - 1, ranking.size - Number(ranking.has(self))));
+  const { ranking, settings, self, trailing } = context;
+  const able = ranking.size - Number(ranking.has(self)) - Number(trailing !== undefined);
+  const wanted = Math.max(1, Math.min(settings.copies - 1, able));
   if (strict === undefined) return followers.values().filter((one) => hasAll(ownership, one)).length >= wanted;
   const isThere = (one: Follower): boolean => followers.get(one.node) === one && hasAll(ownership, one);
   return isListed(strict) && strict.listed.length >= wanted && strict.listed.every(isThere);
@@ -97,7 +98,7 @@ function heldByCopies(context: RoleContext, { followers }: Ownership): number {
   return context.settings.copies === 3 && coming >= 2 ? Math.min(apart, second) : apart;
 }
 
-function heldByAll({ ledger }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
+function heldByAll({ ledger, trailing }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
   const { entry, listed, proposed } = strict;
   if (listed.length === 0 || ledger?.session !== entry.session) return -1;
   let number = Number.POSITIVE_INFINITY;
@@ -105,8 +106,8 @@ function heldByAll({ ledger }: RoleContext, { followers }: Ownership, strict: St
   // While a new list is on its way, the registry may have either of them.
   if (proposed !== undefined) for (const { held } of proposed) number = Math.min(number, held);
   // Without this, a slower node would never have all confirmed changes, and could never be listed.
-  for (const { phase, isSilent, held } of followers.values()) {
-    if (phase === 'live' && !isSilent) number = Math.min(number, held);
+  for (const { node, phase, isSilent, held } of followers.values()) {
+    if (phase === 'live' && !isSilent && node !== trailing) number = Math.min(number, held);
   }
   return number;
 }

@@ -45,9 +45,11 @@ export function listHolders(
 
 /** The copies for the list; `undefined` if a missing one is only a message away. */
 function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
-  const { holderLeases, now, settings } = context;
+  const { holderLeases, now, settings, trailing } = context;
   const answering = ownership.followers.values().filter((one) => !one.isRetiring && !holderLeases.isLapsed(one.node));
   const copies = answering.filter((one) => hasAll(ownership, one) && holderLeases.isValid(one.node, now));
+  const sound = copies.filter(({ node }) => node !== trailing);
+  if (trailing !== undefined && sound.some(({ node }) => isApart(context, node))) return sound;
   const isSafe = copies.some(({ node }) => isApart(context, node));
   if (isSafe && copies.length >= settings.copies - 1) return copies;
   if (answering.some((one) => !copies.includes(one) && isComing(one))) return undefined;

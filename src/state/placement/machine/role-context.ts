@@ -88,6 +88,8 @@ export class RoleContext {
   readonly outsidersAhead: Set<string> = new Set();
   /** This node leaves its slots to the others until its disk works again. */
   isStandingBy = false;
+  /** A degraded node that no other node can replace. It gets all changes, but it is listed and awaited only if the other copy fails. */
+  trailing: string | undefined;
   /** Another node of the role differs in `strict`, and one of the two is about to change. */
   isMixed = false;
   standing: Standing = 'unknown';

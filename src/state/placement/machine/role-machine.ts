@@ -69,6 +69,15 @@ export class RoleMachine {
     this.context.revision += 1;
   }
 
+  /** Names the degraded nodes of a strict role. If there are more nodes than holders, the ranking moves their copies, and no slot has fewer holders meanwhile. */
+  avoid(nodes: readonly string[], now: MonotonicMs): void {
+    const { ranking, settings, self } = this.context;
+    const trailing = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
+    if (trailing === this.context.trailing) return;
+    this.context.trailing = trailing;
+    this.review(now);
+  }
+
   /** The role has become strict, or has ceased to be. Each owned slot begins a new term. */
   modeChanged(now: MonotonicMs): void {
     this.review(now);

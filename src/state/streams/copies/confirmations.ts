@@ -19,6 +19,8 @@ export class Confirmations {
   next = 0;
   /** Nodes that have what was confirmed last. */
   copies = 1;
+  /** When somebody last began to wait. */
+  awaitedAtMs: number = Number.NEGATIVE_INFINITY;
   readonly changes: Listeners<undefined> = new Listeners();
   readonly #stream: string;
   readonly #clock: Clock;
@@ -42,7 +44,8 @@ export class Confirmations {
     if (next <= this.next && revision <= this.#revision) return Promise.resolve();
     if (this.#isEnded) return Promise.reject(this.#endError());
     return new Promise((resolve, reject) => {
-      this.#waiters.push({ next, revision, untilMs: this.#clock.now() + confirmMs, resolve, reject });
+      this.awaitedAtMs = this.#clock.now();
+      this.#waiters.push({ next, revision, untilMs: this.awaitedAtMs + confirmMs, resolve, reject });
       this.#onWait();
     });
   }

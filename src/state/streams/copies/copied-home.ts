@@ -150,7 +150,7 @@ export class CopiedHome {
     if (successor === this.room.refuge) {
       logger.warn('the disk is nearly full, so a stream moves to a copy that has room', { stream, copy: successor });
       await this.handOverRecording(successor);
-    }
+    } else if (successor === this.copies.relief) await this.handOverRecording(successor);
     await this.drain(this.#movedError());
     return successor;
   }
@@ -203,7 +203,7 @@ export class CopiedHome {
   }
 
   get #successor(): string | undefined {
-    return this.room.refuge ?? this.copies.successor;
+    return this.room.refuge ?? this.copies.successor ?? this.copies.relief;
   }
 
   /**

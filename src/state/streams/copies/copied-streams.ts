@@ -276,6 +276,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { clock } = this.#parts;
     this.#cancelTimer ??= atGrid(clock, lookMs, () => {
       this.#cancelTimer = undefined;
+      if ([...this.#holders.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.look();
       this.#look();
       void this.#checkForDamage();
       if (this.#holders.size > 0) this.#lookLater();

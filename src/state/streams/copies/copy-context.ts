@@ -2,6 +2,7 @@ import type { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { Copies } from '../../../host/copies.js';
 import type { DiskRoom } from '../../../io/storage/disk-watch.js';
+import type { DegradedNodes } from '../../placement/api/degraded-nodes.js';
 import type { Registry } from '../../registry/api.js';
 import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
@@ -15,6 +16,7 @@ export interface CopyParts extends Pick<
 > {
   readonly local: LocalStreams;
   readonly concerns: Concerns;
+  readonly degraded: DegradedNodes;
   /** When the streams of this node started, by `clock.now()`. */
   readonly startedAtMs: number;
   /** The other members with a data folder, suspect ones included. */

@@ -115,6 +115,8 @@ export interface CopyStart {
   readonly next: number;
   /** See `HeldRow.holder`. */
   readonly holder: string;
+  /** See `HeldStream.run`. Earlier releases leave it out. */
+  readonly run?: string;
 }
 
 /** What is new at the home. */

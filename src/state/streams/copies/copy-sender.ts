@@ -5,6 +5,7 @@ import type { StateChange } from '../../../io/storage/state-store.js';
 import { readStreamState } from '../opening/stream-rows.js';
 import type { ConfirmedState } from './confirmed-state.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
+import type { CopyStart } from './copy-peer.js';
 import type { HeldStream } from './held-stream.js';
 
 /** One session in which a home sends its stream to another node. After an error it is not used again. */
@@ -43,15 +44,14 @@ export class CopySender {
     return this.#terms === terms && this.next >= (terms.at(-1)?.first ?? 0);
   }
 
-  /** Resolves with the id of the other holder. */
-  async open(): Promise<string> {
+  async open(): Promise<CopyStart> {
     const { stream, id, definition, createdMs, format } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
-    const { next, holder } = await this.#parts
+    const start = await this.#parts
       .peer(this.node.name)
       .open(format === 1 ? request : { ...request, format });
-    this.next = next;
-    return holder;
+    this.next = start.next;
+    return start;
   }
 
   /** Sends one update. What comes meanwhile goes together in the next one. */

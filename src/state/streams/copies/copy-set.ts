@@ -1,4 +1,5 @@
 import { isFileStream } from '../../../cluster/access/system-names.js';
+import { assert, must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LogFields } from '../../../core/logger.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
@@ -8,18 +9,23 @@ import type { Confirmations } from './confirmations.js';
 import type { ConfirmedState } from './confirmed-state.js';
 import { CopyChoice } from './copy-choice.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
+import type { CopyStart } from './copy-peer.js';
 import { CopySender } from './copy-sender.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { HomeWishes } from './home-wishes.js';
 import type { StrictEntry } from './strict-entry.js';
 
-/** A node that gets the records. Receipts wait for it from `joining` on, and a `complete` one has every confirmed record. */
+/**
+ * A node that gets the records. Receipts wait for it from `joining` on, and a `complete` one has every confirmed record. A degraded node that the
+ * stream can do without stays `filling`, and follows at its own pace.
+ */
 interface Copy {
   readonly name: string;
   readonly sender: CopySender;
   stage: 'filling' | 'joining' | 'complete';
-  holder: string;
+  /** Set when the node has answered. */
+  start: CopyStart | undefined;
   isSending: boolean;
 }
 
@@ -37,10 +43,18 @@ export interface CopySetHome {
 
 /** A node refuses a new stream until it has heard of its home. So a copy that was not complete yet has this time to succeed without a warning. */
 const quietMs = 10_000;
+/** A stream for which nobody has waited in this time keeps its degraded holders. Each file is a stream, and each change costs a write to the registry. */
+const idleMs = 600_000;
 
 /**
  * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
- * list. A copy that fails is taken out of both, and a new one is filled while the others go on.
+ * list. A copy that fails is taken out of both, and a new one is filled while the others go on. A degraded one is taken out before it fails.
+ *
+ * A takeover is safe because of three invariants, which hold whichever copies are chosen:
+ * 1. Each holder that the registry may list has every confirmed record. So a copy is listed only when it is `complete`, and receipts wait for it
+ *    until a list without it is stored.
+ * 2. A receipt of a strict stream needs a list with a copy, which this home has written.
+ * 3. A copy that begins another session, as after its restart, is listed again before the next receipt.
  */
 export class CopySet {
   /** The registry names another home, or it is a new one. */
@@ -57,6 +71,8 @@ export class CopySet {
   #isAlone = false;
   #isAgreeing = false;
   #isLeaving = false;
+  /** The degraded nodes for which receipts should not wait. This node may be one of them. */
+  #avoided: readonly string[] = [];
   /** What has failed waits for the next tick. */
   readonly #resting = new Set<'adding' | 'agreeing'>();
   #hasWarned = false;
@@ -66,7 +82,8 @@ export class CopySet {
   constructor(home: CopySetHome, parts: CopyParts) {
     this.#home = home;
     this.#parts = parts;
-    this.#choice = new CopyChoice(home.held, parts);
+    const dataNodes = (): readonly DataNode[] => parts.dataNodes().filter((node) => this.#isSound(node));
+    this.#choice = new CopyChoice(home.held, { ...parts, dataNodes });
     this.#wishes = new HomeWishes(home.held.row.stream, parts);
   }
 
@@ -84,6 +101,15 @@ export class CopySet {
   /** The complete copy to which this home should hand over; see `HomeWishes`. */
   get successor(): string | undefined {
     return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
+  }
+
+  /** The complete copy to which this home should hand over because it is degraded. Work that only a home can do must go on there. */
+  get relief(): string | undefined {
+    const { self, directory } = this.#parts;
+    if (this.#isInDoubt || !this.#avoided.includes(self)) return undefined;
+    const { stream } = this.#home.held.row;
+    const able = directory.hasWish(stream) ? directory.findWishes(stream) : this.names;
+    return this.#choice.candidates().find(({ name }) => this.names.includes(name) && able.includes(name))?.name;
   }
 
   get canConfirm(): boolean {
@@ -111,7 +137,9 @@ export class CopySet {
 
   tick(): void {
     this.#resting.clear();
-    this.#wishes.look(this.#isLeaving);
+    const degraded = this.#findDegraded();
+    this.#wishes.look(this.#isLeaving, degraded);
+    this.#avoided = degraded.filter((name) => !this.#wishes.nodes.includes(name));
     for (const copy of this.#copies.values()) {
       const node = this.#findNode(copy);
       if (node !== undefined && (!node.isLeaving || copy.stage === 'complete')) continue;
@@ -135,7 +163,7 @@ export class CopySet {
     if (this.#isOver) return;
     const { held, state } = this.#home;
     if (this.#isAlone) this.#confirmUpTo(held.log.end, state.revision, 1);
-    for (const copy of this.#copies.values()) if (!copy.isSending && copy.sender.isBehind) void this.#run(copy);
+    for (const copy of this.#copies.values()) if (!copy.isSending && this.#hasWork(copy)) void this.#run(copy);
   }
 
   close(): void {
@@ -163,10 +191,42 @@ export class CopySet {
     return this.#home.confirmations.isEnded || this.isReplaced;
   }
 
+  /** The complete copies on nodes that do not stop. */
+  get #staying(): readonly Copy[] {
+    return this.#complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
+  }
+
+  /**
+   * True if the stream does without its avoided copies. It has fewer holders for that only if no other node can replace them, so five nodes
+   * still survive two failures.
+   */
+  get #sparesAvoided(): boolean {
+    const count = this.#staying.filter((copy) => this.#isSound(copy)).length;
+    return count >= this.#wanted || (count > 0 && this.#choice.candidates().length < this.#wanted);
+  }
+
+  #findDegraded(): readonly string[] {
+    const { self, clock, degraded, dataNodes } = this.#parts;
+    const { strict, confirmations } = this.#home;
+    if (strict === undefined || clock.now() - confirmations.awaitedAtMs > idleMs) return [];
+    return degraded.findAvoided(() => [
+      ...(this.#isLeaving ? [] : [self]),
+      ...dataNodes().flatMap(({ name, isLeaving }) => (isLeaving ? [] : name)),
+    ]);
+  }
+
+  #isSound({ name }: { readonly name: string }): boolean {
+    return !this.#avoided.includes(name);
+  }
+
+  #isSpared(copy: Copy): boolean {
+    return !this.#isSound(copy) && this.#sparesAvoided;
+  }
+
   /** The complete copies that the stream keeps. One that leaves counts only while there is no other. */
   #findKept(): readonly Copy[] {
     const complete = this.#complete;
-    const staying = complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
+    const staying = this.#staying.filter((copy) => !this.#isSpared(copy));
     const rank = ({ name }: Copy): number => (this.#wishes.nodes.includes(name) ? 0 : 1);
     const spread = this.#choice.spread(staying.length > 0 ? staying : complete);
     return spread.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.#wanted);
@@ -192,11 +252,14 @@ export class CopySet {
     // Last, so that a successor that cannot keep a copy holds back no other node.
     const next = this.#wanted > 0 ? this.#choice.findAmong(this.#wishes.nodes, [...this.#copies.keys()]) : undefined;
     if (next !== undefined) this.#add(next);
+    if (this.#avoided.length === 0 || this.#findKept().length >= this.#wanted) return;
+    // A degraded node is better than none, and it can step in at once if it has followed.
+    for (const node of this.#parts.dataNodes()) if (!this.#isSound(node) && !this.#copies.has(node.name)) this.#add(node);
   }
 
   #add(node: DataNode): void {
     const sender = new CopySender(node, this.#home.held, this.#home.state, this.#parts);
-    const copy: Copy = { name: node.name, sender, stage: 'filling', holder: '', isSending: false };
+    const copy: Copy = { name: node.name, sender, stage: 'filling', start: undefined, isSending: false };
     this.#copies.set(node.name, copy);
     void this.#run(copy);
   }
@@ -214,12 +277,20 @@ export class CopySet {
   async #run(copy: Copy): Promise<void> {
     copy.isSending = true;
     try {
-      if (copy.stage === 'filling') await this.#fill(copy);
-      while (copy.sender.isBehind) await this.#send(copy);
+      copy.start ??= await copy.sender.open();
+      while (this.#hasWork(copy)) await (this.#mayJoin(copy) ? this.#fill(copy) : this.#send(copy));
     } catch (error) {
       await this.#onFailure(copy, ClusterError.from(error, 'internal'));
     }
     copy.isSending = false;
+  }
+
+  #hasWork(copy: Copy): boolean {
+    return copy.sender.isBehind || this.#mayJoin(copy);
+  }
+
+  #mayJoin(copy: Copy): boolean {
+    return copy.stage === 'filling' && !this.#isSpared(copy);
   }
 
   /** Lets a node catch up. Receipts wait for it only during the last part. */
@@ -227,7 +298,6 @@ export class CopySet {
     const { held, confirmations } = this.#home;
     const { sender } = copy;
     const { log } = held;
-    copy.holder = await sender.open();
     const endBefore = log.end;
     // A copy that lost its disk is no witness of the current term any more.
     if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(copy.name)) {
@@ -333,10 +403,13 @@ export class CopySet {
   async #enter(kept: readonly Copy[]): Promise<void> {
     const { held, strict, firstTerm, onChange } = this.#home;
     const { self, logger } = this.#parts;
+    const isWhole = ({ sender }: Copy): boolean => sender.next >= this.#home.confirmations.next;
+    assert(kept.every(isWhole), 'a listed copy has every confirmed record');
     // From now on the registry may list each of them, whatever it answers.
     this.#isInDoubt = true;
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
-    const holders = [{ name: self, holder: held.row.holder }, ...kept];
+    const copies = kept.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
+    const holders = [{ name: self, holder: held.row.holder, run: held.run }, ...copies];
     if ((await strict?.list(firstTerm.id, holders)) === false) this.isReplaced = true;
     if (!kept.every((copy) => this.#has(copy))) return;
     // Only now: without a majority, each try would add a term.
@@ -350,11 +423,12 @@ export class CopySet {
     logger.info('the copy of a stream is complete', { stream: held.row.stream, copy: this.names.join(', ') });
   }
 
-  /** Ends the complete copies that the stream does not need any more. */
+  /** Ends the copies that the stream does not need any more. The registry lists none of them. */
   #dismissOthers(agreed: readonly Copy[]): void {
     const kept = this.#findKept();
-    for (const copy of this.#complete) {
-      if (agreed.includes(copy) || kept.includes(copy)) continue;
+    for (const copy of this.#copies.values()) {
+      const isOver = copy.stage === 'complete' || (agreed.length >= this.#wanted && this.#isSpared(copy));
+      if (!isOver || agreed.includes(copy) || kept.includes(copy)) continue;
       copy.sender.close();
       this.#copies.delete(copy.name);
     }

@@ -41,6 +41,8 @@ export interface HeldRow extends StreamFacts {
   readonly isGrowing?: true | undefined;
   /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
   readonly mended?: number | undefined;
+  /** The last run that has ended in order with a whole disk, and the end of its log. A backup from before that moment lacks this note. */
+  readonly stopped?: { readonly run: string; readonly next: number };
 }
 
 /** Throws `incompatible` for the row of a newer release. */
@@ -66,6 +68,8 @@ export function describeChange(
 
 /** The records, terms and positions of a stream with copies, on the disk of this node. */
 export class HeldStream {
+  /** Random. It names the time from the start of this holder to its stop. */
+  readonly run: string;
   /** See `CopyUpdate.released`. */
   released = 0;
   /** An opening has found the end of the log incomplete, and no home has completed it since. */
@@ -90,6 +94,7 @@ export class HeldStream {
 
   /** `mayDropAlone` says whether a disk that is nearly full may take records that no other home has given up. */
   constructor(row: HeldRow, parts: CopyParts, mayDropAlone: (isFull: boolean) => boolean) {
+    this.run = parts.newId();
     this.#row = row;
     this.#parts = parts;
     this.#mayDropAlone = mayDropAlone;
@@ -120,6 +125,13 @@ export class HeldStream {
   /** True if files were deleted under this node. It is no holder then, until `beginAgain`. */
   get lacksFiles(): boolean {
     return this.#missingFrom !== undefined;
+  }
+
+  /** The run at whose end this disk still is, if it has lost nothing since. */
+  get stoppedRun(): string | undefined {
+    const { stopped } = this.#row;
+    const isWhole = stopped !== undefined && this.log.next >= stopped.next && !this.isDamaged && !this.lacksFiles;
+    return isWhole ? stopped.run : undefined;
   }
 
   get statusRequest(): StatusRequest {
@@ -264,15 +276,14 @@ export class HeldStream {
   }
 
   /** See `HeldRow.confirmed`. Never rejects. */
-  async markConfirmed(confirmed: ConfirmedMark): Promise<void> {
-    try {
-      await this.save({ confirmed });
-    } catch (error) {
-      this.#parts.logger.debug('a holder could not note how far its stream is confirmed', {
-        stream: this.#row.stream,
-        error,
-      });
-    }
+  markConfirmed(confirmed: ConfirmedMark): Promise<void> {
+    return this.#note({ confirmed });
+  }
+
+  /** See `HeldRow.stopped`. This run MUST NOT take part in any later receipt. Never rejects. */
+  async markStopped(): Promise<void> {
+    if (this.#log === undefined || !this.isProven || this.#row.definition.strict !== true) return;
+    await this.#note({ stopped: { run: this.run, next: this.#log.end } });
   }
 
   /** See `Log.cutEnd`. */
@@ -339,6 +350,18 @@ export class HeldStream {
     await logs.remove(logName(stream));
     store.write([...listStateDeletions(store, stream), { table: heldTable, key: stream }]);
     await store.stored();
+  }
+
+  /** Stores what the stream can do without. */
+  async #note(change: Partial<HeldRow>): Promise<void> {
+    try {
+      await this.save(change);
+    } catch (error) {
+      this.#parts.logger.debug('a holder could not note how far its stream is confirmed', {
+        stream: this.#row.stream,
+        error,
+      });
+    }
   }
 
   /** True if the last term counts on this node. */

@@ -16,10 +16,12 @@ export class HomeWishes {
     this.#parts = parts;
   }
 
-  /** Sets `nodes`. A node that stops hands over in its own way. */
-  look(isLeaving: boolean): void {
+  /** Sets `nodes`, which has `avoided` ones only if no other node has the work. A node that stops hands over in its own way. */
+  look(isLeaving: boolean, avoided: readonly string[]): void {
     const { directory, clock } = this.#parts;
-    const nodes = isLeaving || directory.hasWish(this.#stream) ? [] : directory.findWishes(this.#stream);
+    const all = isLeaving || directory.hasWish(this.#stream) ? [] : directory.findWishes(this.#stream);
+    const sound = all.filter((name) => !avoided.includes(name));
+    const nodes = sound.length > 0 ? sound : all;
     this.#sinceMs = nodes.length === 0 ? undefined : (this.#sinceMs ?? clock.now());
     this.nodes = this.#sinceMs !== undefined && clock.now() - this.#sinceMs >= patienceMs ? nodes : [];
   }

@@ -180,7 +180,7 @@ export class StreamHolder {
       this.#standby?.stop();
       this.#endVacancy();
       this.#session = { id: session, home, isNew: true };
-      return { next: this.#held.log.next, holder: this.row.holder };
+      return { next: this.#held.log.next, holder: this.row.holder, run: this.#held.run };
     });
   }
 
@@ -260,6 +260,7 @@ export class StreamHolder {
     this.#isEnded = true;
     await this.#steps;
     this.#leave(error);
+    await this.#held.markStopped();
     await this.#held.close();
   }
 
@@ -348,11 +349,11 @@ export class StreamHolder {
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await askOthers(this.row, this.#candidate, this.#parts);
     if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
-    const { isProven, history } = this.#held;
+    const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
     if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;
     try {
-      await this.#takeOver({ others, isOlder, isPatient, isProven, history, found });
+      await this.#takeOver({ others, isOlder, isPatient, isProven, stoppedRun, history, found });
     } catch (error) {
       // The others must not wait for this one. After a restart they go on as if it were away, which needs two of them.
       if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#giveUp();

@@ -18,6 +18,8 @@ interface Entry {
   readonly holders: readonly string[];
   /** The node of each holder. Earlier releases leave it out. */
   readonly nodes?: Readonly<Record<string, string>> | undefined;
+  /** The `HeldStream.run` in which each holder was listed. A home of an earlier release drops them when it takes over. */
+  readonly runs?: Readonly<Record<string, string>> | undefined;
   /** The home has not listed its copies yet, so it has given no receipt. */
   readonly isIdle?: true | undefined;
   /** A home has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
@@ -41,6 +43,7 @@ const largeClusterNodes = 5;
 interface NamedHolder {
   readonly name: string;
   readonly holder: string;
+  readonly run?: string;
 }
 
 /** What a node knows when it takes over from another home. */
@@ -52,6 +55,8 @@ export interface Succession {
   readonly history: TermHistory;
   /** It has had every confirmed record at some time since its start. So its disk is neither restored nor cut short. */
   readonly isProven: boolean;
+  /** See `HeldStream.stoppedRun`. */
+  readonly stoppedRun: string | undefined;
   /** It still lets a holder go first that is only as good. */
   readonly isPatient: boolean;
   /** See `StrictEntry.readAhead`. The write fails if the entry has changed since. */
@@ -90,19 +95,21 @@ export class StrictEntry {
   }
 
   /** Enters this node as the home. Resolves with `undefined` if another holder goes first, and rejects if this one may lack confirmed records. */
-  async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<Admission | undefined> {
+  async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
     const { id, holder, terms } = row;
     const { self, clock } = this.#parts;
-    const { entry: found, revision } = await this.#readFor(succession);
-    const entry = found?.id !== id && succession?.isOlder === true ? undefined : found;
+    const { entry: found, revision } = await this.#readFor(given);
+    const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
+    const succession = given && { ...given, isProven: given.isProven || hasStoppedWhole(row, entry, given) };
     if (succession !== undefined && mustYield(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
     const isListed = entry?.holders.includes(holder) === true && lost.length === 0;
-    const { holders, nodes } = isListed ? entry : toList([{ name: self, holder }]);
+    const { holders, nodes, runs } = isListed ? entry : toList([{ name: self, holder }]);
+    const list = { holders, nodes, runs };
     const base = entry === undefined ? last : (entry.base ?? 0);
     const isLargeCluster = this.#findLargeCluster(found);
-    const own: Entry = { format: 1, id, home: self, term, holders, nodes, base, isIdle: true, isLargeCluster };
+    const own: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
     const untilMs = clock.now() + enteredMs;
     const written = await this.#write(own, revision);
     this.#entered = { entry: own, revision: written, untilMs };
@@ -372,6 +379,14 @@ function pathOf(stream: string): string {
   return `${strictStreamsPath}/${stream}`;
 }
 
+/**
+ * True if this disk is as it was at the end of the run that the registry lists. Each receipt under that list has needed that run, so the disk has
+ * every confirmed record. A restored one names no run or an earlier one.
+ */
+function hasStoppedWhole({ holder }: HeldRow, entry: Entry | undefined, { stoppedRun }: Succession): boolean {
+  return stoppedRun !== undefined && entry?.runs?.[holder] === stoppedRun;
+}
+
 /** True if another holder should take over. If it is only as good, the wait ends, because that one may not reach the registry. */
 function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
   if (entry?.id !== id) return entry === undefined && others.better.length > 0;
@@ -386,9 +401,10 @@ function hasBetter(row: HeldRow, entry: Entry | undefined, { better }: OtherHold
   return better.some(({ holder }) => holder === undefined || entry.holders.includes(holder));
 }
 
-function toList(holders: readonly NamedHolder[]): Pick<Entry, 'holders' | 'nodes'> {
+function toList(holders: readonly NamedHolder[]): Pick<Entry, 'holders' | 'nodes' | 'runs'> {
   const nodes = Object.fromEntries(holders.map(({ name, holder }) => [holder, name]));
-  return { holders: holders.map(({ holder }) => holder), nodes };
+  const runs = Object.fromEntries(holders.flatMap(({ holder, run }) => (run === undefined ? [] : [[holder, run]])));
+  return { holders: holders.map(({ holder }) => holder), nodes, runs };
 }
 
 function isEntry(entry: unknown): entry is Entry {

@@ -2,6 +2,7 @@ import { call, defineService } from '../../../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
 import { Pending } from '../../../../core/pending.js';
 import { sleep } from '../../../../core/time/waiting.js';
+import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
 import type { Takers } from '../../../../state/takers/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DeviceNews } from '../directory-calls.js';
@@ -18,6 +19,7 @@ export interface UnstoredNews {
 export interface BackupWays {
   readonly rpc: RpcManager;
   readonly keeper: Pick<Takers, 'withReports'>;
+  readonly degraded: Pick<DegradedNodes, 'list'>;
 }
 
 const backupContract = defineService('scalebus.device-values', {
@@ -48,6 +50,7 @@ export class ValueBackups {
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
   readonly #keeper: BackupWays['keeper'];
+  readonly #degraded: BackupWays['degraded'];
   readonly #client;
   readonly #unstored: UnstoredNews;
   readonly #avoidedUntil = new Map<string, number>();
@@ -66,10 +69,12 @@ export class ValueBackups {
   #isSending = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, { rpc, keeper }: BackupWays, held: HeldValues, unstored: UnstoredNews) {
+  constructor(context: DirectoryContext, ways: BackupWays, held: HeldValues, unstored: UnstoredNews) {
+    const { rpc, keeper, degraded } = ways;
     this.#context = context;
     this.#rpc = rpc;
     this.#keeper = keeper;
+    this.#degraded = degraded;
     this.#client = rpc.client(backupContract);
     this.held = held;
     this.#unstored = unstored;
@@ -260,12 +265,13 @@ export class ValueBackups {
     return { news, stored };
   }
 
-  /** The next nodes by name. Two of five nodes may fail at once, and then two backups are needed. */
+  /** The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. */
   #choose(failed: ReadonlySet<string>): readonly string[] {
     const { self, clock } = this.#context;
     const others = this.#rpc.instances(backupContract).flatMap(({ node }) => (node === self.name ? [] : [node]));
+    const degraded = this.#degraded.list();
     const rank = (node: string): number =>
-      ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 2 : 0) + (node < self.name ? 1 : 0);
+      ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 4 : 0) + (degraded.includes(node) ? 2 : 0) + (node < self.name ? 1 : 0);
     return others
       .filter((node) => !failed.has(node))
       .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1))

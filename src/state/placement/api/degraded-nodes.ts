@@ -1,0 +1,91 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import { atGrid } from '../../../core/time/grid.js';
+import { concernsOf } from '../../../host/concerns.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { perNode } from '../../../host/host-of.js';
+import { Degradation, type DegradationCause } from '../machine/degradation.js';
+import { degradedRow } from '../placement-rows.js';
+
+const lookMs = 500;
+const nobody: readonly string[] = [];
+const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
+  'slow-disk': { fault: 'has a slow disk', remedy: 'Check its disk, and what else uses that disk or the processor.' },
+  'cut-off': { fault: 'was cut off from all other nodes', remedy: 'Check its network.' },
+};
+
+/**
+ * Knows the nodes that work, but would delay everybody who waits for them. Each node judges itself, and says it in a row. The row is only a
+ * hint for the choice of holders: no promise about data depends on it, so it may be late, wrong or unknown to an earlier release.
+ */
+export class DegradedNodes {
+  readonly #host: FeatureHost;
+  readonly #own = new Degradation();
+  #slowSyncs = 0;
+  #clearConcern: (() => void) | undefined;
+  #isLookPlanned = false;
+
+  constructor(host: FeatureHost) {
+    this.#host = host;
+  }
+
+  /** Judges this node. Those who keep strict data call it in their ticks, so a node without such data needs no timer. */
+  look(): void {
+    const { storage, cluster, environment, stopAsked } = this.#host;
+    const slowSyncs = storage?.countSlowSyncs?.() ?? 0;
+    const diskFault = slowSyncs > this.#slowSyncs ? 'slow-disk' : undefined;
+    const { cause } = this.#own;
+    this.#slowSyncs = slowSyncs;
+    this.#own.update(cluster.health.deaf ? 'cut-off' : diskFault, environment.clock.now());
+    if (this.#own.cause !== cause) this.#announce(this.#own.cause);
+    if (this.#own.cause === undefined || this.#isLookPlanned || stopAsked.cancelled) return;
+    // The others may take all data away from this node, and then no tick would see it recover.
+    this.#isLookPlanned = true;
+    const unlisten = stopAsked.listen(
+      atGrid(environment.clock, lookMs, () => {
+        unlisten();
+        this.#isLookPlanned = false;
+        this.look();
+      }),
+    );
+  }
+
+  /** The degraded nodes, also this one. */
+  list(): readonly string[] {
+    const { name: self, clusterParts } = this.#host;
+    const table = clusterParts.placementTable;
+    const others = table.nodes().filter((node) => table.rowsOf(node).has(degradedRow));
+    const names = others.length === 0 ? nobody : others.map(({ name }) => name);
+    return this.#own.cause === undefined ? names : [...names, self];
+  }
+
+  /** The degraded ones among the nodes that can hold some data, if they are a minority. Otherwise there are no better nodes to wait for. */
+  findAvoided(listHolders: () => readonly string[]): readonly string[] {
+    const degraded = this.list();
+    if (degraded.length === 0) return nobody;
+    const holders = listHolders();
+    const avoided = holders.filter((name) => degraded.includes(name));
+    return 2 * avoided.length < holders.length ? avoided : nobody;
+  }
+
+  #announce(cause: DegradationCause | undefined): void {
+    const { name, clusterParts, environment } = this.#host;
+    if (cause === undefined) {
+      clusterParts.placementTable.remove(degradedRow);
+      this.#clearConcern?.();
+      environment.logger.info('this node is not degraded any more');
+      return;
+    }
+    const { fault, remedy } = texts[cause];
+    clusterParts.placementTable.set(degradedRow, emptyBytes);
+    this.#clearConcern = concernsOf(this.#host).raise({
+      kind: 'at-risk',
+      subject: `node ${name}`,
+      message: `Node ${name} ${fault}. While most nodes are well, they do not wait for it, so strict data may have one copy less.`,
+      remedy: `${remedy} The node counts again by itself when it has been well for some time.`,
+    });
+    environment.logger.warn(`this node is degraded, because it ${fault}`);
+  }
+}
+
+/** The degraded nodes as this node knows them. */
+export const degradedNodesOf = perNode('degraded nodes', (host) => new DegradedNodes(host));
