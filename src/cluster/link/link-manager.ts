@@ -157,6 +157,13 @@ export class LinkManager implements Links {
     for (const link of this.connectionsOf(account)) link.close('closed');
   }
 
+  /** For each member with a link, the time since its last bytes. If all are quiet for `askMs`, it asks them for a sign of life. */
+  measureSilence(askMs: number): readonly number[] {
+    const links = this.#deps.membership.members().flatMap(({ name }) => this.#hub.findLink(name) ?? []);
+    if (links.every(({ quietMs }) => quietMs >= askMs)) for (const { engine } of links) engine.keepAlive();
+    return links.map(({ quietMs }) => quietMs);
+  }
+
   links(): readonly Link[] {
     return this.#hub.links();
   }

@@ -52,6 +52,48 @@ function modes(): readonly boolean[] {
   return Array.from(nodes.roles.values(), ({ isStrict }) => isStrict);
 }
 
+describe('strict keys with a slow disk among their holders', () => {
+  async function slowDown(name: string): Promise<void> {
+    nodes.cluster.disk(name).faults.delayMaxMs = 400;
+    for (let count = 0; count < 40; count += 1) {
+      await nodes.call('a', 'k', 'more', patient);
+      await nodes.cluster.pass(100);
+    }
+  }
+
+  for (const [rank, role] of ['owner', 'copy'].entries()) {
+    it(`do not wait for their ${role}, and have three holders again when it is well`, async () => {
+      await begin(three, { strict: true }, { copies: 3 });
+      const slow = ranked()[rank] ?? '';
+      await slowDown(slow);
+      assert.ok((await measure('a')) < 30);
+      assert.ok(nodes.info(ranked()[0]).incomplete > 0);
+      nodes.cluster.disk(slow).faults.delayMaxMs = 2;
+      await nodes.calm();
+      assert.equal(await copiesOfWrite(ranked()[0]), 3);
+    });
+
+    it(`keep each change, and go on with the slow disk, if their ${role} loses its disk`, async () => {
+      await begin(three, { strict: true }, { copies: 3 });
+      const [, , slow] = ranked();
+      const lost = ranked()[rank] ?? '';
+      await slowDown(slow);
+      await nodes.call('a', 'k', 'last');
+      nodes.kill(lost);
+      nodes.cluster.disk(lost).erase();
+      assert.match(await nodes.call(slow, 'k', 'next', patient), /last next$/);
+    });
+  }
+
+  it('get another third holder among five nodes', async () => {
+    await begin(five, { strict: true }, { copies: 3 });
+    const [owner, slow] = ranked();
+    await slowDown(slow);
+    assert.ok((await measure('a')) < 30);
+    assert.equal(await copiesOfWrite(owner), 3);
+  });
+});
+
 for (const strict of [false, true]) {
   describe(`${strict ? 'strict' : 'default'} keys with three holders @slow`, () => {
     it('are confirmed by three nodes, then by two, and never by one', async () => {

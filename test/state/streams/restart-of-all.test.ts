@@ -30,26 +30,58 @@ describe('a strict stream whose three holders have all stopped', () => {
     });
   }
 
-  // The last receipt is on the last two disks. A last node that has only just taken over knows that it has everything.
-  const neededByOrder = { abc: 'c', acb: 'bc', bac: 'c', bca: 'ac', cab: 'b', cba: 'ab' };
-  for (const [order, needed] of Object.entries(neededByOrder)) {
+  for (const [first = '', second = '', last = ''] of ['abc', 'acb', 'bac', 'bca', 'cab', 'cba']) {
     for (const absent of names) {
-      const isNeeded = needed.includes(absent);
-      it(`${isNeeded ? 'waits for' : 'goes on without'} ${absent} after stops in the order ${order} @slow`, async () => {
-        const [first = '', second = '', last = ''] = order;
+      it(`goes on without ${absent} after stops in the order ${first}${second}${last} @slow`, async () => {
         await nodes.stop(first);
         await nodes.append(last, 'two');
         await nodes.stop(second);
         await nodes.stop(last);
         const name = await startWithout(absent);
-        const concerns = nodes.cluster.running.flatMap((one) => concernsOf(nodes.cluster.node(one)).list());
-        assert.equal(
-          concerns.some(({ message }) => message.includes(`node ${absent} may have records`)),
-          isNeeded,
-        );
-        if (isNeeded) await nodes.start(absent);
-        assert.equal((await nodes.append(name, 'three')).sequence, 3);
+        await nodes.append(name, 'three');
+        assert.deepEqual(await nodes.read(name), ['one', 'two', 'three']);
       });
     }
   }
+
+  /** Only b and c have the last record, and c stays away. */
+  async function expectWaitForC(): Promise<void> {
+    await startWithout('c');
+    const [concern] = concernsOf(nodes.cluster.node('b')).list();
+    assert.match(`${concern?.message} ${concern?.remedy}`, /node c may have records.*scalebus lose c/);
+    await nodes.start('c');
+    assert.deepEqual((await nodes.read('a')).slice(0, 2), ['one', 'two']);
+  }
+
+  it('names the missing node and the command if the other holder has crashed', async () => {
+    await nodes.stop('a');
+    await nodes.append('b', 'two');
+    nodes.killAll();
+    await expectWaitForC();
+  });
+
+  it('does not trust the backup of an earlier orderly stop', async () => {
+    await nodes.stop('a');
+    await nodes.stop('b');
+    const backup = nodes.cluster.disk('b').backUp();
+    await nodes.start('b');
+    await nodes.append('b', 'two');
+    await nodes.stop('b');
+    await nodes.stop('c');
+    nodes.cluster.disk('b').restore(backup);
+    await expectWaitForC();
+  });
+
+  it('does not trust a log that has lost its end since the stop', async () => {
+    await nodes.stop('a');
+    await nodes.append('b', 'two');
+    await nodes.stop('c');
+    await nodes.stop('b');
+    nodes.cluster.disk('b').remove(/jobs.*segment/);
+    await nodes.start('a', 'b');
+    await nodes.cluster.pass(15_000);
+    await nodes.start('c');
+    await nodes.append('a', 'three');
+    assert.deepEqual(await nodes.read('a'), ['one', 'two', 'three']);
+  });
 });

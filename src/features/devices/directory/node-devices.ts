@@ -136,7 +136,12 @@ export class NodeDevices implements Devices {
     const { node, keeper, store, wire } = deps;
     if (keeper !== undefined) {
       const held = new HeldValues(context, this.#owner, store && new SavedValues(context, store, wire));
-      outbox.backups = new ValueBackups(context, { rpc: node.rpc, keeper, degraded: degradedNodesOf(node) }, held, outbox);
+      outbox.backups = new ValueBackups(
+        context,
+        { rpc: node.rpc, keeper, degraded: degradedNodesOf(node) },
+        held,
+        outbox,
+      );
     }
     this.index = this.#owner.index;
     this.secrets = new SecretChanges({ ...deps, context, owners: this.#owner, held: this.host.held, register });

@@ -3,6 +3,7 @@ import { pickRandom } from '../../../core/random.js';
 import { every } from '../../../core/time/every.js';
 import { soundDisk } from '../../../io/storage/sim/sim-disk.js';
 import { ChaosRun } from '../../../testing/chaos-run.js';
+import { beginGrayFailure, type GrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import type { HistoryPoint } from '../api.js';
@@ -16,12 +17,12 @@ export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
   summary:
-    'an embedded history on one node or with copies, while its keeper is killed, paused or cut off, or loses its power, its disk or its room during compaction: each acknowledged reading counts once',
+    'an embedded history on one node or with copies, while its keeper is killed, paused or cut off, flaps, has a slow disk, or loses its power, its disk or its room during compaction: each acknowledged reading counts once',
   run: (seed) => new HistoryRun(seed).run(),
 };
 
 const aloneFaults = ['kills', 'powerFailures', 'fullDisks'] as const;
-const clusterFaults = [...aloneFaults, 'partitions', 'pauses', 'stops'] as const;
+const clusterFaults = [...aloneFaults, 'partitions', 'pauses', 'stops', ...grayFailures] as const;
 const steps = 4;
 const devices = ['pump/1', 'pump/2', 'pump/3', 'valve/1', 'valve/2'];
 
@@ -148,6 +149,7 @@ class HistoryRun {
     const { cluster, random } = this.#run;
     const awayMs = pickRandom(random, [1000, 12_000]);
     const disk = cluster.disk(name);
+    if (kind === 'slowDisk' || kind === 'flapping') return this.#degrade(kind, name);
     if (kind === 'fullDisks' || kind === 'pauses' || kind === 'stops') this.#run.count(kind);
     if (kind === 'fullDisks') disk.faults.totalBytes = disk.names.usedBytes + random.below(300);
     else if (kind === 'pauses') cluster.network.machine(name).loop.stall(awayMs, 'timer');
@@ -158,6 +160,15 @@ class HistoryRun {
     disk.faults.totalBytes = soundDisk().totalBytes;
     await this.#run.heal((missing) => this.#run.attempt(`the start of ${missing}`, this.#start(missing)));
     await cluster.pass(kind === 'fullDisks' ? 12_000 : 6000);
+  }
+
+  async #degrade(kind: GrayFailure, name: string): Promise<void> {
+    const { cluster, random } = this.#run;
+    this.#run.count(kind);
+    const repair = beginGrayFailure(cluster, name, kind, random);
+    await cluster.pass(5000 + random.below(15_000));
+    repair();
+    await cluster.pass(6000);
   }
 
   async #judge(isQuiet: boolean): Promise<void> {

@@ -1,12 +1,13 @@
 import { emptyBytes } from '../../../core/bytes.js';
+import type { MonotonicMs } from '../../../core/clock.js';
 import { atGrid } from '../../../core/time/grid.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
-import { Degradation, type DegradationCause } from '../machine/degradation.js';
+import { askPeersMs, Degradation, type DegradationCause } from '../machine/degradation.js';
 import { degradedRow } from '../placement-rows.js';
 
-const lookMs = 500;
+const lookMs = 250;
 const nobody: readonly string[] = [];
 const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
   'slow-disk': { fault: 'has a slow disk', remedy: 'Check its disk, and what else uses that disk or the processor.' },
@@ -20,7 +21,7 @@ const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonl
 export class DegradedNodes {
   readonly #host: FeatureHost;
   readonly #own = new Degradation();
-  #slowSyncs = 0;
+  #lookedAt = Number.NEGATIVE_INFINITY;
   #clearConcern: (() => void) | undefined;
   #isLookPlanned = false;
 
@@ -30,13 +31,9 @@ export class DegradedNodes {
 
   /** Judges this node. Those who keep strict data call it in their ticks, so a node without such data needs no timer. */
   look(): void {
-    const { storage, cluster, environment, stopAsked } = this.#host;
-    const slowSyncs = storage?.countSlowSyncs?.() ?? 0;
-    const diskFault = slowSyncs > this.#slowSyncs ? 'slow-disk' : undefined;
-    const { cause } = this.#own;
-    this.#slowSyncs = slowSyncs;
-    this.#own.update(cluster.health.deaf ? 'cut-off' : diskFault, environment.clock.now());
-    if (this.#own.cause !== cause) this.#announce(this.#own.cause);
+    const { environment, stopAsked } = this.#host;
+    const now = environment.clock.now();
+    if (now - this.#lookedAt >= lookMs / 2) this.#judge(now);
     if (this.#own.cause === undefined || this.#isLookPlanned || stopAsked.cancelled) return;
     // The others may take all data away from this node, and then no tick would see it recover.
     this.#isLookPlanned = true;
@@ -65,6 +62,15 @@ export class DegradedNodes {
     const holders = listHolders();
     const avoided = holders.filter((name) => degraded.includes(name));
     return 2 * avoided.length < holders.length ? avoided : nobody;
+  }
+
+  #judge(now: MonotonicMs): void {
+    const { storage, clusterParts } = this.#host;
+    const { cause } = this.#own;
+    const silencesMs = clusterParts.links.measureSilence(askPeersMs);
+    this.#lookedAt = now;
+    this.#own.update({ slowSyncs: storage?.countSlowSyncs?.() ?? 0, silencesMs }, now);
+    if (this.#own.cause !== cause) this.#announce(this.#own.cause);
   }
 
   #announce(cause: DegradationCause | undefined): void {

@@ -4,25 +4,51 @@ import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 /** What a node can find wrong with itself while it still works. */
 export type DegradationCause = 'slow-disk' | 'cut-off';
 
+/** What a node sees of itself. */
+export interface Symptoms {
+  /** See `DiskWatch.slowSyncs`. */
+  readonly slowSyncs: number;
+  /** For each peer with a link, the time since its last bytes. */
+  readonly silencesMs: readonly number[];
+}
+
+/** Peers that are all quiet for this time are asked for a sign of life. */
+export const askPeersMs = 1000;
+/** A node that hears no peer for this time is cut off. */
+const cutOffMs = 2000;
+/** A longer time between two updates is a pause of this process, in which it could hear nobody. */
+const pauseMs = 1000;
 /** The first time outlasts the good seconds of a network that flaps. */
 const recovery: Backoff = { backoffMs: 10_000, backoffMaxMs: 600_000 };
 
-/** Decides how long a node counts as degraded. If the fault returns soon after a recovery, the next recovery takes twice as long. */
+/** Decides whether this node is degraded. If a fault returns within 20 minutes, the node must be well twice as long as before. */
 export class Degradation {
   /** Set while the node is degraded. */
   cause: DegradationCause | undefined;
+  #slowSyncs = 0;
+  #updatedAt = Number.NEGATIVE_INFINITY;
+  #runningSince = 0;
   #faultAt = Number.NEGATIVE_INFINITY;
   #relapses = 0;
 
-  /** Called regularly, with the fault that has shown since the last call. */
-  update(fault: DegradationCause | undefined, now: MonotonicMs): void {
-    const quietMs = now - this.#faultAt;
-    if (fault === undefined) {
-      if (quietMs >= retryDelayMs(recovery, this.#relapses)) this.cause = undefined;
-      return;
-    }
-    if (this.cause === undefined) this.#relapses = quietMs < 2 * recovery.backoffMaxMs ? this.#relapses + 1 : 0;
-    this.cause = fault;
-    this.#faultAt = now;
+  /** Called at least twice a second. */
+  update(symptoms: Symptoms, now: MonotonicMs): void {
+    if (now - this.#updatedAt > pauseMs) this.#runningSince = now;
+    const fault = this.#findFault(symptoms, now);
+    const wellMs = now - this.#faultAt;
+    this.#updatedAt = now;
+    this.#slowSyncs = symptoms.slowSyncs;
+    if (fault !== undefined) {
+      if (this.cause === undefined) this.#relapses = wellMs < 2 * recovery.backoffMaxMs ? this.#relapses + 1 : 0;
+      this.cause = fault;
+      this.#faultAt = now;
+    } else if (wellMs >= retryDelayMs(recovery, this.#relapses)) this.cause = undefined;
+  }
+
+  #findFault({ slowSyncs, silencesMs }: Symptoms, now: MonotonicMs): DegradationCause | undefined {
+    // The silence of one peer may be its own fault. But a long cut ends the links, and lasts until a peer is heard.
+    const isTelling = silencesMs.length >= 2 || this.cause === 'cut-off';
+    if (isTelling && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
+    return slowSyncs > this.#slowSyncs ? 'slow-disk' : undefined;
   }
 }

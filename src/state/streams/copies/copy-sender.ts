@@ -47,9 +47,7 @@ export class CopySender {
   async open(): Promise<CopyStart> {
     const { stream, id, definition, createdMs, format } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
-    const start = await this.#parts
-      .peer(this.node.name)
-      .open(format === 1 ? request : { ...request, format });
+    const start = await this.#parts.peer(this.node.name).open(format === 1 ? request : { ...request, format });
     this.next = start.next;
     return start;
   }

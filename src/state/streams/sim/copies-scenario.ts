@@ -8,6 +8,7 @@ import { MemoryRegistry } from '../../registry/sim/memory-registry.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { CopiesChecker } from './copies-checker.js';
 import { ChaosRun } from '../../../testing/chaos-run.js';
+import { beginGrayFailure, type GrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 
 /**
  * Nodes and an edge write to a stream with copies, and faults come while records are on their way. Seeds take turns between the kinds of runs in
@@ -17,7 +18,7 @@ export const copiesScenario: SimScenario = {
   name: 'copies',
   weight: 3,
   summary:
-    'a stream with two or three holders: lost, full and hanging disks, lost files, kills, pauses, partitions, new settings; then every confirmed record once',
+    'a stream with two or three holders: lost, full, slow and hanging disks, lost files, kills, pauses, partitions, flapping, new settings; then every confirmed record once',
   run: (seed) => new CopiesRun(seed).run(),
 };
 
@@ -63,6 +64,7 @@ class CopiesRun {
   readonly #checker = new CopiesChecker();
   readonly #consuming = new WeakSet<EventStream>();
   #appended = 0;
+  #endGrayFailure: (() => void) | undefined;
 
   constructor(seed: number) {
     this.#plan = must(plans[seed % plans.length], 'a plan');
@@ -81,7 +83,10 @@ class CopiesRun {
         'changes',
         'removals',
         'linkless',
+        'degraded',
+        'orderlyStops',
         ...diskOutages,
+        ...grayFailures,
       ],
     );
     this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
@@ -118,6 +123,7 @@ class CopiesRun {
   async #repair(): Promise<void> {
     const { cluster } = this.#run;
     cluster.network.faults.heal();
+    this.#endGrayFailure?.();
     for (const name of this.#names) {
       this.#registry.reconnect(name);
       if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
@@ -129,6 +135,7 @@ class CopiesRun {
       if (text.startsWith('this node is the home')) this.#run.count('takeOvers');
       if (text.startsWith('a stream had two homes')) this.#run.count('merges');
       if (text.startsWith('records that never got')) this.#run.count('takenBack');
+      if (text.startsWith('this node is degraded')) this.#run.count('degraded');
     };
     const logger = { error: count, warn: count, info: count, debug: () => undefined };
     const usual = this.#plan.settings === undefined && ({ copies: 3 } as const);
@@ -138,6 +145,7 @@ class CopiesRun {
   async #lose(count: number): Promise<void> {
     const { cluster, random } = this.#run;
     let holders: readonly string[] = [];
+    this.#endGrayFailure?.();
     await this.#until(async () => {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
       const info = await this.#info();
@@ -145,6 +153,9 @@ class CopiesRun {
       return holders.length === info.definition.copies ? [] : ['the copies are not complete'];
     });
     const backups = new Map(holders.map((name) => [name, cluster.disk(name).backUp()]));
+    // A node that flaps has failed at times. It would be the third of five, and a stream that is not strict would merge.
+    const grayKinds = count === 1 && this.#plan.settings === undefined ? grayFailures : (['slowDisk'] as const);
+    if (random.below(2) === 0) await this.#degrade(pickRandom(random, holders), pickRandom(random, grayKinds));
     for (let lost = 0; lost < count; lost += 1) {
       await this.#load();
       const left = holders.filter((name) => cluster.running.includes(name));
@@ -165,6 +176,18 @@ class CopiesRun {
     }
     if (this.#plan.settings === undefined && random.below(2) === 0) await this.#restartSlowly();
     await this.#repair();
+  }
+
+  /** The next faults come while this one lasts: before the node has noticed it, during its handover, or afterwards. */
+  async #degrade(name: string, kind: GrayFailure): Promise<void> {
+    const { cluster, random } = this.#run;
+    this.#run.count(kind);
+    this.#endGrayFailure?.();
+    this.#endGrayFailure = beginGrayFailure(cluster, name, kind, random);
+    for (let rounds = random.below(30); rounds > 0; rounds -= 1) {
+      await this.#load();
+      await cluster.pass(random.below(800));
+    }
   }
 
   /** Files go under a running node. */
@@ -192,11 +215,17 @@ class CopiesRun {
     repair();
   }
 
-  /** The power fails, and the nodes come back one after the other. */
+  /** The power fails or the nodes stop in turn, and they come back one after the other. */
   async #restartSlowly(): Promise<void> {
     const { cluster, random } = this.#run;
     await this.#load();
-    cluster.failPower(...this.#names.filter((name) => cluster.running.includes(name)));
+    const findRunning = (): readonly string[] => this.#names.filter((name) => cluster.running.includes(name));
+    if (random.below(2) === 0) cluster.failPower(...findRunning());
+    while (findRunning().length > 0) {
+      this.#run.count('orderlyStops');
+      await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
+      await this.#load();
+    }
     for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
       await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
       await this.#load();
@@ -247,8 +276,9 @@ class CopiesRun {
     if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
     await this.#load();
     const name = pickRandom(random, names);
-    const fault = random.below(11);
+    const fault = random.below(13);
     if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
+    else if (fault > 10) return this.#degrade(name, pickRandom(random, grayFailures));
     else if (fault > 8) return this.#blockDisk(name);
     else if (fault === 0) cluster.kill(name, random.below(2) === 0 ? 'reset' : 'silent');
     else if (fault === 1) cluster.failPower(...(random.below(3) === 0 ? names : [name]));

@@ -3,6 +3,7 @@ import type { EventStream } from '../api.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { StreamChecker } from './stream-checker.js';
 import { ChaosRun } from '../../../testing/chaos-run.js';
+import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 
 /**
  * Nodes that define the same stream, append to it and share the work of a consumer, while nodes and network fail. Both halves of a partition may have
@@ -10,7 +11,8 @@ import { ChaosRun } from '../../../testing/chaos-run.js';
  */
 export const streamScenario: SimScenario = {
   name: 'streams',
-  summary: 'a stream and its consumer: kills, power failures, two homes; then one home with every record, all handled',
+  summary:
+    'a stream and its consumer: kills, power failures, slow disks, flapping, two homes; then one home with every record, all handled',
   run: (seed) => new StreamRun(seed).run(),
 };
 
@@ -28,7 +30,7 @@ class StreamRun {
   readonly #consuming = new WeakSet<EventStream>();
 
   constructor(seed: number) {
-    this.#run = new ChaosRun(seed, names, [...strikes, 'twoHomes', 'failedHandlers']);
+    this.#run = new ChaosRun(seed, names, [...strikes, ...grayFailures, 'twoHomes', 'failedHandlers']);
   }
 
   async run(): Promise<SimOutcome> {
@@ -58,10 +60,16 @@ class StreamRun {
     for (const name of cluster.running) this.#use(name, random.below(20));
     await cluster.pass(random.below(3000));
     const name = pickRandom(random, names);
-    const kind = pickRandom(random, ['start', 'start', ...strikes] as const);
-    if (kind !== 'start') this.#run.strike(kind, name);
+    const kind = pickRandom(random, ['start', 'start', ...strikes, ...grayFailures] as const);
+    let repair: (() => void) | undefined;
+    if (kind === 'slowDisk' || kind === 'flapping') {
+      this.#run.count(kind);
+      repair = beginGrayFailure(cluster, name, kind, random);
+      for (const running of cluster.running) this.#use(running, random.below(20));
+    } else if (kind !== 'start') this.#run.strike(kind, name);
     else if (!cluster.running.includes(name)) await this.#start(name);
     await cluster.pass(200 + random.below(20_000));
+    repair?.();
   }
 
   /** Appends without waiting, and takes part in the consumer: what happens meanwhile decides which receipts come. */

@@ -5,6 +5,7 @@ import { pickRandom, type Random } from '../../../core/random.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
 import { SimRules, textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
+import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { keeperOf } from '../api/keeper-of.js';
@@ -15,12 +16,12 @@ export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
   summary:
-    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, or has a full or hanging disk: each alarm changes exactly when the reports of its device do',
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, flaps, or has a full, slow or hanging disk: each alarm changes exactly when the reports of its device do',
   run: (seed) => new AlarmsRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'];
-const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', ...diskOutages] as const;
+const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', ...diskOutages, ...grayFailures] as const;
 const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
 const senders = 6;
 const patienceMs = 8000;
@@ -122,11 +123,14 @@ class AlarmsRun {
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
     const awayMs = pickRandom(this.#random, [1000, 7000]);
     addCount(this.#counts, kind);
-    let repairDisk: (() => void) | undefined;
+    let repair: (() => void) | undefined;
     // Devices still reach a node that is cut off or has no working disk.
     if (kind === 'cut') cluster.network.faults.isolate(name);
     else if (kind === 'full' || kind === 'hanging' || kind === 'noFiles') {
-      repairDisk = beginDiskOutage(cluster.disk(name), kind, this.#random);
+      repair = beginDiskOutage(cluster.disk(name), kind, this.#random);
+    } else if (kind === 'slowDisk' || kind === 'flapping') {
+      repair = beginGrayFailure(cluster, name, kind, this.#random);
+      await cluster.pass(10_000);
     } else {
       this.#ready.delete(name);
       if (kind === 'stop') await cluster.settle(cluster.stop(name));
@@ -134,7 +138,7 @@ class AlarmsRun {
       else cluster.kill(name, kind);
     }
     await cluster.pass(awayMs);
-    repairDisk?.();
+    repair?.();
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#rules.start(name);
     this.#ready.add(name);

@@ -7,6 +7,7 @@ import { SimFleet } from '../../../features/devices/sim/sim-fleet.js';
 import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
+import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { findReportFaults, type TakenReports } from './reports-checker.js';
@@ -16,12 +17,22 @@ export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,
   summary:
-    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, loses its files, or has a full or hanging disk: each acknowledged one is recorded, bridged and has one alarm',
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, flaps, loses its files, or has a full, slow or hanging disk: each acknowledged one is recorded, bridged and has one alarm',
   run: (seed) => new ReportsRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'];
-const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'skew', 'removal', ...diskOutages] as const;
+const faultKinds = [
+  'reset',
+  'pause',
+  'cut',
+  'silent',
+  'stop',
+  'skew',
+  'removal',
+  ...diskOutages,
+  ...grayFailures,
+] as const;
 const topics = ['/mqtt/plant/**', '/device/meter/*/message/**'];
 const rules = `
 name: hot
@@ -155,16 +166,19 @@ class ReportsRun {
     const { length } = this.#reports;
     await cluster.until(() => this.#reports.length > length);
     await cluster.pass(random.below(100) / 10);
-    let repairDisk: (() => void) | undefined;
+    let repair: (() => void) | undefined;
     if (kind === 'stop') await cluster.settle(cluster.stop(name));
     else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
     else if (kind === 'skew') this.#skew(name);
     else if (kind === 'removal') cluster.disk(name).remove(/./);
     else if (kind === 'reset' || kind === 'silent') cluster.kill(name, kind);
-    else repairDisk = beginDiskOutage(cluster.disk(name), kind, random);
+    else if (kind === 'slowDisk' || kind === 'flapping') {
+      repair = beginGrayFailure(cluster, name, kind, random);
+      await cluster.pass(10_000);
+    } else repair = beginDiskOutage(cluster.disk(name), kind, random);
     await cluster.pass(awayMs);
-    repairDisk?.();
+    repair?.();
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#start([name]);
     await cluster.pass(6000);

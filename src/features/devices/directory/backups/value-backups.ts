@@ -271,7 +271,9 @@ export class ValueBackups {
     const others = this.#rpc.instances(backupContract).flatMap(({ node }) => (node === self.name ? [] : [node]));
     const degraded = this.#degraded.list();
     const rank = (node: string): number =>
-      ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 4 : 0) + (degraded.includes(node) ? 2 : 0) + (node < self.name ? 1 : 0);
+      ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 4 : 0) +
+      (degraded.includes(node) ? 2 : 0) +
+      (node < self.name ? 1 : 0);
     return others
       .filter((node) => !failed.has(node))
       .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1))

@@ -1,0 +1,30 @@
+import { after, type CancelTimer } from '../core/clock.js';
+import type { Random } from '../core/random.js';
+import type { SimCluster } from './sim-cluster.js';
+
+/** Faults of a machine that goes on working, but badly. They last until their repair, also over restarts. */
+export const grayFailures = ['slowDisk', 'flapping'] as const;
+
+/** One of `grayFailures`. */
+export type GrayFailure = (typeof grayFailures)[number];
+
+/** Makes a disk slow, or switches the network of a machine off and on every few seconds. Returns the repair. */
+export function beginGrayFailure(cluster: SimCluster, name: string, kind: GrayFailure, random: Random): () => void {
+  if (kind === 'slowDisk') {
+    const { faults } = cluster.disk(name);
+    const { delayMaxMs } = faults;
+    faults.delayMaxMs = 250 + random.below(250);
+    return () => void (faults.delayMaxMs = delayMaxMs);
+  }
+  const { simulator, network } = cluster;
+  let cancel: CancelTimer;
+  const flap = (isDark: boolean): void => {
+    network.faults.setDark(name, isDark);
+    cancel = simulator.setTimer(after(simulator.now(), 1000 + random.below(4000)), () => flap(!isDark));
+  };
+  flap(true);
+  return () => {
+    cancel();
+    network.faults.setDark(name, false);
+  };
+}

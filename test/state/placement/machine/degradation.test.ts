@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import { toMonotonicMs } from '../../../../src/core/clock.js';
+import { Degradation } from '../../../../src/state/placement/machine/degradation.js';
+
+describe('the judgment of a node about itself', () => {
+  let own: Degradation;
+  let now = 0;
+  let slowSyncs = 0;
+
+  function pass(ms: number, silencesMs: readonly number[] = [0, 0]): Degradation['cause'] {
+    for (const end = now + ms; now < end;) own.update({ slowSyncs, silencesMs }, toMonotonicMs((now += 250)));
+    return own.cause;
+  }
+
+  function measureRecovery(): number {
+    slowSyncs += 1;
+    assert.equal(pass(250), 'slow-disk');
+    const since = now;
+    while (own.cause !== undefined) pass(250);
+    return now - since;
+  }
+
+  beforeEach(() => {
+    own = new Degradation();
+    slowSyncs = 0;
+    pass(5000);
+  });
+
+  it('takes twice as long to recover after each relapse, up to ten minutes, and forgets that after a good time', () => {
+    const times = Array.from({ length: 8 }, () => measureRecovery() / 1000);
+    assert.deepEqual(times, [10, 20, 40, 80, 160, 320, 600, 600]);
+    pass(600_000);
+    assert.equal(measureRecovery(), 10_000);
+  });
+
+  it('blames its own network only if two or more peers are silent, and no other is heard', () => {
+    assert.equal(pass(1000, [5000]), undefined);
+    assert.equal(pass(1000, [5000, 5000, 100]), undefined);
+    assert.equal(pass(1000, [5000, 5000]), 'cut-off');
+  });
+
+  it('stays cut off when its links have ended', () => {
+    pass(1000, [5000, 5000]);
+    assert.equal(pass(60_000, []), 'cut-off');
+    assert.equal(pass(10_000), undefined);
+  });
+
+  it('does not take its own pause for the silence of its peers', () => {
+    now += 5000;
+    assert.equal(pass(500, [5000, 5000]), undefined);
+  });
+});

@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { HolderCluster } from './holder-cluster.js';
+
+const three = ['a', 'b', 'c'];
+let nodes: HolderCluster;
+
+/** The home is a. */
+async function begin(names: readonly string[], copies: 2 | 3 = 3): Promise<void> {
+  nodes = new HolderCluster(names);
+  await nodes.start(...names);
+  await nodes.define('a', { copies, strict: true, topics: ['/jobs'] });
+}
+
+function write(ms: number, work: () => unknown = () => undefined): Promise<number> {
+  return nodes.measurePause('b', work, ms);
+}
+
+async function slowDown(...names: readonly string[]): Promise<void> {
+  for (const name of names) nodes.cluster.disk(name).faults.delayMaxMs = 400;
+  await write(20_000);
+}
+
+async function findHolders(): Promise<readonly string[]> {
+  const { home, copy = home, copyNodes = [copy] } = await nodes.info('b');
+  return [home, ...copyNodes].toSorted();
+}
+
+/** The crash of a home leaves a gap in the recording. */
+async function expectBothRecords(): Promise<void> {
+  await nodes.append('c', 'next');
+  assert.deepEqual((await nodes.read('c')).filter((value) => value !== 'gap').slice(-2), ['last', 'next']);
+}
+
+describe('a strict stream with a degraded holder', () => {
+  afterEach(() => nodes.killAll());
+
+  for (const [slow, role] of Object.entries({ a: 'home', c: 'copy' })) {
+    it(`does not wait for the slow disk of its ${role}, and counts it again when it is well`, async () => {
+      await begin(three);
+      await slowDown(slow);
+      assert.ok((await write(3000)) < 30);
+      assert.equal((await findHolders()).includes(slow), false);
+      assert.match(concernsOf(nodes.cluster.node(slow)).list()[0]?.message ?? '', /has a slow disk/);
+      nodes.cluster.disk(slow).faults.delayMaxMs = 2;
+      await nodes.cluster.pass(12_000);
+      assert.deepEqual(await findHolders(), three);
+      assert.deepEqual(concernsOf(nodes.cluster.node(slow)).list(), []);
+      assert.equal((await nodes.read('b')).includes('gap'), false);
+    });
+
+    it(`waits only for the first cut of a ${role} that flaps`, async () => {
+      await begin(three);
+      const { cluster } = nodes;
+      const flap = async (): Promise<void> => {
+        cluster.network.faults.isolate(slow);
+        await cluster.pass(4000);
+        cluster.network.faults.heal();
+      };
+      await write(4000, flap);
+      for (let turn = 0; turn < 3; turn += 1) assert.ok((await write(4000, flap)) < 30);
+    });
+  }
+
+  for (const lost of ['a', 'b']) {
+    it(`keeps each record, and goes on with the slow disk, if ${lost} loses its disk too`, async () => {
+      await begin(three);
+      await slowDown('c');
+      await nodes.append('a', 'last');
+      nodes.cluster.kill(lost, 'reset');
+      nodes.cluster.disk(lost).erase();
+      await expectBothRecords();
+    });
+  }
+
+  it('is not taken over by the holder that only follows', async () => {
+    await begin(three);
+    await slowDown('c');
+    nodes.cluster.kill('c', 'reset');
+    await nodes.append('a', 'last');
+    nodes.killAll();
+    nodes.options = { seeds: [] };
+    await nodes.start('c');
+    await nodes.cluster.pass(15_000);
+    assert.match(concernsOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /node a and b may have records/);
+    nodes.options = { seeds: ['c:7700'] };
+    await nodes.start('a', 'b');
+    await expectBothRecords();
+  });
+
+  it('keeps all holders if most disks are slow', async () => {
+    await begin(three);
+    await slowDown('a', 'c');
+    assert.deepEqual(await findHolders(), three);
+  });
+
+  for (const [names, copies] of [[three, 2] as const, [[...three, 'd', 'e'], 3] as const]) {
+    it(`has ${copies} disks for each receipt while one of ${names.length} nodes replaces the slow one`, async () => {
+      await begin(names, copies);
+      const { copy: slow = '' } = await nodes.info('a');
+      nodes.cluster.disk(slow).faults.delayMaxMs = 400;
+      for (let count = 0; count < 100; count += 1) assert.ok((await nodes.append('a', `${count}`)).copies >= copies);
+      await nodes.cluster.pass(1000);
+      const holders = await findHolders();
+      assert.deepEqual([holders.length, holders.includes(slow)], [copies, false]);
+    });
+  }
+});
