@@ -88,6 +88,13 @@ describe('a strict stream with a degraded holder', () => {
     await expectBothRecords();
   });
 
+  it('stays on a slow home while the registry could not enter a successor', async () => {
+    await begin(three);
+    for (const name of three) nodes.registry.cutOff(name);
+    await slowDown('a');
+    assert.equal((await nodes.info('b')).home, 'a');
+  });
+
   it('keeps all holders if most disks are slow', async () => {
     await begin(three);
     await slowDown('a', 'c');

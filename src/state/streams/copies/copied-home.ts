@@ -20,6 +20,8 @@ import type { StrictEntry } from './strict-entry.js';
 const mergerIdleMs = 60_000;
 /** How often the home of a strict stream asks whether the registry still knows it. */
 const entryCheckMs = 10_000;
+/** The same for a degraded home, which hands over as soon as the registry answers. */
+const reliefCheckMs = 500;
 /** How often a home that gets records notes how far they are confirmed. */
 const markMs = 5000;
 
@@ -111,7 +113,8 @@ export class CopiedHome {
     this.confirmations.expire();
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
     if (this.#trouble.isBlocked && !this.#isTryingCopy) void this.#tryCopy();
-    if (this.#parts.clock.now() - this.#entryCheckedAt > entryCheckMs) void this.#checkEntry();
+    const checkMs = this.copies.isAvoided ? reliefCheckMs : entryCheckMs;
+    if (this.#parts.clock.now() - this.#entryCheckedAt > checkMs) void this.#checkEntry();
     if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
     if (this.#hosted === undefined) return;
     if (!this.mustHandOver) this.#betterCopy = undefined;

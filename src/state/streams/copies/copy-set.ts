@@ -45,6 +45,8 @@ export interface CopySetHome {
 const quietMs = 10_000;
 /** A stream for which nobody has waited in this time keeps its degraded holders. Each file is a stream, and each change costs a write to the registry. */
 const idleMs = 600_000;
+/** For this time after its answer, the registry counts as working. */
+const entryFreshMs = 1000;
 
 /**
  * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
@@ -75,6 +77,7 @@ export class CopySet {
   #avoided: readonly string[] = [];
   /** What has failed waits for the next tick. */
   readonly #resting = new Set<'adding' | 'agreeing'>();
+  #entrySeenAtMs = Number.NEGATIVE_INFINITY;
   #hasWarned = false;
   /** The last copy that has failed since the stream was full, and the time from which that is worth a warning. */
   #lack: { readonly copy: string; readonly error: ClusterError; readonly warnAtMs: number } | undefined;
@@ -103,13 +106,20 @@ export class CopySet {
     return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
   }
 
-  /** The complete copy to which this home should hand over because it is degraded. Work that only a home can do must go on there. */
+  /** True if this node is degraded, and receipts should not wait for it. */
+  get isAvoided(): boolean {
+    return this.#avoided.includes(this.#parts.self);
+  }
+
+  /** The complete copy to which this home should hand over because it `isAvoided`. Work that only a home can do must go on there. */
   get relief(): string | undefined {
-    const { self, directory } = this.#parts;
-    if (this.#isInDoubt || !this.#avoided.includes(self)) return undefined;
+    const { clock, directory } = this.#parts;
+    // A home can go on without the registry, but its successor could not begin.
+    if (this.#isInDoubt || !this.isAvoided || clock.now() - this.#entrySeenAtMs > entryFreshMs) return undefined;
     const { stream } = this.#home.held.row;
     const able = directory.hasWish(stream) ? directory.findWishes(stream) : this.names;
-    return this.#choice.candidates().find(({ name }) => this.names.includes(name) && able.includes(name))?.name;
+    const heirs = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && this.names.includes(name));
+    return heirs.find(({ name }) => able.includes(name))?.name;
   }
 
   get canConfirm(): boolean {
@@ -351,6 +361,7 @@ export class CopySet {
     const { strict, firstTerm, held } = this.#home;
     try {
       if ((await strict?.refresh(firstTerm.id)) === false) this.isReplaced = true;
+      this.#entrySeenAtMs = this.#parts.clock.now();
     } catch (error) {
       this.#parts.logger.debug('the registry did not answer for a stream', { stream: held.row.stream, error });
     }

@@ -357,7 +357,7 @@ export class HeldStream {
     try {
       await this.save(change);
     } catch (error) {
-      this.#parts.logger.debug('a holder could not note how far its stream is confirmed', {
+      this.#parts.logger.debug('a holder could not note how far it has its stream', {
         stream: this.#row.stream,
         error,
       });
