@@ -40,7 +40,9 @@ describe('stored data in a cluster by a list of nodes', () => {
       }
       await writeWithin(10_000, word);
       cluster.network.faults.heal();
-      await cluster.until(() => nodes.role(victim).isServing(nodes.role(victim).slotOf('k')), 20_000);
+      // After the second cut, the node stays degraded for 10 s more.
+      const withinMs = word === 'two' ? 20_000 : 30_000;
+      await cluster.until(() => nodes.role(victim).isServing(nodes.role(victim).slotOf('k')), withinMs);
     }
     assert.equal(await nodes.call(victim, 'k', '', patient), 'one two three');
   });

@@ -72,6 +72,19 @@ describe('a strict stream whose three holders have all stopped', () => {
     await expectWaitForC();
   });
 
+  it('needs both last holders if a home of an earlier release has listed them', async () => {
+    await nodes.stop('a');
+    await nodes.append('b', 'two');
+    await nodes.stop('b');
+    await nodes.stop('c');
+    await nodes.start('a');
+    const { registry } = nodes.cluster.node('a');
+    const { value = '' } = (await nodes.cluster.settle(registry.get('/streams/jobs'))) ?? {};
+    await nodes.cluster.settle(registry.put('/streams/jobs', value.replace(/"runs":\{.*?\},/, '')));
+    await nodes.stop('a');
+    await expectWaitForC();
+  });
+
   it('does not trust a log that has lost its end since the stop', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');

@@ -97,6 +97,20 @@ describe('acknowledged reports', function () {
     assert.deepEqual((await cluster.settle(cluster.node('a').devices.read('meter/m'))).properties, { level: 2 });
   });
 
+  it('wait only for the first cut of the node that keeps their backup @slow', async () => {
+    const { cluster } = await startGateways();
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (let turn = 0; turn < 64; turn += 1) {
+      if (turn % 16 === 1) cluster.network.faults.isolate('c');
+      if (turn % 16 === 9) cluster.network.faults.heal();
+      client.publish('meter/m/report', JSON.stringify({ turn }), 1);
+      await cluster.pass(500);
+      if (turn >= 16) assert.equal(client.openCount, 0);
+    }
+  });
+
   for (const { when, stopped, paused, pauseMs } of [
     { when: 'the only other node stalls during a rolling restart', stopped: ['c'], paused: ['a'], pauseMs: 2500 },
     { when: 'both other nodes stall', stopped: [], paused: ['a', 'c'], pauseMs: 6000 },
