@@ -1,10 +1,11 @@
+import { findAddress } from '../../../core/address.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { atGrid } from '../../../core/time/grid.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
-import { askPeersMs, Degradation, type DegradationCause } from '../machine/degradation.js';
+import { askPeersMs, chooseAvoided, Degradation, type DegradationCause } from '../machine/degradation.js';
 import { degradedRow } from '../placement-rows.js';
 
 const lookMs = 250;
@@ -55,13 +56,16 @@ export class DegradedNodes {
     return this.#own.cause === undefined ? names : [...names, self];
   }
 
-  /** The degraded ones among the nodes that can hold some data, if they are a minority. Otherwise there are no better nodes to wait for. */
+  /** See `chooseAvoided`. */
   findAvoided(listHolders: () => readonly string[]): readonly string[] {
     const degraded = this.list();
     if (degraded.length === 0) return nobody;
-    const holders = listHolders();
-    const avoided = holders.filter((name) => degraded.includes(name));
-    return 2 * avoided.length < holders.length ? avoided : nobody;
+    const { membership } = this.#host.clusterParts;
+    return chooseAvoided(
+      listHolders(),
+      degraded,
+      (name) => findAddress(membership.findMember(name)?.address ?? '')?.host,
+    );
   }
 
   #judge(now: MonotonicMs): void {

@@ -52,3 +52,18 @@ export class Degradation {
     return slowSyncs > this.#slowSyncs ? 'slow-disk' : undefined;
   }
 }
+
+/**
+ * The degraded ones among the nodes that can hold some data. There are none unless the others can do without them: these must be a majority,
+ * and one machine must not get all disks of a record.
+ */
+export function chooseAvoided(
+  holders: readonly string[],
+  degraded: readonly string[],
+  hostOf: (node: string) => string | undefined,
+): readonly string[] {
+  const sound = holders.filter((name) => !degraded.includes(name));
+  const isSpread = (names: readonly string[]): boolean => new Set(names.map(hostOf)).size > 1;
+  const canDoWithout = 2 * sound.length > holders.length && isSpread(sound) === isSpread(holders);
+  return canDoWithout ? holders.filter((name) => degraded.includes(name)) : [];
+}

@@ -264,8 +264,9 @@ export class CopySet {
     if (next !== undefined) this.#add(next);
     if (this.#avoided.length === 0 || this.#findKept().length >= this.#wanted) return;
     // A degraded node is better than none, and it can step in at once if it has followed.
-    for (const node of this.#parts.dataNodes())
+    for (const node of this.#parts.dataNodes()) {
       if (!this.#isSound(node) && !this.#copies.has(node.name)) this.#add(node);
+    }
   }
 
   #add(node: DataNode): void {

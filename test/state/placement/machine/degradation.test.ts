@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { Degradation } from '../../../../src/state/placement/machine/degradation.js';
+import { chooseAvoided, Degradation } from '../../../../src/state/placement/machine/degradation.js';
 
 describe('the judgment of a node about itself', () => {
   let own: Degradation;
@@ -48,5 +48,19 @@ describe('the judgment of a node about itself', () => {
   it('does not take its own pause for the silence of its peers', () => {
     now += 5000;
     assert.equal(pass(500, [5000, 5000]), undefined);
+  });
+});
+
+describe('the degraded nodes that others do not wait for', () => {
+  const hostOf = (name: string): string | undefined => name[0];
+
+  it('are a minority', () => {
+    assert.deepEqual(chooseAvoided(['a', 'b', 'c'], ['c', 'x'], hostOf), ['c']);
+    assert.deepEqual(chooseAvoided(['a', 'b', 'c', 'd'], ['c', 'd'], hostOf), []);
+  });
+
+  it('are not the only ones on a second machine', () => {
+    assert.deepEqual(chooseAvoided(['a1', 'a2', 'b'], ['b'], hostOf), []);
+    assert.deepEqual(chooseAvoided(['a1', 'a2', 'a3'], ['a3'], hostOf), ['a3']);
   });
 });
