@@ -106,8 +106,9 @@ describe('a strict stream with a degraded holder', () => {
       await begin(names, copies);
       const { copy: slow = '' } = await nodes.info('a');
       nodes.cluster.disk(slow).faults.delayMaxMs = 400;
-      for (let count = 0; count < 100; count += 1)
+      for (let count = 0; count < 100; count += 1) {
         assert.ok(((await nodes.append('a', `${count}`)).copies ?? 1) >= copies);
+      }
       await nodes.cluster.pass(1000);
       const holders = await findHolders();
       assert.deepEqual([holders.length, holders.includes(slow)], [copies, false]);

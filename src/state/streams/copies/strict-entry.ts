@@ -100,7 +100,7 @@ export class StrictEntry {
     const { self, clock } = this.#parts;
     const { entry: found, revision } = await this.#readFor(given);
     const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
-    const succession = given && { ...given, isProven: given.isProven || hasStoppedWhole(row, entry, given) };
+    const succession = given && proveByStop(row, entry, given);
     if (succession !== undefined && mustYield(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
@@ -380,11 +380,13 @@ function pathOf(stream: string): string {
 }
 
 /**
- * True if this disk is as it was at the end of the run that the registry lists. Each receipt under that list has needed that run, so the disk has
+ * A holder is also proven if its disk is as it was at the end of the run that the registry lists. Each receipt under that list has needed that run, so the disk has
  * every confirmed record. A restored one names no run or an earlier one.
  */
-function hasStoppedWhole({ holder }: HeldRow, entry: Entry | undefined, { stoppedRun }: Succession): boolean {
-  return stoppedRun !== undefined && entry?.runs?.[holder] === stoppedRun;
+function proveByStop({ holder }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
+  const { stoppedRun } = succession;
+  const isWhole = stoppedRun !== undefined && entry?.runs?.[holder] === stoppedRun;
+  return isWhole ? { ...succession, isProven: true } : succession;
 }
 
 /** True if another holder should take over. If it is only as good, the wait ends, because that one may not reach the registry. */
