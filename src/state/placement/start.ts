@@ -44,6 +44,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     concerns: concernsOf(host),
     degraded: degradedNodesOf(host),
     copies: copiesOf(host),
+    zoneOf: host.clusterParts.zoneOf,
     state,
     folders: {
       members: () => findStoringMembers({ membership, links }),

@@ -70,6 +70,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           concerns: concernsOf(host),
           degraded: degradedNodesOf(host),
           ownCopies: copiesOf(host),
+          zoneOf: host.clusterParts.zoneOf,
           storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),
           local,

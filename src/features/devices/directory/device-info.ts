@@ -48,13 +48,19 @@ export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
 }
 
 /** What callers learn of a record. */
-export function toInfo(device: string, record: DeviceRecord, wanted?: DeviceWanted): DeviceInfo {
+export function toInfo(
+  device: string,
+  record: DeviceRecord,
+  wanted?: DeviceWanted,
+  refused?: DeviceInfo['refused'],
+): DeviceInfo {
   const { secrets, ...entry } = record.entry ?? {};
   const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({
     secretNames: secrets && secretNamesOf(secrets),
     kept: kept.length > 0 ? kept : undefined,
     wanted,
+    refused,
   });
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
 }

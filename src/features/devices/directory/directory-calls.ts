@@ -27,6 +27,11 @@ export interface Eviction {
   readonly session: number;
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
+  /**
+   * With it nothing ends: this session has the device, but stored values are from the connection `version`, which would pass for a later one.
+   * `session` is then -1, so an earlier release only learns the version.
+   */
+  readonly stays?: number;
 }
 
 /** The devices of a slot after this name. */
@@ -44,6 +49,7 @@ export interface OwnerCalls {
       readonly isPartial: boolean;
       /** `null` if nothing is wanted. It is missing if the owner cannot tell. */
       readonly wanted?: DeviceWanted | null;
+      readonly refused?: DeviceInfo['refused'];
     },
   ];
   readonly want: [WishChange, { readonly wish: Wish; readonly isChanged: boolean }];

@@ -42,6 +42,7 @@ import type {
 } from '../api.js';
 import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { exportEntries } from '../export-entries.js';
+import type { OrderedValues } from '../../../core/report-order.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
@@ -120,8 +121,8 @@ export class NodeDevices implements Devices {
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
-    const register = async (name: string): Promise<boolean> =>
-      (await this.#registrations.put(name, { entry: {}, bySelf: true })) !== 'full';
+    const register = async (name: string, parent?: string): Promise<boolean> =>
+      (await this.#registrations.put(name, { entry: parent === undefined ? {} : { parent }, bySelf: true })) !== 'full';
     this.host = new GatewayHost(context, this.#owner, {
       register,
       visit: (node, visit) => deps.holders.visit(node, visit),
@@ -156,8 +157,8 @@ export class NodeDevices implements Devices {
 
   async get(device: DeviceName): Promise<DeviceInfo> {
     const name = toName(device);
-    const { record, wanted } = await this.#owner.call(name, 'get', { withWanted: true });
-    return toInfo(name, record, wanted ?? undefined);
+    const { record, wanted, refused } = await this.#owner.call(name, 'get', { withWanted: true });
+    return toInfo(name, record, wanted ?? undefined, refused);
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
@@ -186,7 +187,11 @@ export class NodeDevices implements Devices {
     const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
     // An owner of an earlier release will never tell.
     const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutWishes().length === 0;
-    return { ...toInfo(name, record, wanted ?? undefined), mayLackEntry, isWantedUnknown };
+    return {
+      ...toInfo(name, record, wanted ?? undefined),
+      mayLackEntry,
+      isWantedUnknown,
+    };
   }
 
   list(query: ScopedQuery = {}): Promise<DevicePage> {
@@ -282,10 +287,16 @@ export class NodeDevices implements Devices {
   }
 
   async read(device: DeviceName): Promise<DeviceValues> {
+    const { properties, timesMs } = await this.readOrdered(device);
+    return { properties, timesMs };
+  }
+
+  async readOrdered(device: DeviceName): Promise<OrderedValues> {
     const values = (await this.#activity(toName(device))).values.filter(([, , value]) => value !== undefined);
     return {
       properties: Object.fromEntries(values.map(([name, , value]) => [name, value])),
       timesMs: Object.fromEntries(values.map(([name, timeMs]) => [name, timeMs])),
+      orders: values.flatMap(({ 0: name, 4: order }) => (order === undefined ? [] : [[name, order] as const])),
     };
   }
 
