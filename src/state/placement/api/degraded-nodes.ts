@@ -60,12 +60,9 @@ export class DegradedNodes {
   findAvoided(listHolders: () => readonly string[]): readonly string[] {
     const degraded = this.list();
     if (degraded.length === 0) return nobody;
-    const { membership } = this.#host.clusterParts;
-    return chooseAvoided(
-      listHolders(),
-      degraded,
-      (name) => findAddress(membership.findMember(name)?.address ?? '')?.host,
-    );
+    const { membership, zoneOf } = this.#host.clusterParts;
+    const hostOf = (name: string): string | undefined => findAddress(membership.findMember(name)?.address ?? '')?.host;
+    return chooseAvoided(listHolders(), degraded, [hostOf, zoneOf]);
   }
 
   #judge(now: MonotonicMs): void {

@@ -55,15 +55,19 @@ export class Degradation {
 
 /**
  * The degraded ones among the nodes that can hold some data. There are none unless the others can do without them: these must be a majority,
- * and one machine must not get all disks of a record.
+ * and one machine or zone must not get all disks of a record. Each of `places` names such a place of a node.
  */
 export function chooseAvoided(
   holders: readonly string[],
   degraded: readonly string[],
-  hostOf: (node: string) => string | undefined,
+  places: readonly ((node: string) => string | undefined)[],
 ): readonly string[] {
   const sound = holders.filter((name) => !degraded.includes(name));
-  const isSpread = (names: readonly string[]): boolean => new Set(names.map(hostOf)).size > 1;
-  const canDoWithout = 2 * sound.length > holders.length && isSpread(sound) === isSpread(holders);
+  const staysSpread = places.every((placeOf) => {
+    const isSpread = (names: readonly string[]): boolean =>
+      new Set(names.flatMap((name) => placeOf(name) ?? [])).size > 1;
+    return isSpread(sound) === isSpread(holders);
+  });
+  const canDoWithout = 2 * sound.length > holders.length && staysSpread;
   return canDoWithout ? holders.filter((name) => degraded.includes(name)) : [];
 }

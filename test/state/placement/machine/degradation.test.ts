@@ -52,15 +52,16 @@ describe('the judgment of a node about itself', () => {
 });
 
 describe('the degraded nodes that others do not wait for', () => {
-  const hostOf = (name: string): string | undefined => name[0];
+  const places = [(name: string) => name[0], (name: string) => name.split(' in ')[1]];
 
   it('are a minority', () => {
-    assert.deepEqual(chooseAvoided(['a', 'b', 'c'], ['c', 'x'], hostOf), ['c']);
-    assert.deepEqual(chooseAvoided(['a', 'b', 'c', 'd'], ['c', 'd'], hostOf), []);
+    assert.deepEqual(chooseAvoided(['a', 'b', 'c'], ['c', 'x'], places), ['c']);
+    assert.deepEqual(chooseAvoided(['a', 'b', 'c', 'd'], ['c', 'd'], places), []);
   });
 
-  it('are not the only ones on a second machine', () => {
-    assert.deepEqual(chooseAvoided(['a1', 'a2', 'b'], ['b'], hostOf), []);
-    assert.deepEqual(chooseAvoided(['a1', 'a2', 'a3'], ['a3'], hostOf), ['a3']);
+  it('are not the only ones on a second machine, or in a second zone', () => {
+    assert.deepEqual(chooseAvoided(['a in x', 'b in x', 'c in y'], ['c in y'], places), []);
+    assert.deepEqual(chooseAvoided(['a1', 'a2', 'b'], ['b'], places), []);
+    assert.deepEqual(chooseAvoided(['a1', 'a2', 'a3'], ['a3'], places), ['a3']);
   });
 });
