@@ -178,14 +178,12 @@ class ReportsRun {
     await cluster.until(() => this.#reports.length > length);
     await cluster.pass(random.below(100) / 10);
     let repair: (() => void) | undefined;
-    if (kind === 'stop' || kind === 'reset' || kind === 'silent') this.#started.delete(name);
-    if (kind === 'stop') await cluster.settle(cluster.stop(name));
+    if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#end(name, kind);
     else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
     else if (kind === 'skew') this.#skew(name);
     else if (kind === 'clock') repair = jumpClock(cluster, name, random);
     else if (kind === 'removal') cluster.disk(name).remove(/./);
-    else if (kind === 'reset' || kind === 'silent') cluster.kill(name, kind);
     else if (kind === 'slowDisk' || kind === 'flapping') {
       repair = beginGrayFailure(cluster, name, kind, random);
       await cluster.pass(10_000);
@@ -195,6 +193,13 @@ class ReportsRun {
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#start([name]);
     await cluster.pass(6000);
+  }
+
+  async #end(name: string, how: 'stop' | 'reset' | 'silent'): Promise<void> {
+    const { cluster } = this.#brokers;
+    this.#started.delete(name);
+    if (how === 'stop') await cluster.settle(cluster.stop(name));
+    else cluster.kill(name, how);
   }
 
   /** Devices still reach the node. */
