@@ -111,7 +111,7 @@ export class DenyList {
     this.#records.set(key, record);
     if (earlier !== undefined) this.#toggle(earlier);
     this.#toggle(record);
-    const test = this.#isActive(record) ? findTest(record) : undefined;
+    const test = this.#mayCount(record) ? findTest(record) : undefined;
     if (test === undefined) this.#tests.delete(key);
     else this.#tests.set(key, test);
     return true;
@@ -120,7 +120,7 @@ export class DenyList {
   /** Forgets rules that ended long ago, and returns their keys. */
   sweep(): readonly string[] {
     const keys: string[] = [];
-    for (const key of this.#tests.keys()) if (!this.#isActive(this.#records.get(key))) this.#tests.delete(key);
+    for (const key of this.#tests.keys()) if (!this.#mayCount(this.#records.get(key))) this.#tests.delete(key);
     for (const [key, record] of this.#records) {
       if (!this.#isOutdated(record)) continue;
       this.#records.delete(key);
@@ -148,6 +148,11 @@ export class DenyList {
 
   #isActive(record: DenyRecord | undefined): boolean {
     return record !== undefined && (record.untilMs === undefined || record.untilMs > this.#clock.wallMs());
+  }
+
+  /** A rule that has only ended by a clock in doubt counts again when that clock returns. */
+  #mayCount(record: DenyRecord | undefined): boolean {
+    return record !== undefined && (record.untilMs === undefined || record.untilMs > cautiousMs(this.#clock));
   }
 
   #isOutdated(record: DenyRecord): boolean {
