@@ -12,6 +12,8 @@ export interface Clock {
   now(): MonotonicMs;
   /** The time of day, for display. It may jump. */
   wallMs(): WallMs;
+  /** @internal The time of the machine, if `wallMs` is that of `machineToWallMs`. */
+  machineMs?(): WallMs;
   /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
   /** Optional. Like `setTimer`, for a timer that serves many: `fire` does not inherit the asynchronous context of the caller, such as its deadline. */

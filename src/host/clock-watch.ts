@@ -2,11 +2,11 @@ import { type IncomingStream, type Link, type Links, streamErrorCodes, type Stre
 import { ignoringSink } from '../cluster/link/machine/ignoring-sink.js';
 import { findAddress } from '../core/address.js';
 import { emptyBytes } from '../core/bytes.js';
-import { after, type Clock } from '../core/clock.js';
+import { after, type Clock, type WallMs } from '../core/clock.js';
 import { bytesToText, textToBytes } from '../core/text.js';
 import { Alarm } from '../core/time/alarm.js';
 import { clockChecks } from '../core/time/cautious-time.js';
-import { ClockCheck, type ClockFault, farMs, probationMs } from '../core/time/clock-check.js';
+import { ClockCheck, type ClockFault, farMs, lagMsMax, probationMs } from '../core/time/clock-check.js';
 import { nextOnGrid } from '../core/time/grid.js';
 import { clockMetrics } from './clock-metrics.js';
 import { type Concern, concernsOf } from './concerns.js';
@@ -45,8 +45,9 @@ export class ClockWatch {
     this.#host = host;
     this.#parts = parts;
     this.#clock = clock.background ?? clock;
+    const machine = { now: () => clock.now(), wallMs: () => this.#readMachine() };
     this.#alarm = new Alarm(this.#clock, () => this.#round());
-    this.#check = new ClockCheck(clock, isTimeFake, () => this.#alarm.set(clock.now()));
+    this.#check = new ClockCheck(machine, isTimeFake, () => this.#alarm.set(clock.now()));
     const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
     const [wallMs = 0, believedMs = 0, nextMs = 0, servedMs] = stored;
     if (servedMs !== undefined) this.#check.restore({ wallMs, believedMs, nextMs, servedMs });
@@ -69,6 +70,11 @@ export class ClockWatch {
     if (!this.#isStopped && this.#cluster !== undefined) this.#store(true);
     this.#isStopped = true;
     this.#alarm.stop();
+  }
+
+  #readMachine(): WallMs {
+    const { clock } = this.#parts;
+    return clock.machineMs?.() ?? clock.wallMs();
   }
 
   #round(): void {
@@ -104,7 +110,7 @@ export class ClockWatch {
   }
 
   #answer({ stream, interaction }: IncomingStream): StreamSink {
-    if (interaction === 'response') stream.nextAndComplete(emptyBytes, timesToBytes([this.#clock.wallMs()]));
+    if (interaction === 'response') stream.nextAndComplete(emptyBytes, timesToBytes([this.#readMachine()]));
     else stream.fail(streamErrorCodes.rejected, emptyBytes);
     return ignoringSink;
   }
@@ -126,10 +132,12 @@ export class ClockWatch {
     }
   }
 
-  /** Nobody must act because a machine was off for a weekend. */
+  /** Nobody must act because a machine was off for a weekend, or was alone and asleep for a night. */
   #findFault(): ClockFault | undefined {
     const { fault } = this.#check;
-    return fault?.kind === 'downtime' && fault.aheadMs > 0 && fault.aheadMs <= farMs ? undefined : fault;
+    if (fault === undefined || fault.aheadMs < 0) return fault;
+    if (fault.kind === 'downtime' && fault.aheadMs <= farMs) return undefined;
+    return fault.kind === 'jumped' && fault.aheadMs <= lagMsMax && this.#choose().length === 0 ? undefined : fault;
   }
 
   #findConcerns(): readonly Concern[] {

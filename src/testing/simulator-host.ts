@@ -1,6 +1,7 @@
 import type { ArrivalKind } from '../io/transport/network-conditions.js';
 import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs, toWallMs, type WallMs } from '../core/clock.js';
 import type { Random } from '../core/random.js';
+import { machineToWallMs } from '../core/time/cautious-time.js';
 import type { Simulator } from './simulator.js';
 
 /** Options of a simulated machine. */
@@ -197,9 +198,11 @@ export class SimHost {
   #newClock(): Clock {
     const life = this.#life;
     const isLive = (): boolean => this.#up && this.#life === life;
+    const machineMs = (): WallMs => toWallMs(this.#simulator.wallMs() + this.#wallClockOffsetMs);
     const clock: Clock = {
       now: () => this.#time.hostAt(this.#simulator.now()),
-      wallMs: (): WallMs => toWallMs(this.#simulator.wallMs() + this.#wallClockOffsetMs),
+      wallMs: () => machineToWallMs(clock, machineMs()),
+      machineMs,
       setTimer: (at, fire) => (isLive() ? this.#setTimer(at, fire) : () => undefined),
       afterTurn: (run) => {
         if (!isLive()) return;

@@ -24,11 +24,11 @@ async function append(cluster: SimCluster, value: string, age: '7d' | '1m' = '7d
   await cluster.settle(stream.append(value));
 }
 
-function read(cluster: SimCluster): Promise<unknown[]> {
+function read(cluster: SimCluster, field: 'value' | 'timeMs' = 'value'): Promise<unknown[]> {
   const readAll = async (): Promise<unknown[]> => {
     const values: unknown[] = [];
     const stream = await cluster.node('a').streams.open('kept');
-    for await (const { value } of stream.read({ untilNow: true, onGap: () => undefined })) values.push(value);
+    for await (const event of stream.read({ untilNow: true, onGap: () => undefined })) values.push(event[field]);
     return values;
   };
   return cluster.settle(readAll());
@@ -99,8 +99,30 @@ describe('a node with a wrong clock', function wrongClock() {
       await cluster.pass(40_000);
       await append(cluster, 'after', '1m');
       await cluster.pass(40_000);
-      // A time in the future counts as it is.
-      assert.deepEqual(await read(cluster), jumpMs < 0 ? ['after'] : ['during', 'after']);
+      assert.equal((await read(cluster)).at(-1), 'after');
+      await cluster.pass(40_000);
+      assert.deepEqual(await read(cluster), []);
+    });
+
+    it(`keeps the true age of records over a jump of ${jumpMs} ms and a crash, and stamps later ones rightly`, async () => {
+      const cluster = await startAlone();
+      setClock(cluster, 'a', jumpMs);
+      await append(cluster, 'during', '1m');
+      setClock(cluster, 'a', 0);
+      const sinceMs = cluster.simulator.wallMs();
+      await append(cluster, 'after', '1m');
+      await cluster.pass(10_000);
+      cluster.kill('a', 'reset');
+      await cluster.startAll(alone);
+      await append(cluster, 'last', '1m');
+      await cluster.pass(20_000);
+      const [, ...later] = await read(cluster, 'timeMs');
+      assert.deepEqual(
+        later.map((timeMs) => Math.abs(Number(timeMs) - sinceMs) < 60_000),
+        [true, true],
+      );
+      await cluster.pass(70_000);
+      assert.deepEqual(await read(cluster), []);
     });
 
     it(`keeps MQTT sessions and their messages from before and during a jump of ${jumpMs} ms`, async () => {
@@ -121,6 +143,36 @@ describe('a node with a wrong clock', function wrongClock() {
       for (const client of clients) assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['kept']);
     });
   }
+
+  it('stamps by the time of the others if it starts a year behind them', async () => {
+    const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
+    setClock(cluster, 'a', -yearMs);
+    await cluster.startAll(withCopies(names));
+    await append(cluster, 'during');
+    const [timeMs] = await read(cluster, 'timeMs');
+    assert.ok(Math.abs(Number(timeMs) - cluster.simulator.wallMs()) < 60_000);
+    assert.ok(Math.abs(cluster.node('a').parts.clock.wallMs() - cluster.simulator.wallMs()) < 1000);
+    assert.deepEqual(listClocks(cluster), ['clock of node a']);
+  });
+
+  it('keeps older records if it believes a clock that is behind, and that clock returns', async () => {
+    const cluster = await startAlone(alone, false);
+    await append(cluster, 'before');
+    for (const offsetMs of [-yearMs, -yearMs, 0]) {
+      await jump(cluster, offsetMs);
+      if (offsetMs < 0) await append(cluster, 'during');
+    }
+    cluster.kill('a', 'reset');
+    await cluster.startAll(alone);
+    await cluster.pass(20_000);
+    assert.deepEqual(await read(cluster), ['before', 'during', 'during']);
+  });
+
+  it('has no concern if it is alone and has slept for a night', async () => {
+    const cluster = await startAlone();
+    await jump(cluster, 8 * hourMs);
+    assert.deepEqual(listClocks(cluster), []);
+  });
 
   it('deletes nothing if all clocks jump together', async () => {
     const cluster = await startThree(true);

@@ -16,6 +16,7 @@ const ipc = new Ipc({
   listen: (take) => process.on('message', (message: IpcMessage) => take(message)),
 });
 ipc.serve('jump', (toMs: number) => void (offsetMs = toMs));
+ipc.serve('errorMs', () => node.parts.clock.wallMs() - realNow());
 ipc.serve('append', async ({ name, ageMs }: { name: string; ageMs: number }) => {
   await (await node.streams.define(name, { retention: { ageMs } })).append(name);
 });

@@ -80,5 +80,8 @@ describe('a real process whose clock jumps by a year', function wrongClock() {
     await eventually('n1 is outvoted', async () => /ahead of most machines/.test(await readClocks()), 60_000);
     await ipc.ask('jump', 0);
     assert.deepEqual([await readClocks(), await ipc.ask('count', 'kept')], ['', 1]);
+
+    await ipc.ask('jump', -yearMs);
+    assert.ok(Math.abs(await ipc.ask<number>('errorMs', undefined)) < 60_000);
   });
 });

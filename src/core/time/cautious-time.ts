@@ -1,4 +1,4 @@
-import type { Clock } from '../clock.js';
+import { type Clock, toWallMs, type WallMs } from '../clock.js';
 import { type ClockCheck, farMs } from './clock-check.js';
 
 /** The check of each clock that belongs to a running node. Any other clock is believed. */
@@ -6,19 +6,19 @@ export const clockChecks: WeakMap<object, ClockCheck> = new WeakMap();
 
 type WallClock = Pick<Clock, 'wallMs'>;
 
-/** The time for what cannot be undone, such as deleting what is old. It is never later than `wallMs`, and the same unless that is in doubt. */
-export function cautiousMs(clock: WallClock): number {
-  return clock.wallMs() - (clockChecks.get(clock)?.aheadMs() ?? 0);
+/** The `wallMs` of a clock. It is `machineMs`, unless that is known to be more than a day behind: its stamps would look old when it returns. */
+export function machineToWallMs(clock: WallClock, machineMs: number): WallMs {
+  return toWallMs(clockChecks.get(clock)?.stampMs(machineMs) ?? machineMs);
 }
 
-/** What to subtract from `wallMs` before something with the time `sinceMs` is deleted for its age. Unlike `cautiousMs`, it knows jumps back too. */
+/** The time for what cannot be undone, such as deleting what is old. It is never later than that of the machine, and `wallMs` unless that is in doubt. */
+export function cautiousMs(clock: WallClock): number {
+  return clock.wallMs() - doubtMs(clock, -Infinity);
+}
+
+/** What to subtract from `wallMs` before something with the time `sinceMs` is deleted for its age. */
 export function doubtMs(clock: WallClock, sinceMs: number): number {
   return clockChecks.get(clock)?.doubtMs(sinceMs) ?? 0;
-}
-
-/** How far `wallMs` may be behind the true time. */
-export function behindMs(clock: WallClock): number {
-  return clockChecks.get(clock)?.behindMs() ?? 0;
 }
 
 /** True while the clock seems to be months ahead. A suspend or a weekend is not enough. */

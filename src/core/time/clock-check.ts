@@ -4,10 +4,12 @@ import type { Clock } from '../clock.js';
 const toleranceMs = 60_000;
 /** A clock that has jumped is believed when it has stayed for this long. The time of another machine counts as long after it was read. */
 export const probationMs = 3_600_000;
-/** The same while half of all clocks are earlier: nobody knows which half is right, so the operator gets time. */
+/** The same while half of all clocks have not followed the jump: nobody knows which half is right, so the operator gets time. */
 const disputedProbationMs = 86_400_000;
 /** A longer time between two runs of a node counts as a jump. */
 const downtimeMsMax = 86_400_000;
+/** A clock that is further behind a better time does not give the stamps, and the time of a log goes back only by more than this. */
+export const lagMsMax = 86_400_000;
 /** A jump beyond this is hardly a suspend or a downtime. */
 export const farMs: number = 90 * 86_400_000;
 /** The start of 2025. A clock before it was never set, so it gives no vote, and setting it is no jump. */
@@ -34,8 +36,8 @@ export interface ClockMemory {
 }
 
 /**
- * Compares the wall clock of a node with its monotonic clock, its last run and other machines. It changes no time, and only says by how much
- * the clock may be wrong. A *base* is a wall time minus the monotonic time, so it is constant until its clock jumps. See docs/internals/clocks.md.
+ * Compares the wall clock of a node with its monotonic clock, its last run and other machines. It says by how much the clock may be
+ * wrong. A *base* is a wall time minus the monotonic time, so it is constant until its clock jumps. See docs/internals/clocks.md.
  */
 export class ClockCheck {
   readonly #clock: Pick<Clock, 'now' | 'wallMs'>;
@@ -51,8 +53,10 @@ export class ClockCheck {
   #next: { readonly baseMs: number; readonly since: number } | undefined;
   #hasJumped = false;
   #checkedAt: number;
-  /** The times that the clock has shown while it was last behind, and by how much. `untilMs` is missing until it returns. */
-  #dip: { readonly fromMs: number; readonly untilMs?: number; readonly lagMs: number } | undefined;
+  /** The base of stamps. It is the own one, unless that is far behind. */
+  #stampMs: number;
+  /** A later time of the machine is a stamp as it is, which saves the check for each event. */
+  #plainFromMs = Infinity;
 
   /** While `isTimeFake`, a test sets the clock, so its jumps are believed at once. `onJump` is called inside the call that notices one. */
   constructor(clock: Pick<Clock, 'now' | 'wallMs'>, isTimeFake: () => boolean, onJump: () => void) {
@@ -60,7 +64,7 @@ export class ClockCheck {
     this.#isTimeFake = isTimeFake;
     this.#onJump = onJump;
     this.#checkedAt = clock.now();
-    this.#ownMs = this.#believedMs = clock.wallMs() - this.#checkedAt;
+    this.#ownMs = this.#believedMs = this.#stampMs = clock.wallMs() - this.#checkedAt;
   }
 
   get fault(): ClockFault | undefined {
@@ -80,7 +84,7 @@ export class ClockCheck {
     const now = this.#checkedAt;
     const { baseMs, since } = this.#next ?? { baseMs: this.#ownMs, since: now };
     const wallMs = this.#ownMs + now;
-    const believedMs = aheadMs > 0 ? wallMs - aheadMs : this.#believedMs + now;
+    const believedMs = aheadMs > 0 ? wallMs - aheadMs : Math.max(this.#believedMs, this.#stampMs) + now;
     return { wallMs, believedMs, nextMs: baseMs + now, servedMs: now - since };
   }
 
@@ -91,20 +95,18 @@ export class ClockCheck {
     return isLater(this.#ownMs, earliestMs) ? this.#ownMs - earliestMs : 0;
   }
 
-  /** How far it may be behind; never negative. */
-  behindMs(): number {
+  /** The time to stamp with, while the machine shows `machineMs`. It is never earlier. */
+  stampMs(machineMs: number): number {
+    if (machineMs >= this.#plainFromMs) return machineMs;
     this.#check();
-    const latestMs = Math.max(this.#believedMs, this.#findMedian('low'));
-    return isLater(latestMs, this.#ownMs) ? latestMs - this.#ownMs : 0;
+    return this.#stampMs === this.#ownMs ? machineMs : Math.round(this.#stampMs + this.#checkedAt);
   }
 
-  /** By how much something with the time `sinceMs` may look older than it is. */
+  /** By how much something with the time `sinceMs` may look older than it is, at the time of `stampMs`. */
   doubtMs(sinceMs: number): number {
-    const aheadMs = this.aheadMs();
-    const dip = this.#dip;
-    if (dip?.untilMs !== undefined && sinceMs >= dip.fromMs && sinceMs <= dip.untilMs) return aheadMs + dip.lagMs;
+    const doubtMs = this.aheadMs() + (this.#stampMs - this.#ownMs);
     // What got its time after the jump ages by the same clock.
-    return isLater(sinceMs, this.#ownMs + this.#checkedAt - aheadMs) ? 0 : aheadMs;
+    return isLater(sinceMs, this.#stampMs + this.#checkedAt - doubtMs) ? 0 : doubtMs;
   }
 
   /** Goes on from the `memory` of the last run. */
@@ -114,6 +116,7 @@ export class ClockCheck {
     // The downtime is unknown after a jump, so the old times go on from where they were.
     const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
     this.#believedMs = believedMs + shiftMs;
+    this.#plainFromMs = Infinity;
     if (!differ(wallMs, believedMs)) return;
     // Downtime counts, or a program that runs for seconds would never get on. But one start alone ends no probation.
     const since = now - servedMs - Math.min(Math.max(gapMs, 0), probationMs / 2);
@@ -127,6 +130,7 @@ export class ClockCheck {
     if (wallMs < unsetMs) this.#votes.delete(machine);
     else this.#votes.set(machine, { baseMs: wallMs - at, at });
     this.#count();
+    this.#plainFromMs = Infinity;
     if (this.#next !== undefined && this.fault?.kind === 'outvoted') this.#next = { baseMs: this.#ownMs, since: at };
   }
 
@@ -134,23 +138,17 @@ export class ClockCheck {
     const now = this.#clock.now();
     const ownMs = this.#clock.wallMs() - now;
     const hasJumped = differ(ownMs, this.#ownMs);
-    if (hasJumped && !this.#isTimeFake()) this.#noteJump(ownMs, now);
+    this.#hasJumped ||= hasJumped;
     this.#ownMs = ownMs;
     this.#checkedAt = now;
     if (now >= this.#votesEndAt) this.#count();
-    this.#believe(now);
+    const agreedMs = this.#findAgreed();
+    this.#believe(now, agreedMs);
+    const betterMs = agreedMs ?? this.#believedMs;
+    const isBehind = betterMs - ownMs > lagMsMax && !this.#isTimeFake();
+    this.#stampMs = isBehind ? betterMs : ownMs;
+    this.#plainFromMs = isBehind ? Infinity : ownMs + now;
     if (hasJumped) this.#onJump();
-  }
-
-  #noteJump(ownMs: number, now: number): void {
-    const lagMs = this.#ownMs - ownMs;
-    const dip = this.#dip;
-    this.#hasJumped = true;
-    if (lagMs < 0 && dip !== undefined && dip.untilMs === undefined) {
-      this.#dip = { ...dip, untilMs: this.#ownMs + now + 1, lagMs: Math.min(dip.lagMs, -lagMs) };
-    } else if (lagMs > 0 && isLater(this.#believedMs, ownMs)) {
-      this.#dip = { fromMs: ownMs + this.#checkedAt - 1, lagMs };
-    }
   }
 
   #count(): void {
@@ -166,14 +164,26 @@ export class ClockCheck {
     return Math.min(Math.max(this.#ownMs, this.#bases[index - 1] ?? -Infinity), this.#bases[index] ?? Infinity);
   }
 
-  #believe(now: number): void {
+  /** The base that most clocks have, if there is one and this clock is not the only one. */
+  #findAgreed(): number | undefined {
+    if (this.#bases.length === 0) return undefined;
+    const medianMs = this.#findMedian('low');
+    let count = differ(this.#ownMs, medianMs) ? 0 : 1;
+    for (const baseMs of this.#bases) if (!differ(baseMs, medianMs)) count += 1;
+    return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
+  }
+
+  #believe(now: number, agreedMs: number | undefined): void {
     const own = this.#ownMs;
     const { baseMs = own } = this.#next ?? {};
     // A clock that has gone back, or has returned from behind, has not stayed.
     if (isLater(baseMs, own) || (isLater(own, baseMs) && baseMs < this.#believedMs)) this.#next = undefined;
     const next = this.#next;
-    const isDisputed = isLater(own, this.#findMedian('low'));
-    if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
+    const isBack = own < this.#believedMs;
+    const isDisputed = isBack ? isLater(this.#findMedian('high'), own) : isLater(own, this.#findMedian('low'));
+    // A clock that was ahead has been corrected.
+    if (isBack && agreedMs !== undefined && !differ(own, agreedMs)) this.#believedMs = own;
+    else if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
       this.#believedMs = next.baseMs;
       this.#next = undefined;
     }

@@ -9,6 +9,7 @@ import {
   toWallMs,
   type WallMs,
 } from '../../core/clock.js';
+import { machineToWallMs } from '../../core/time/cautious-time.js';
 import { runOutside } from './async-context.js';
 
 /**
@@ -72,6 +73,10 @@ export class NodeClock implements Clock {
   }
 
   wallMs(): WallMs {
+    return machineToWallMs(this, Date.now());
+  }
+
+  machineMs(): WallMs {
     return toWallMs(Date.now());
   }
 

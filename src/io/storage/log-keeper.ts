@@ -1,5 +1,5 @@
-import type { MonotonicMs } from '../../core/clock.js';
-import { behindMs, cautiousMs } from '../../core/time/cautious-time.js';
+import { cautiousMs } from '../../core/time/cautious-time.js';
+import { lagMsMax } from '../../core/time/clock-check.js';
 import type { LogWriter } from './machine/log-writer.js';
 import { type KeptSegment, retainedFrom } from './machine/retention.js';
 import type { LogHold, LogRetention } from './log.js';
@@ -21,8 +21,6 @@ export class LogKeeper {
   #holds: Set<Hold> | undefined;
   /** The time of the newest record in each file that was ended for its age. The next file may begin much later. */
   #endedMs: WeakMap<Segment, number> | undefined;
-  /** When each file last took records while the clock was behind. It is at most that old, whatever their times say. */
-  #writtenAt: WeakMap<Segment, MonotonicMs> | undefined;
   #first: number;
   #isFull = false;
 
@@ -78,16 +76,10 @@ export class LogKeeper {
     if (this.#files.all.length >= agedFilesMax) return false;
     // A file is at least as old as its newest record. That time is used until its header is read.
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
-    if (this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
+    const hasGoneBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
+    if (!hasGoneBack && this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) return false;
     if (newestMs > 0) (this.#endedMs ??= new WeakMap()).set(last, newestMs);
     return true;
-  }
-
-  /** Records were written, and may have begun a new file. */
-  noteWrite(): void {
-    const { clock } = this.#log.shared;
-    if (this.#retention.ageMs === undefined || behindMs(clock) === 0) return;
-    for (const segment of this.#files.all.slice(-2)) (this.#writtenAt ??= new WeakMap()).set(segment, clock.now());
   }
 
   /** Applies the limits. `isSpaceShort`: the disk is nearly full, so what may be dropped is dropped. `newestMs` is 0 if it is unknown. */
@@ -96,7 +88,7 @@ export class LogKeeper {
     const segments = this.#files.all;
     const nowMs = cautiousMs(this.#log.shared.clock);
     const state = {
-      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs, nowMs)),
+      segments: segments.map((segment, index) => this.#toKept(segment, segments[index + 1], newestMs)),
       first: this.#first,
       next,
       heldFrom: this.heldFrom,
@@ -142,14 +134,11 @@ export class LogKeeper {
   }
 
   /** A segment's newest record is older than the next segment. That of the last segment is the newest of the log. */
-  #toKept(segment: Segment, next: Segment | undefined, logMs: number, nowMs: number): KeptSegment {
+  #toKept(segment: Segment, next: Segment | undefined, logMs: number): KeptSegment {
     const { first, bytes } = segment;
     const lastMs = logMs > 0 ? logMs : undefined;
     const storedMs = next === undefined ? lastMs : (this.#endedMs?.get(segment) ?? this.#findCreatedMs(next));
-    if (storedMs === undefined) return { first, bytes, newestMs: undefined };
-    const writtenAt = this.#writtenAt?.get(segment);
-    const writtenMs = writtenAt === undefined ? 0 : nowMs - (this.#log.shared.clock.now() - writtenAt);
-    return { first, bytes, newestMs: Math.max(storedMs, writtenMs) };
+    return { first, bytes, newestMs: storedMs };
   }
 
   /** The header is read when it is needed first. */

@@ -343,7 +343,6 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#moreWaits.length > 0) this.#wakeReaders();
     if (this.#readyWaits.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
     if (this.#log.options.durability === 'interval') this.#syncLater();
-    this.#keeper.noteWrite();
     if (this.files.all.length === this.#segmentCount && !this.#keeper.isRemovalDue) return;
     this.#segmentCount = this.files.all.length;
     this.retain(false);

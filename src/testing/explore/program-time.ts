@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock, toWallMs } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock, toWallMs, type WallMs } from '../../core/clock.js';
 import type { Random } from '../../core/random.js';
 import type { Simulator } from '../simulator.js';
 
@@ -62,12 +62,14 @@ export class ProgramTime {
 
   /** The process that runs on a clock of a machine. Its own clock reports what must not be skipped. */
   createProcess(name: string, machine: Clock): SimProcess {
+    const wallMs = (): WallMs => toWallMs(machine.wallMs() + this.#skippedMs);
     const background: Clock = {
       ...machine,
-      wallMs: () => toWallMs(machine.wallMs() + this.#skippedMs),
-      expect: (wallMs, lookMs) => {
+      wallMs,
+      machineMs: wallMs,
+      expect: (atMs, lookMs) => {
         // Whole seconds, because a node announces the same work again and again.
-        const dueMs = Math.floor((wallMs - this.wallMs() + this.nowMs) / 1000) * 1000;
+        const dueMs = Math.floor((atMs - this.wallMs() + this.nowMs) / 1000) * 1000;
         if (dueMs < Infinity) this.#expected.set(dueMs, Math.max(lookMs, this.#expected.get(dueMs) ?? 0));
       },
     };

@@ -23,6 +23,10 @@ class Machine {
     return this.trueMs + this.offsetMs;
   }
 
+  get stampErrorMs(): number {
+    return this.check.stampMs(this.wallMs) - this.trueMs;
+  }
+
   /** Returns `aheadMs` afterwards. Other machines with these offsets vote each ten minutes. */
   run(durationMs: number, ...others: readonly number[]): number {
     for (let leftMs = durationMs; ; leftMs -= 10 * minuteMs) {
@@ -145,16 +149,44 @@ describe('the check of a clock', () => {
     assert.equal(machine.run(0), 0);
   });
 
-  it('counts the true age of what got its time during a jump in either direction', () => {
+  it('counts the true age of what got its time during a jump ahead', () => {
     const machine = new Machine();
     const before = machine.wallMs;
-    machine.offsetMs = -yearMs;
-    const behind = machine.wallMs;
-    machine.run(minuteMs);
-    assert.equal(machine.check.behindMs(), yearMs);
-    machine.offsetMs = 0;
-    assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(behind)], [0, yearMs]);
     machine.offsetMs = yearMs;
     assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(machine.wallMs)], [yearMs, 0]);
+  });
+
+  it('stamps by the former time for an hour after a jump back of more than a day, also after a restart', () => {
+    const [far, near] = [new Machine(), new Machine()];
+    assert.deepEqual([far.stampErrorMs, near.stampErrorMs], [0, 0]);
+    [far.offsetMs, near.offsetMs] = [-yearMs, -dayMs];
+    assert.deepEqual([far.stampErrorMs, far.check.doubtMs(0), near.stampErrorMs], [0, yearMs, -dayMs]);
+    far.restart(0);
+    assert.equal(far.stampErrorMs, 0);
+    far.run(probationMs);
+    assert.equal(far.stampErrorMs, -yearMs);
+  });
+
+  it('stamps by other machines only if most clocks agree on a later time', () => {
+    const cases: readonly (readonly [errorMs: number, ownMs: number, ...othersMs: number[]])[] = [
+      [0, -yearMs, 0, 0],
+      [0, 0, yearMs],
+      [0, 0, 30 * dayMs, yearMs],
+      [0, 0, -yearMs, -yearMs],
+      [0, 0, 0, yearMs, yearMs],
+      [-yearMs, -yearMs, 0],
+    ];
+    for (const [errorMs, ownMs, ...othersMs] of cases) {
+      const machine = new Machine(ownMs);
+      machine.run(2 * dayMs, ...othersMs);
+      assert.equal(machine.stampErrorMs, errorMs, `${ownMs} beside ${othersMs.join()}`);
+    }
+  });
+
+  it('stamps by a clock that was corrected backwards at once if another machine confirms it', () => {
+    const machine = new Machine(yearMs);
+    machine.run(minuteMs, 0);
+    machine.offsetMs = 0;
+    assert.deepEqual([machine.stampErrorMs, machine.check.fault], [0, undefined]);
   });
 });

@@ -29,7 +29,7 @@ export function toEmbeddedSettings(
 ): EmbeddedSettings {
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
-    // The time of a log never goes back, so it stays ahead after a clock has jumped and returned.
+    // A record may have got its time from a clock that was ahead and has returned.
     const nowMs = Math.min(recordedMs, host.parts.clock.wallMs());
     return dayOf(timeMs) < firstKeptDay(nowMs, kind === 'report' ? keepSummariesMs : keepMs);
   });

@@ -1,5 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
+import { lagMsMax } from '../../../core/time/clock-check.js';
 import type { Durability, LogRecord, NewBatch } from '../log.js';
 import { batchHeaderBytes, type Checksum } from './layout.js';
 import { PendingBatch } from './pending-batch.js';
@@ -73,6 +74,11 @@ export class LogWriter {
   #lifeFirst: number;
   #term: number;
   #timeMs: number;
+  /**
+   * The time before it went back, and the segment of that moment. The next header still has that time, because it dates the records before it,
+   * and the clock that is wrong may be the present one.
+   */
+  #former: { readonly timeMs: number; readonly segment: WriterSegment | undefined } | undefined;
   #next: number;
   #writtenNext: number;
   #storedNext: number;
@@ -113,7 +119,7 @@ export class LogWriter {
 
   /** Time of the newest batch. */
   get timeMs(): number {
-    return this.#timeMs;
+    return Math.max(this.#timeMs, this.#former?.timeMs ?? 0);
   }
 
   /** The segment that is written now; `undefined` before the first write and after a fault. */
@@ -193,7 +199,7 @@ export class LogWriter {
     if (term < this.#term) throw new ClusterError('invalid-value', `term ${term} is lower than ${this.#term}`);
     this.#closeBatch();
     this.#term = term;
-    this.#timeMs = Math.max(this.#timeMs, wallMs);
+    this.#setTime(wallMs);
     const sequence = this.#next;
     this.#enqueue(PendingBatch.copy(batch, batch.timeMs ?? this.#timeMs, term));
     this.#next = sequence + batch.count;
@@ -247,6 +253,8 @@ export class LogWriter {
     this.#written += this.#writing;
     this.#writing = 0;
     this.#writtenNext = this.#queue[this.#written - 1]?.next ?? this.#writtenNext;
+    if (this.#former !== undefined && this.#former.segment === this.#segment) this.endSegment();
+    else this.#former = undefined;
     if (this.#segment !== undefined) this.#syncs.add(this.#segment, this.#writtenNext);
     this.#advance(out);
     if (this.#fault !== undefined) {
@@ -304,11 +312,20 @@ export class LogWriter {
       this.#write(out);
     }
     this.#checkOpen();
-    this.#timeMs = Math.max(this.#timeMs, wallMs);
+    this.#setTime(wallMs);
     const target = this.#pool.take(Math.max(this.#openBytes, batchHeaderBytes + recordBytes + 8));
     const batch = new PendingBatch(target, this.#timeMs, this.#term);
     this.#open = batch;
     return batch;
+  }
+
+  /** The time only goes back after a clock was far wrong. All later records would have that time otherwise, and none would get old. */
+  #setTime(wallMs: number): void {
+    if (this.#timeMs - wallMs > lagMsMax) {
+      this.#former = { timeMs: this.timeMs, segment: this.#segment };
+      this.endSegment();
+    } else if (wallMs < this.#timeMs) return;
+    this.#timeMs = wallMs;
   }
 
   #closeBatch(): void {
@@ -362,7 +379,7 @@ export class LogWriter {
   #segmentFor(batch: PendingBatch, out: WriterEffects): WriterSegment {
     const current = this.#segment;
     if (current !== undefined && !this.#isFull(current)) return current;
-    const header = { id: this.#options.id, first: batch.first, life: this.#life, createdMs: this.#timeMs };
+    const header = { id: this.#options.id, first: batch.first, life: this.#life, createdMs: this.timeMs };
     const segment = WriterSegment.create(header, this.#checksum);
     this.#segment = segment;
     segment.replaces = this.#mustReplace;

@@ -1,3 +1,4 @@
+import { lagMsMax } from '../../../core/time/clock-check.js';
 import type { LogRetention } from '../log.js';
 
 /** What retention needs to know of a segment. */
@@ -44,10 +45,13 @@ function fittingFrom(bytesMax: number, state: RetentionState): number {
 
 /** The first sequence behind the segments whose newest record is older. */
 function youngFrom(oldestMs: number, state: RetentionState): number {
+  const { segments, nowMs } = state;
   let from = state.first;
-  for (const [index, segment] of state.segments.entries()) {
-    if (segment.newestMs === undefined || segment.newestMs >= oldestMs) break;
-    from = state.segments[index + 1]?.first ?? state.next;
+  for (const [index, { newestMs }] of segments.entries()) {
+    // A time far in the future comes from a wrong clock. Its segment is still older than the next one with another time.
+    if (newestMs !== undefined && newestMs > nowMs + lagMsMax) continue;
+    if (newestMs === undefined || newestMs >= oldestMs) break;
+    from = segments[index + 1]?.first ?? state.next;
   }
   return from;
 }
