@@ -129,6 +129,7 @@ describe('the OpenAPI document', function document() {
     await checkHistory(device);
     await checkRollouts();
     await check('devices/kick', { device });
+    await check('devices/cancel', { device, id: 'none' });
     await check('devices/put', { device, entry: { secrets: { password: 'old' } } });
     await check('devices/rotate', { device }, /oldUntilMs/);
     await check('resources/apply', {
@@ -169,6 +170,8 @@ describe('the OpenAPI document', function document() {
     await check('rules/fill', { text: past + derived, from: '1h' }, /"edited"/);
     await check('readings/histories', undefined, /default/);
     await check('timeline', undefined, /online/);
+    await check('readings/remove-range', { device, time: '0' });
+    await check('readings/move', { device, target: `${device}-new`, dryRun: true });
     await check('readings/remove', { device });
     await check('readings/compact', {}, /default/);
   }

@@ -41,13 +41,22 @@ describe('a device gateway', () => {
     const { component, cluster } = await startGateway();
     const seen: unknown[] = [];
     cluster.bus('n2').subscribe('/device/**', (event) => void seen.push(event.headers));
-    const outcome = component.connect('c').say('boiler/b1/report', {}, { headers: { trace: 't1' } });
+    const headers = { trace: 't1', 'scalebus-order': '9 9' };
+    const outcome = component.connect('c').say('boiler/b1/report', {}, { headers });
     assert.equal(outcome, 'taken');
-    assert.deepEqual(seen, [{}, { trace: 't1' }]);
+    assert.deepEqual(seen, [{}, { trace: 't1', 'scalebus-order': '1767225600000002 1' }]);
     assert.deepEqual(
       cluster.log.map(({ key }) => key),
       ['boiler/b1', 'boiler/b1'],
     );
+  });
+
+  it('takes a report whose headers leave no room for its order', async () => {
+    const { component, cluster } = await startGateway();
+    const seen: unknown[] = [];
+    cluster.bus('n2').subscribe('/device/*/*/message/**', (event) => void seen.push(event.headers));
+    const headers = Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`h${at}`, '']));
+    assert.deepEqual([component.connect('c').say('boiler/b1/report', {}, { headers }), seen], ['taken', [headers]]);
   });
 
   it('lets no name from outside become more than one segment of a topic', async () => {
