@@ -143,7 +143,9 @@ export class ClockCheck {
     this.#checkedAt = now;
     if (now >= this.#votesEndAt) this.#count();
     const agreedMs = this.#findAgreed();
-    this.#believe(now, agreedMs);
+    // A clock that was ahead has been corrected.
+    if (ownMs < this.#believedMs && agreedMs !== undefined && !differ(ownMs, agreedMs)) this.#believedMs = ownMs;
+    this.#believe(now);
     const betterMs = agreedMs ?? this.#believedMs;
     const isBehind = betterMs - ownMs > lagMsMax && !this.#isTimeFake();
     this.#stampMs = isBehind ? betterMs : ownMs;
@@ -173,7 +175,7 @@ export class ClockCheck {
     return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
   }
 
-  #believe(now: number, agreedMs: number | undefined): void {
+  #believe(now: number): void {
     const own = this.#ownMs;
     const { baseMs = own } = this.#next ?? {};
     // A clock that has gone back, or has returned from behind, has not stayed.
@@ -181,9 +183,7 @@ export class ClockCheck {
     const next = this.#next;
     const isBack = own < this.#believedMs;
     const isDisputed = isBack ? isLater(this.#findMedian('high'), own) : isLater(own, this.#findMedian('low'));
-    // A clock that was ahead has been corrected.
-    if (isBack && agreedMs !== undefined && !differ(own, agreedMs)) this.#believedMs = own;
-    else if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
+    if (next !== undefined && now - next.since >= (isDisputed ? disputedProbationMs : probationMs)) {
       this.#believedMs = next.baseMs;
       this.#next = undefined;
     }
