@@ -7,9 +7,15 @@ import type { Metafile, Plugin } from 'esbuild';
 
 /**
  * The packages that become part of the code, with the files of their licences.
- * Every start checks options, and loading all of valibot costs about 15 ms of CPU. The others are ES modules, which Jest cannot load.
+ * Every start checks options, and loading all of valibot costs about 15 ms of CPU. CEL and CBOR are ES modules, which Jest cannot load.
+ * The reader of workbooks would install a package whose licence we do not allow, although our entry does not use it.
  */
-const ownParts = { valibot: 'LICENSE.md', '@marcbachmann/cel-js': 'LICENSE', cborg: 'LICENSE' };
+const ownParts = {
+  valibot: 'LICENSE.md',
+  '@marcbachmann/cel-js': 'LICENSE',
+  cborg: 'LICENSE',
+  'read-excel-file': 'LICENSE',
+};
 
 /** Takes the functions that are used of those packages into the code. */
 export const takeOwnParts: Plugin = {
@@ -25,12 +31,18 @@ export const takeOwnParts: Plugin = {
 
 /** The licences of the packages that `takeOwnParts` takes. */
 export function readLicences(): string {
-  return Object.entries(ownParts)
-    .map(([name, file]) => {
-      const folder = findPackageFolder(fileURLToPath(import.meta.resolve(name)));
-      return `The code in this folder contains parts of ${name}, under this licence:\n\n${readFileSync(join(folder, file), 'utf8')}`;
-    })
-    .join('\n\n');
+  const texts = Object.entries(ownParts).map(
+    ([name, file]) =>
+      `The code in this folder contains parts of ${name}, under this licence:\n\n${readOfPackage(name, file)}`,
+  );
+  return [
+    ...texts,
+    `read-excel-file has a copy of saxen, under this licence:\n\n${readOfPackage('saxen', 'LICENSE')}`,
+  ].join('\n\n');
+}
+
+function readOfPackage(name: string, file: string): string {
+  return readFileSync(new URL(`../../node_modules/${name}/${file}`, import.meta.url), 'utf8');
 }
 
 const require = createRequire(import.meta.url);

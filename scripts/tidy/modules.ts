@@ -75,7 +75,7 @@ export const permits: readonly Permit[] = [
   { name: /^croner$/, files: /^features\/(jobs|rules)\// },
   { name: /^csv-parse(\/sync)?$/, files: /^features\/(devices\/commands|history\/files|rules)\// },
   { name: /^hyparquet(-writer)?$/, files: /^features\/history\/files\/(read|write)-parquet\.ts$/ },
-  { name: /^read-excel-file\/universal$/, files: /^host\/commands\/read-workbook\.ts$/, dynamic: true },
+  { name: /^(fflate|read-excel-file\/universal)$/, files: /^host\/commands\/read-workbook\.ts$/, dynamic: true },
   { name: /^re2js$/, files: /^expression\/patterns\.ts$/ },
   { name: /^coap-packet$/, files: /^features\/devices\/network\/coap\// },
   { name: /^cborg$/, files: /^features\/devices\/formats\/cbor\.ts$/ },

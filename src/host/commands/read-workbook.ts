@@ -1,7 +1,8 @@
+import type { Sheet } from 'read-excel-file/universal';
 import { isDate } from '../../core/data.js';
 import { timeToText } from '../../core/date-text.js';
 import { ClusterError, errorText } from '../../core/errors.js';
-import { textToBytes } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
 
 /** What a person says about a workbook. */
 export interface WorkbookOptions {
@@ -13,6 +14,10 @@ export interface WorkbookOptions {
 
 /** A spreadsheet keeps 15 digits. */
 const exactMax = 1e15;
+/** Strict Open XML has its dates as texts of ISO 8601, in cells of the type `d`. */
+const dateType = /\st=["']d["']/;
+const dateCell = /<(?:\w+:)?c(?=[^>]*\st=["']d["'])\s[^>]*(?<!\/)>.*?<\/(?:\w+:)?c>/gs;
+const localTime = /(>\d{4}-\d\d-\d\dT[\d:.]+)</;
 
 /** Says whether a file begins like `.xlsx`, which is a ZIP archive. */
 export function isWorkbook(start: Uint8Array): boolean {
@@ -21,8 +26,7 @@ export function isWorkbook(start: Uint8Array): boolean {
 
 /** One sheet as CSV with commas, so that an import has the same rules for both. A date has no zone. Rejects with `invalid-value`. */
 export async function workbookToCsv(bytes: Uint8Array, { sheet, decimalComma }: WorkbookOptions): Promise<Uint8Array> {
-  const { default: readSheets } = await import('read-excel-file/universal');
-  const sheets = await readSheets(new Uint8Array(bytes).buffer, { trim: false }).catch((error: unknown) => {
+  const sheets = await readSheets(bytes).catch((error: unknown) => {
     throw invalid(`this archive is no workbook of the type .xlsx, or is damaged: ${errorText(error)}`);
   });
   const filled = sheets.filter(({ data }) => data.length > 0);
@@ -33,6 +37,23 @@ export async function workbookToCsv(bytes: Uint8Array, { sheet, decimalComma }: 
   }
   const toCell = (cell: unknown): string => `"${cellToText(cell, decimalComma === true).replaceAll('"', '""')}"`;
   return textToBytes(chosen.data.map((row) => `${row.map(toCell).join()}\n`).join(''));
+}
+
+async function readSheets(bytes: Uint8Array): Promise<readonly Sheet[]> {
+  const { unzipSync, zipSync } = await import('fflate');
+  const { default: read } = await import('read-excel-file/universal');
+  const parts = Object.entries(unzipSync(bytes, { filter: ({ name }) => /\.(?:xml|rels)$/.test(name) }));
+  const archive = zipSync(Object.fromEntries(parts.map(([name, xml]) => [name, fixZones(xml)])), { level: 0 });
+  return read(archive.buffer, { trim: false });
+}
+
+/** The library reads such a date in the zone of this machine, or drops its own zone. So it gets them in UTC like all others, or as texts. */
+function fixZones(xml: Uint8Array): Uint8Array {
+  const text = bytesToText(xml);
+  if (!dateType.test(text)) return xml;
+  const fix = (cell: string): string =>
+    localTime.test(cell) ? cell.replace(localTime, '$1Z<') : cell.replace(dateType, ' t="str"');
+  return textToBytes(text.replaceAll(dateCell, fix));
 }
 
 function cellToText(cell: unknown, hasDecimalComma: boolean): string {
