@@ -49,6 +49,7 @@ const foreign: ReadonlySet<string> = new Set([
   'coap-client-openssl',
   'socat',
   'python3',
+  'thingsboard-gateway',
   'export',
   'printf',
   'od',

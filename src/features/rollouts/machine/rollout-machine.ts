@@ -349,13 +349,21 @@ export class RolloutMachine {
       if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
     }
     if (!isOpen(row)) return;
-    const last = facts.progress.at(-1);
-    const hasGivenUp = last?.state === 'failed' && last.atMs >= row.orderedMs && nowMs >= last.atMs + ownRetryMs;
-    if (hasGivenUp && this.#world.retriesItself === true) return this.#end(row, 'failed', noReason);
+    if (this.#hasGivenUp(row, facts, nowMs)) return this.#end(row, 'failed', noReason);
     if (nowMs >= row.deadlineMs && !row.hasReturned) {
       const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
       return this.#end(row, 'failed', reason);
     }
+    this.#repeatOrWait(row, facts, nowMs);
+  }
+
+  #hasGivenUp({ orderedMs }: DeviceRow, { progress }: DeviceFacts, nowMs: number): boolean {
+    const last = progress.at(-1);
+    if (this.#world.retriesItself !== true || last?.state !== 'failed') return false;
+    return last.atMs >= orderedMs && nowMs >= last.atMs + ownRetryMs;
+  }
+
+  #repeatOrWait(row: DeviceRow, facts: DeviceFacts, nowMs: number): void {
     if (!facts.isOnline) row.quietSinceMs = nowMs;
     const isQuiet = facts.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
     const mayRepeat = isQuiet && row.sends < sendsMax;
