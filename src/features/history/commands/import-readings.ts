@@ -92,6 +92,8 @@ class Import {
       );
     }
     await this.#send();
+    const warning = file.findWarning?.();
+    if (warning !== undefined) terminal.note(escapeControls(`${this.#path}: ${warning}`));
   }
 
   #add(line: number, given: HistoryPoint): void {

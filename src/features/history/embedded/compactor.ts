@@ -435,7 +435,7 @@ export class Compactor {
     const { keepSummariesMs, metrics } = this.#parts;
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
-    const shortensHours = !this.#parts.hasOlderNode();
+    const shortensHours = !this.#parts.expectsOlderNode();
     return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, shortensHours };
   }
 

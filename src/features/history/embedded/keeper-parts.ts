@@ -15,8 +15,8 @@ export interface KeeperParts extends Keeping {
   readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
   /** The disks of the nodes that hold the streams, as far as they answer. */
   readonly readRooms: () => Promise<readonly NodeRoom[]>;
-  /** Says whether a node of an earlier release has this history, and so could become its keeper. */
-  readonly hasOlderNode: () => boolean;
+  /** Says whether a node of an earlier release could become the keeper of this history. */
+  readonly expectsOlderNode: () => boolean;
   readonly sizes: StoreSizes;
   readonly clock: Clock;
   readonly logger: Logger;

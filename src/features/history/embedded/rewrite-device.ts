@@ -4,7 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import type { HistoryEntry } from '../api.js';
 import { type Column, isSelected } from '../blocks/columns.js';
-import { mergeHours } from '../blocks/hour-block.js';
+import { decodeHours, mergeHours } from '../blocks/hour-block.js';
 import type { DeviceRange } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';
 import { HourBuilder } from './hour-builder.js';
@@ -45,7 +45,7 @@ export class DeviceRewriter {
     this.#parts = parts;
   }
 
-  /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left. */
+  /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left, or if two such summaries overlap. */
   async write(): Promise<readonly Table[]> {
     const { view, pause } = this.#parts;
     const range = { devices: devicesOfRewrite(this.#rewrite).toSorted(), fromMs: -Infinity, toMs: Infinity };
@@ -143,6 +143,7 @@ export class DeviceRewriter {
   /** For summaries that cannot be calculated again, or need not be. `undefined` if none is left. */
   async #joinHours(blocks: readonly Uint8Array[], isCut: boolean): Promise<Uint8Array | undefined> {
     if (blocks.length <= 1 && !isCut) return blocks[0];
+    if (blocks.length > 1) checkApart(blocks);
     const { without } = this.#rewrite;
     let left = 0;
     const stays = (property: string, summary: Summary): boolean => {
@@ -183,4 +184,22 @@ function isInRange(property: string, { firstMs, lastMs }: Summary, { fromMs, toM
   if (firstMs >= fromMs && lastMs < toMs) return true;
   const left = `only a summary is left of ${property} from ${timeToText(firstMs)} to ${timeToText(lastMs)}`;
   throw new ClusterError('invalid-options', `${left}, so nothing was deleted: give a range with that whole hour`);
+}
+
+/** Throws `invalid-options` if two summaries overlap in time. They may have the same readings, which would then count twice. */
+function checkApart(blocks: readonly Uint8Array[]): void {
+  const known = new Map<string, readonly Summary[]>();
+  for (const block of blocks) {
+    for (const { property, summaries } of decodeHours(block, undefined, ['count'])) {
+      const others = known.get(property) ?? [];
+      const both = summaries.find((one) =>
+        others.some(({ firstMs, lastMs }) => firstMs <= one.lastMs && one.firstMs <= lastMs),
+      );
+      if (both !== undefined) {
+        const left = `the devices both have only a summary of ${property} at ${timeToText(both.firstMs)}`;
+        throw new ClusterError('invalid-options', `${left}, so nothing was moved: delete such hours of one device`);
+      }
+      known.set(property, summaries);
+    }
+  }
 }

@@ -11,6 +11,7 @@ import { readRooms } from './read-rooms.js';
 import { createStoreMetrics } from './store-metrics.js';
 import { findStoreSizes, fitToInbox } from './store-sizes.js';
 import { watchInbox } from './watch-inbox.js';
+import { watchOlderNodes } from './watch-older-nodes.js';
 
 /** An embedded history on this node. */
 export interface RunningEmbeddedStore {
@@ -34,14 +35,13 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(keeperContract);
-  const hasOlderNode = (): boolean =>
-    rpc.instances(keeperContract).some(({ id, service }) => id === name && !('rewrite' in service.methods));
+  const older = watchOlderNodes(host, name);
   const seat = new KeeperSeat({
     streams,
     keepMs,
     keepSummariesMs,
     take,
-    hasOlderNode,
+    expectsOlderNode: older.isExpected,
     readRooms: () => readRooms(host, streams, client),
     sizes: fitToInbox(sizes, inboxBytesMax),
     clock,
@@ -68,13 +68,23 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   choose();
   const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
   return {
-    store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, hasOlderNode, clock, logger }),
+    store: new EmbeddedStore({
+      self: host.name,
+      streams,
+      seat,
+      client,
+      findKeeper,
+      hasOlderNode: older.isRunning,
+      clock,
+      logger,
+    }),
     trouble: () => seat.trouble,
     stop: async (reason) => {
       isStopped = true;
       unlisten();
       unwatch();
       watching.unsubscribe();
+      older.stop();
       registration.stop();
       choose();
       if (reason === 'removed') await streams.defineInbox([], []);

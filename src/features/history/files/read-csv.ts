@@ -36,7 +36,11 @@ export async function readCsv(chunks: AsyncIterable<Uint8Array>, options: FileOp
     const reader = new RowReader(titles, options, 'csv', header.delimiter);
     const end = [...head.matchAll(lineEnd)][header.index];
     const rest = end === undefined ? '' : head.slice(end.index + end[0].length);
-    return { columns: reader.columns, rows: readRows(rest, texts, header, reader) };
+    return {
+      columns: reader.columns,
+      rows: readRows(rest, texts, header, reader),
+      findWarning: () => reader.findWarning(),
+    };
   } catch (error) {
     await texts.return(undefined);
     throw error;

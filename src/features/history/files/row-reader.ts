@@ -31,6 +31,8 @@ export interface ReadingsFile {
   readonly columns: readonly FileColumn[];
   /** In batches. They are read when they are asked for, once. */
   readonly rows: AsyncIterable<readonly FileRow[]>;
+  /** After the last row: what may have been misread. */
+  readonly findWarning?: () => string | undefined;
 }
 
 const propertiesMax = 100_000;
@@ -49,6 +51,9 @@ export class RowReader {
   readonly #numbers = new Set<string>();
   /** Until a number shows that the point is the decimal sign. */
   #doubtsPoints: boolean;
+  /** The properties that had whole numbers meanwhile. The others may come from a program that always writes three decimals. */
+  readonly #wholes = new Set<string>();
+  #doubted: string | undefined;
 
   /** Throws `invalid-value` or `invalid-options`. */
   constructor(titles: readonly string[], options: FileOptions, format: 'csv' | 'parquet', delimiter?: string) {
@@ -79,6 +84,21 @@ export class RowReader {
     } catch (error) {
       return { line, fault: withoutCode(errorText(error)) };
     }
+  }
+
+  /** See `ReadingsFile.findWarning`. */
+  findWarning(): string | undefined {
+    if (!this.#doubtsPoints || this.#doubted === undefined) return undefined;
+    return `${this.#doubted} was read with a decimal point. If it stands for thousands, remove such points and import again; else give --decimal-point`;
+  }
+
+  #checkThousands(path: string, cell: string): void {
+    if (/^[+-]?\d{1,3}$/.test(cell) && this.#wholes.size < propertiesMax) this.#wholes.add(path);
+    if (!groupedNumber.test(cell)) return;
+    if (this.#wholes.has(path)) {
+      throw invalid(`${cell} may have a point for thousands: remove such points, or else give --decimal-point`);
+    }
+    this.#doubted ??= cell;
   }
 
   #showsDecimalPoint(text: string, at: number): boolean {
@@ -145,9 +165,7 @@ export class RowReader {
   #readText(path: string, cell: string, type: string): HistoryValue | undefined {
     try {
       const value = readValueCell(cell, type, this.#options.decimalComma === true);
-      if (this.#doubtsPoints && typeof value === 'number' && groupedNumber.test(cell)) {
-        throw invalid(`${cell} may have a point for thousands: remove such points, or else give --decimal-point`);
-      }
+      if (this.#doubtsPoints && typeof value === 'number') this.#checkThousands(path, cell);
       if (typeof value === 'number' && this.#numbers.size < propertiesMax) this.#numbers.add(path);
       if (typeof value !== 'string' || type !== '' || cell.startsWith("'") || !this.#numbers.has(path)) return value;
       throw invalid(`${describeGiven(cell)} is no number, as the other values are; a text begins with '`);

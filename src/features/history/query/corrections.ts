@@ -19,6 +19,8 @@ interface Extent {
   lastMs: number;
   /** The properties that have numbers. */
   readonly counted: Set<string>;
+  /** The properties that end with `replacedText`, as after a move that has failed. */
+  readonly marked: Set<string>;
 }
 
 const { history, from, to, zone, properties } = selectionShape;
@@ -67,8 +69,9 @@ export async function move(given: unknown, asking: Asking): Promise<HistoryCorre
   const unknown = meters.find((meter) => !earlier.counted.has(meter));
   if (unknown !== undefined) throw refuse(`meters: ${earlier.device} has no numbers of a property ${unknown}`);
   if (dryRun) return { readings: own.readings };
-  if (meters.length > 0 && own.readings > 0) {
-    const marks = Object.fromEntries(meters.map((meter) => [meter, replacedText]));
+  const unmarked = meters.filter((meter) => !earlier.marked.has(meter));
+  if (unmarked.length > 0 && own.readings > 0) {
+    const marks = Object.fromEntries(unmarked.map((meter) => [meter, replacedText]));
     await store.open().write([{ device: earlier.device, timeMs: markMs, properties: marks }], asking.cancel);
   }
   await store.open().move(device, target, asking.cancel);
@@ -90,18 +93,19 @@ async function chooseStore(asking: Asking, asked: AskedDevices, devices: readonl
 }
 
 async function measure({ cancel }: Asking, store: NamedStore, { device, ...range }: DeviceRange): Promise<Extent> {
-  const extent: Extent = { readings: 0, firstMs: Infinity, lastMs: -Infinity, counted: new Set() };
+  const extent: Extent = { readings: 0, firstMs: Infinity, lastMs: -Infinity, counted: new Set(), marked: new Set() };
   const { fromMs, toMs } = range;
   if (fromMs === toMs) return extent;
-  const query = { ...range, devices: [device], startsMs: [fromMs], aggregates: ['count'] } as const;
+  const query = { ...range, devices: [device], startsMs: [fromMs], aggregates: ['count', 'last'] } as const;
   const promised = await store.open().catchUp({ fromMs, toMs }, cancel);
   for await (const items of store.open().summarize(query, cancel, promised)) {
     for (const { property, summaries } of items) {
-      for (const { count, numbers, firstMs, lastMs } of summaries) {
+      for (const { count, numbers, firstMs, lastMs, last } of summaries) {
         extent.readings += count;
         extent.firstMs = Math.min(extent.firstMs, firstMs);
         extent.lastMs = Math.max(extent.lastMs, lastMs);
         if (numbers > 0) extent.counted.add(property);
+        if (last === replacedText) extent.marked.add(property);
       }
     }
   }

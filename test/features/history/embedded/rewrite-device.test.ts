@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { pickRandom, SeededRandom } from '../../../../src/core/random.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
+import { move } from '../../../../src/features/history/query/corrections.js';
 import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
 import { askStore } from '../ask-store.js';
 import { NaiveStore } from '../naive-store.js';
@@ -63,6 +64,33 @@ describe('a correction of an embedded history', () => {
       );
     });
   }
+
+  it('marks a replaced meter of which only summaries are left', async () => {
+    const { lone, ask } = await openOld(['a/1', 0, [21_570, 21_571]], ['a/2', hourMs / 2, [90_000, 90_001]]);
+    const keeping = { keepMs: 2 * dayMs, keepSummariesMs: Infinity };
+    const store = { name: 'test', tenant: undefined, products: undefined, ...keeping, open: () => lone.store };
+    const asking = {
+      stores: { find: () => store, list: () => [store] },
+      listDirectory: async () => ({ devices: [] }),
+      cancel: neverCancelled,
+      pause: () => Promise.resolve(),
+      notes: new Set<string>(),
+      promised: new Map(),
+    };
+    const asked = { device: 'a/1', target: 'a/2', meters: ['x'] };
+    await lone.cluster.settle(move(asked, asking), 600_000);
+    await lone.compact();
+    assert.equal(await ask('a/2', 'increase'), 2);
+  });
+
+  it('refuses to mix summaries that may have the same readings', async () => {
+    const { lone, ask } = await openOld(['a/1', 0, [1, 2, 3]], ['a/2', 0, [1, 2, 3]]);
+    await assert.rejects(
+      lone.cluster.settle(lone.store.move('a/1', 'a/2', neverCancelled)),
+      /both have only a summary of x .* nothing was moved/,
+    );
+    assert.deepEqual([await ask('a/1', 'count'), await ask('a/2', 'count')], [3, 3]);
+  });
 
   for (const seed of [1, 2, 3]) {
     it(`gives the naive answers among writes, compactions and restarts, with seed ${seed} @slow`, async () => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
+import { strFromU8, strToU8, unzipSync, zipSync } from 'fflate';
 import { timeToText } from '../../../../src/core/date-text.js';
 import { openDeviceFile } from '../../../../src/features/devices/commands/import-devices.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
@@ -317,6 +318,38 @@ describe('a workbook', () => {
     await assert.rejects(read({}), /is no workbook of the type .xlsx, or is damaged/);
   });
 
+  it('reads the dates of Strict Open XML alike in every zone of the machine', async () => {
+    const times = ['2026-01-31T00:09:59.99999979045245275', '2026-01-31', '2026-01-31T08:00:00Z'];
+    const rows = [
+      ['time', 'x', 'y'].map((title, at) => `<c r="${'ABC'[at]}1" t="str"><v>${title}</v></c>`).join(''),
+      ...times.map(
+        (time, at) =>
+          `<c r="A${at + 2}" t="d"><v>${time}</v></c><c r="B${at + 2}"><v>1</v></c><c r="C${at + 2}" t="d"/>`,
+      ),
+    ].map((cells, at) => `<row r="${at + 1}">${cells}</row>`);
+    const [parts, name] = [unzipSync(openpyxlFile), 'xl/worksheets/sheet1.xml'];
+    const sheet = strFromU8(parts[name] ?? assert.fail(name)).replace(
+      /(?<=<sheetData>).*(?=<\/sheetData>)/s,
+      rows.join(''),
+    );
+    await writeFile(path, zipSync({ ...parts, [name]: strToU8(sheet) }));
+    const { TZ } = process.env;
+    process.env['TZ'] = 'Asia/Tokyo';
+    try {
+      assert.deepEqual(
+        await read({ sheet: 'Readings', device: 'p/a', zone: 'Europe/Berlin' }),
+        ['00:10+01:00', '00:00+01:00', '08:00Z'].map((time) => ({
+          device: 'p/a',
+          timeMs: Date.parse(`2026-01-31T${time}`),
+          properties: { x: 1 },
+        })),
+      );
+    } finally {
+      if (TZ === undefined) delete process.env['TZ'];
+      else process.env['TZ'] = TZ;
+    }
+  });
+
   it('gives devices with all digits of their ids, or refuses them', async () => {
     const found: string[] = [];
     for await (const row of (await openDeviceFile(path, { sheet: 'Devices', product: 'p' })).rows) {
@@ -329,9 +362,28 @@ describe('a workbook', () => {
 describe('a file with semicolons', () => {
   const file = 'device;time;x;y\np/a;2026-01-31T08:00Z;1.250;';
 
-  it('does not guess whether a point stands for thousands', async () => {
-    assert.match(String(await fromCsv(`${file}7`)), /^2: x: 1.250 may have a point for thousands.*--decimal-point/);
-    assert.deepEqual(await fromCsv(`${file}7`, { decimalPoint: true }), [point({ x: 1.25, y: 7 })]);
-    assert.deepEqual(await fromCsv(`${file}0.125`), [point({ x: 1.25, y: 0.125 })]);
+  const next = '\np/a;2026-01-31T08:00Z;';
+
+  it('does not guess whether a point among whole numbers stands for thousands', async () => {
+    assert.match(
+      String(await fromCsv(`${file}${next}980`)),
+      /^2: x: 1.250 may have a point for thousands.*--decimal-point/,
+    );
+    assert.deepEqual(await fromCsv(`${file}${next}980`, { decimalPoint: true }), [
+      point({ x: 1.25 }),
+      point({ x: 980 }),
+    ]);
+    assert.deepEqual(await fromCsv(`${file}0.125${next}980`), [point({ x: 1.25, y: 0.125 }), point({ x: 980 })]);
+  });
+
+  it('reads a column that always has three decimals, with a warning unless another number shows the decimal sign', async () => {
+    for (const [y, warning] of [
+      [7, /^1.250 was read with a decimal point/],
+      [0.5, /^$/],
+    ] as const) {
+      const opened = await readCsv(cut(Buffer.from(`${file}${y}${next}12.345`) as Uint8Array, 1000), {});
+      assert.deepEqual(await readRows(opened), [point({ x: 1.25, y }), point({ x: 12.345 })]);
+      assert.match(opened.findWarning?.() ?? '', warning);
+    }
   });
 });

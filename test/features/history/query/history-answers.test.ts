@@ -379,6 +379,19 @@ describe('a correction of a history', () => {
     assert.deepEqual(await answers.move({ ...move, merge: true }, cancel), { readings: 2 });
   });
 
+  it('marks a replaced meter once, also if the move has to be repeated', async () => {
+    const { answers, write, stores } = await open();
+    await write([device, 50, 100], ['boiler/b2', 30, 7000]);
+    const move = { device, target: 'boiler/b2', meters: ['t'] };
+    const works = stores.all.move.bind(stores.all);
+    stores.all.move = () => Promise.reject(new Error('the disk is full'));
+    await assert.rejects(answers.move(move, cancel), /the disk is full/);
+    stores.all.move = works;
+    await answers.move(move, cancel);
+    const { series } = await answers.query({ aggregates: ['count', 'increase'] }, cancel);
+    assert.deepEqual(series[0]?.values, { count: [3], increase: [0] });
+  });
+
   for (const move of [
     { device, target: 'boiler/b2' },
     { device: 'boiler/b2', target: device },

@@ -1,0 +1,29 @@
+import type { FeatureHost } from '../../../host/feature.js';
+import { keeperContract } from './keeper-contract.js';
+import { dayMs } from './machine/manifest.js';
+
+/** The nodes of release 98126cf8 that have a history. */
+export interface OlderNodes {
+  readonly isRunning: () => boolean;
+  /** Also true for a day after one has left, unless it is back with a later release. It may only be restarting. */
+  readonly isExpected: () => boolean;
+  stop(): void;
+}
+
+/** Begins to watch the nodes that have this history. */
+export function watchOlderNodes(host: FeatureHost, history: string): OlderNodes {
+  const { clock } = host.environment;
+  /** For each such node: until when it is expected. */
+  const untilMs = new Map<string, number>();
+  const watching = host.clusterParts.rpc.instances$(keeperContract).subscribe(({ kind, instance }) => {
+    const { id, node, service } = instance;
+    if (id !== history) return;
+    if ('rewrite' in service.methods) untilMs.delete(node);
+    else untilMs.set(node, kind === 'removed' ? clock.now() + dayMs : Infinity);
+  });
+  return {
+    isRunning: () => [...untilMs.values()].includes(Infinity),
+    isExpected: () => [...untilMs.values()].some((atMs) => atMs > clock.now()),
+    stop: () => watching.unsubscribe(),
+  };
+}
