@@ -1,3 +1,4 @@
+import type { ReportOrder } from '../../core/report-order.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Authenticate, DeviceRef, DeviceState } from './api/device.js';
 import type { SecretRotations } from './api/rotations.js';
@@ -60,6 +61,8 @@ export interface Devices extends SecretRotations {
       readonly signal?: AbortSignal;
     },
   ): Promise<DeviceCommandResult>;
+  /** Cancels a kept command. Returns true if it will never be sent. If it is being sent at this moment, the call waits for the end of that attempt. */
+  cancel(device: DeviceName, id: string): Promise<boolean>;
   /** The last value of each property. */
   read(device: DeviceName): Promise<DeviceValues>;
   /** Earlier reports, oldest first. Rejects with `not-found` if nothing records them. */
@@ -105,7 +108,10 @@ export interface DeviceStatus {
 export interface DeviceEntry {
   /** `product/id` of the device that it sits behind; empty for none. */
   readonly parent?: string;
+  /** A name for people; empty for none. It is stored as the label `name`, so an export has it among the labels. */
+  readonly displayName?: string;
   readonly labels?: Readonly<Record<string, string>>;
+  /** If the product declares settings, `put` converts texts to their types, and refuses what does not fit. */
   readonly settings?: Readonly<Record<string, unknown>>;
   /** Only logins read them. */
   readonly secrets?: Readonly<Record<string, string>>;
@@ -243,7 +249,8 @@ export type DeviceCommandFailure =
   | 'invalid'
   | 'overloaded'
   | 'expired'
-  | 'replaced';
+  | 'replaced'
+  | 'cancelled';
 
 /** The result of a command, or its failure. `output` is what a refusing device said. */
 export type DeviceCommandOutcome =
@@ -254,6 +261,15 @@ export type DeviceCommandOutcome =
       readonly message: string;
       readonly output?: unknown;
     };
+
+/** The good values of a report, as they become latest values. */
+export interface KeptReport {
+  readonly properties: Readonly<Record<string, unknown>>;
+  /** The time that readers see. */
+  readonly timeMs: number;
+  readonly isPartial: boolean;
+  order: ReportOrder | undefined;
+}
 
 /** The last values of a device, and when each one arrived. */
 export interface DeviceValues {
@@ -329,6 +345,8 @@ export interface PortReply {
   readonly commandId?: string | undefined;
   readonly success: boolean;
   readonly output: unknown;
+  /** Further parts of the reply follow. */
+  readonly more?: boolean | undefined;
 }
 
 /** A command on the node that has its device. */
@@ -343,8 +361,12 @@ export interface PortCommand {
 export interface AttachedDevice {
   /** A message of the device has arrived. */
   heard(): void;
+  /** The order of a report or event that arrives now. `ownMs` is the time that the device has given it. */
+  nextOrder(ownMs: number | undefined): ReportOrder;
   /** Keeps the properties of a report as the latest values. */
-  report(properties: Readonly<Record<string, unknown>>, timeMs: number, isPartial?: boolean): void;
+  keep(report: KeptReport): void;
+  /** Like `keep`, for a report that may still be refused. Its values are shown until the result MUST be called with the outcome. */
+  offer(report: KeptReport): (isAccepted: boolean) => void;
   /** Resolves with true when these values survive this node. `undefined` without the switch `copies`. */
   backUp?(): Promise<boolean> | undefined;
   /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so). */

@@ -45,7 +45,8 @@ export function devicesHandlers(
     count: (filter) => devices.count({ ...filter }),
     watch: (filter, { signal }) => devices.watch({ ...filter, signal }),
     get: async (input) => devices.get(await allowed(input)),
-    read: async (input) => devices.read(await allowed(input)),
+    read: async (input) =>
+      input.withOrders === true ? devices.readOrdered(await allowed(input)) : devices.read(await allowed(input)),
     log: async (input) => devices.log(await allowed(input)),
     history: async ({ device, scope, ...options }) => devices.history(await allowed({ device, scope }), options),
     command: async ({ device, scope, name, input, ...options }, call) =>
@@ -55,6 +56,7 @@ export function devicesHandlers(
       return devices.commandAll({ ...filter, scope }, name, input, sign(options, call));
     },
     result: async (input, { signal }) => devices.result(await allowed(input), input.id, { signal }),
+    cancel: async (input) => devices.cancel(await allowed(input), input.id),
     put: async (input) => devices.put(await allowed(input), input.entry),
     tryPut: async (input) => devices.tryPut(await allowed(input), input.entry),
     remove: async (input) => remove(await allowed(input), { history: input.history ?? false }),

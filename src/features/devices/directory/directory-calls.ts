@@ -27,6 +27,11 @@ export interface Eviction {
   readonly session: number;
   readonly version: number;
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
+  /**
+   * With it nothing ends: this session has the device, but stored values are from the connection `version`, which would pass for a later one.
+   * `session` is then -1, so an earlier release only learns the version.
+   */
+  readonly stays?: number;
 }
 
 /** The devices of a slot after this name. */
@@ -55,6 +60,8 @@ export interface OwnerCalls {
   /** The device has said that it is offline, at a node that does not have it. */
   readonly leave: [undefined, void];
   readonly keep: [KeptCommand, undefined];
+  /** Takes the id of a kept command. */
+  readonly cancel: [string, void];
   readonly tell: [readonly DeviceNews[], readonly Eviction[]];
   /** If the digest differs: the devices that the records give to this holder, with the hashes of their versions. */
   readonly compare: [
