@@ -28,6 +28,9 @@ describe('scalebus alarm', () => {
       writeFileSync(join(folder, 't.csv'), 'id\nküche\n');
       await new Promise((resolve) => void node.bus.subscribe('/alarm/r/*', resolve));
       assert.match(await run(0, 'ls'), /küche {2}warning .*unseen/);
+      assert.match(await run(0, 'ls', '--rule', 'r'), /küche/);
+      assert.equal(await run(0, 'ls', '--rule', 'other'), 'no alarm is active');
+      assert.match(await run(2, 'ls', 'r', '--rule', 'other'), /name one rule/);
       assert.match(await run(0, 'ack', 'r', 'küche', '--by', 'ann'), /seen by ann/);
       assert.match(await run(3, 'ack', 'r', 'hall'), /no alarm for the key hall/);
       const [id = ''] = /[\da-f]{12}/.exec(await run(0, 'mute', '--rule', 'r', '--for', '2h', '--note', 'pipes')) ?? [];

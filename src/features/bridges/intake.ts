@@ -1,6 +1,7 @@
 import { must } from '../../core/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
+import { orderHeader } from '../../core/report-order.js';
 import { endsInTime, within } from '../../core/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
@@ -171,8 +172,9 @@ export class Intake {
       const waits = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
       const mark = routeMarkToText({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
-      // A mark that a publisher has set is replaced.
-      const headers = { ...event.headers, [routeHeader]: mark };
+      // The order of a report means nothing outside the cluster. A mark that a publisher has set is replaced.
+      const { [orderHeader]: _order, ...headers } = event.headers;
+      headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const stored = this.#writerOf(part).write({ topic, source, id, key, headers, value, mayRepeat });
       // A report is acknowledged when the queue has it, whatever `ack` says: a repetition would get no second receipt.

@@ -77,7 +77,9 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of wanted state'),
     },
   );
+  const learnVersions = createVersionLearner(node, devices);
   const following = node.members$.subscribe(() => {
+    learnVersions();
     const now = node.members();
     if (now.length === members.size && now.every(({ name, epoch }) => members.get(name) === epoch)) return;
     members.clear();
@@ -104,6 +106,26 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     metrics.stop();
   };
   return { directory: devices, stop };
+}
+
+/** The result asks each node once for its versions. A node that was away has missed connections, and with a slow clock its own would pass for earlier ones. */
+function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
+  const holders = new Holders(node);
+  let asked = new Set<string>();
+  return () => {
+    const before = asked;
+    asked = new Set(holders.listVersioned().filter((name) => name !== node.name));
+    for (const name of asked) {
+      if (before.has(name)) continue;
+      holders.lastVersion(name).then(
+        (version) => held.versions.see(version),
+        (error: unknown) => {
+          asked.delete(name);
+          node.parts.logger.debug('a node has not told its last version of devices', { node: name, error });
+        },
+      );
+    }
+  };
 }
 
 function serveDevices(node: FeatureHost, devices: NodeDevices): void {
@@ -197,6 +219,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
       removals: (names) => host.findRemovals(names),
       activity: (name) => held.outbox.activityOf(name),
       search: (keys) => index.find(keys),
+      lastVersion: () => held.versions.last,
       has: (name) => held.find(name) !== undefined,
       visit: (visit) => host.visits.receive(visit),
       refreshWishes: async () => (await wantedGate.open()).refresh(),

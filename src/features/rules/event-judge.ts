@@ -32,6 +32,15 @@ export function setVariables(rule: CompiledRule, joins: RuleJoins | undefined, e
   joins?.join(event, event.variables);
 }
 
+/** `undefined` if the event gives no key, which the rule has reported when it came. */
+export function findKey(rule: CompiledRule, event: RuleMessage): string | undefined {
+  try {
+    return keyOf(rule, event);
+  } catch {
+    return undefined;
+  }
+}
+
 /** A key that is a part of the topic must not keep all of it in the memory of a tenant. */
 function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
   const key = each?.(event) ?? singleKey;

@@ -6,7 +6,7 @@ import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { findOrder } from '../../core/report-order.js';
 import type { RuleMessage } from './api.js';
-import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
+import { createJudge, findKey, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
 import { findTopicDevice } from './facts/fact-names.js';
 import { RuleFacts } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
@@ -281,7 +281,8 @@ export class RunningRule {
     const complete: KeyedRuleDeps['complete'] = (taken) =>
       this.#facts === undefined ? taken.event : this.#facts.completeForwarded(taken, keyed);
     const isHeld = this.#alarmEnds.isRunning;
-    const keyed: KeyedRule = new KeyedRule({ ...deps, run, complete, isHeld, readReports }, plan, {
+    const isOfKey: KeyedRuleDeps['isOfKey'] = (event, key) => findKey(this.rule, event) === key;
+    const keyed: KeyedRule = new KeyedRule({ ...deps, run, complete, isHeld, readReports, isOfKey }, plan, {
       name: role.name,
       strict,
     });

@@ -25,6 +25,14 @@ describe('the delivery of a bridge', function () {
     assert.equal((await lab.info()).counters.dropped.mapping, 3);
   });
 
+  it('keeps the order of a report in the cluster', async () => {
+    const lab = await new BridgeLab().open();
+    lab.node.bus.publish('/plant/a', 1, { headers: { site: 'north', 'scalebus-order': '1 1' } });
+    await lab.time(() => lab.arrivals.length > 0);
+    const { site, 'scalebus-order': order } = lab.arrivals[0]?.packet.properties?.userProperties ?? {};
+    assert.deepEqual([site, order], ['north', undefined]);
+  });
+
   it('lets only its key wait while a message is tried again', async () => {
     const lab = await new BridgeLab().open({ retry: { attempts: 3, backoff: '1s' } });
     lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? 0x97 : 0);

@@ -196,7 +196,7 @@ export class EdgeDevices {
     const nowMs = this.#context.clock.wallMs();
     // An earlier release at the edge does not say whether the time is that of the device.
     const ownMs = event.headers[orderHeader] === undefined ? undefined : findOrder(event, nowMs)?.[3];
-    const order = this.#held.nextOrder(this.#held.find(name)?.connection ?? 0, ownMs);
+    const order = this.#held.nextOrder(this.#held.find(name), ownMs);
     this.#held.outbox.keep(name, { properties: good, timeMs: Math.min(ownMs ?? nowMs, nowMs), isPartial, order });
   }
 

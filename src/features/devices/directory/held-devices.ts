@@ -8,6 +8,7 @@ import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
 import { createOrder, type ReportOrder } from '../../../core/report-order.js';
 import type { AttachedDevice, DeviceLogEntry, DevicePort } from '../api.js';
+import { ClockLag } from './clock-lag.js';
 import { nameToRef, refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
@@ -35,6 +36,8 @@ export interface HeldDevice {
   session: number;
   /** See `ReportOrder`. It begins as the version with which the device has come. */
   connection: number;
+  /** Only after a report with a time. */
+  lag: ClockLag | undefined;
   version: number;
   sinceMs: number;
   heardAt: MonotonicMs;
@@ -94,6 +97,7 @@ export class HeldDevices {
     const continues =
       earlier?.state === 'online' && earlier.onlineForMs !== undefined && parentOf(earlier) === parentOf(held);
     if (earlier !== undefined) this.#remove(earlier);
+    held.lag = earlier?.lag;
     this.#add(held);
     if (continues) {
       const { session, connection, version, sinceMs } = earlier;
@@ -109,7 +113,7 @@ export class HeldDevices {
     }
     return {
       heard: () => this.onHeard(held),
-      nextOrder: (ownMs) => this.nextOrder(held.connection, ownMs),
+      nextOrder: (ownMs) => this.nextOrder(held, ownMs),
       keep: (report) => this.outbox.keep(name, report),
       offer: (report) => this.outbox.offer(name, report),
       backUp: () => (held.state === 'ended' ? this.outbox.backups?.cover(name) : this.outbox.backUp(name, slot)),
@@ -120,10 +124,14 @@ export class HeldDevices {
     };
   }
 
-  /** The order of a report that arrives now. */
-  nextOrder(connection: number, ownMs: number | undefined): ReportOrder {
+  /** The order of a report that arrives now. Without `held` its connection is unknown. */
+  nextOrder(held: HeldDevice | undefined, ownMs: number | undefined): ReportOrder {
     this.#arrivalCount += 1;
-    return createOrder(connection, this.#arrivalCount, this.#context.clock.wallMs(), ownMs);
+    const nowMs = this.#context.clock.wallMs();
+    const order = createOrder(held?.connection ?? 0, this.#arrivalCount, nowMs, ownMs);
+    if (held === undefined || order[3] === undefined) return order;
+    held.lag ??= new ClockLag();
+    return held.lag.isLive(nowMs, order[3]) ? [order[0], order[1], nowMs, order[3], true] : order;
   }
 
   /** See `Eviction.stays`. */
@@ -283,6 +291,7 @@ export class HeldDevices {
       isConnected: true,
       session: 0,
       connection: 0,
+      lag: undefined,
       version: 0,
       sinceMs: clock.wallMs(),
       heardAt: now,

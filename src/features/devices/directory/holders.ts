@@ -49,6 +49,7 @@ export const holderContract = defineService('scalebus.device-holder', {
     removals: call<readonly string[], readonly Removal[]>({ idempotent: true }),
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
+    lastVersion: call<undefined, number>({ idempotent: true }),
     search: call<readonly string[], IndexAnswer>(),
     visit: call<Visit, boolean>(),
     refreshWishes: call<undefined>({ idempotent: true }),
@@ -166,6 +167,16 @@ export class Holders {
     const nodes = this.#nodesWith('search');
     const asked = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * answerMs }));
     return { asked, hasOldNodes: nodes.length < this.#nodesWith('has').length };
+  }
+
+  /** The nodes that know `lastVersion`. */
+  listVersioned(): readonly string[] {
+    return this.#nodesWith('lastVersion');
+  }
+
+  /** See `Versions.last`. */
+  lastVersion(node: string): Promise<number> {
+    return this.#client.lastVersion(undefined, { node, timeoutMs: 5 * answerMs });
   }
 
   /** What the node has not told the owner yet. */

@@ -151,7 +151,7 @@ export class OnlineDevices {
     const { outbox } = held;
     const attached: ReportingDevice['attached'] = {
       // Both clients report side by side, so neither connection is the later one.
-      nextOrder: (ownMs) => held.nextOrder(0, ownMs),
+      nextOrder: (ownMs) => held.nextOrder(undefined, ownMs),
       keep: (report) => outbox.keep(name, report),
       offer: (report) => outbox.offer(name, report),
       backUp: () => outbox.backups?.cover(name),

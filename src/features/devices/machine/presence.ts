@@ -81,6 +81,11 @@ function toOdd(version: number): number {
 export class Versions {
   #last = 0;
 
+  /** The highest version that was given or seen. */
+  get last(): number {
+    return this.#last;
+  }
+
   next(wallMs: number): number {
     this.#last = this.peek(wallMs);
     return this.#last;

@@ -31,6 +31,12 @@ export function isOlderReading(next: Reading | undefined, last: Reading | undefi
   return next !== undefined && next[0] === last?.[0] && isOlder(next[1], last[1]);
 }
 
+/** The reading, with an arrival that is not after `limitMs`. */
+export function limitArrival(reading: Reading, limitMs: number): Reading {
+  const [source, [connection, arrival, arrivedMs, ...rest], mustStore] = reading;
+  return arrivedMs <= limitMs ? reading : [source, [connection, arrival, limitMs, ...rest], mustStore];
+}
+
 /** True if the clock of a key, which had a real date, has started again. */
 export function isUnset(state: KeyState, timeMs: number): boolean {
   return timeMs < unsetBeforeMs && timeMs < newestMs(state) - yearMs;

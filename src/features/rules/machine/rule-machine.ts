@@ -4,7 +4,7 @@ import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
 import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
-import { findReading, isOlderReading, isUnset, newestMs, noteLate } from './device-clock.js';
+import { findReading, isOlderReading, isUnset, limitArrival, newestMs, noteLate } from './device-clock.js';
 import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
 import { type HeldEvent, KeyState, type OpenWindow, type Reading, toKept, valueBytesMax, weigh } from './key-state.js';
 import { addToWindows, createWindow, findEmptyEnd } from './open-windows.js';
@@ -138,6 +138,9 @@ export class RuleMachine {
   #isOlder(state: KeyState, reading: Reading): boolean {
     if (!isOlderReading(reading, state.reading)) return false;
     const { usedMs: nowMs, reading: last } = state;
+    // The clock that noted its arrival was ahead, so that time says nothing.
+    if (last !== undefined && last[1][2] > nowMs + skewMsMax && !isOlderReading(reading, limitArrival(last, 0)))
+      return false;
     // No gateway has checked this time, and the clock that did was ahead.
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
     const timeMs = reading[1][3] ?? reading[1][2];

@@ -1,7 +1,7 @@
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { copyText } from '../../../core/text.js';
 import { skewMsMax } from '../../../core/report-order.js';
-import { isOlderReading } from '../machine/device-clock.js';
+import { isOlderReading, limitArrival } from '../machine/device-clock.js';
 import type { KeyState, Reading } from '../machine/key-state.js';
 import type { TenantShare } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
@@ -55,7 +55,8 @@ export class NewestReadings {
   /** Takes the newest reading of the latest values, for a state that was restored. */
   adopt(slot: OwnedSlot, { key, reading }: KeyState, found: Reading | undefined): void {
     const entry = this.#find(slot, key) ?? this.#add(slot, key);
-    entry.reading = found === undefined || isOlderReading(found, reading) ? reading : found;
+    // What an earlier owner has judged arrived before the takeover, whatever the clock of its gateway said.
+    entry.reading = found === undefined || isOlderReading(found, reading) ? reading : limitArrival(found, slot.ownedMs);
     entry.isNewest = true;
   }
 

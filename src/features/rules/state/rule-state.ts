@@ -41,6 +41,8 @@ export interface RuleStateDeps
   readonly line?: Pick<KeyLine, 'has' | 'oldestMs'> | undefined;
   /** See `RuleHost.readReports`. It resolves with `undefined` if the directory is out of reach. */
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
+  /** A device can have several keys, such as one for each channel. */
+  readonly isOfKey: (event: RuleEvent, key: string) => boolean;
   joins(): RuleJoins;
 }
 
@@ -210,7 +212,7 @@ export class RuleState {
 
   /** Learns the newest reading of a key from the latest values of its device. It never rejects. */
   async recall(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
-    const { readReports, clock, pacer } = this.#deps;
+    const { readReports, isOfKey, clock, pacer } = this.#deps;
     const reading = Promise.resolve(readReports?.(event.topic));
     const reports = (await endsInTime(clock, recallMsMax, reading)) ? await reading : undefined;
     if (reports === undefined || slot.phase === 'released') return;
@@ -220,7 +222,8 @@ export class RuleState {
     pacer?.open();
     for (const report of reports) {
       const earlier = { ...event, ...report };
-      if (!follows(findOrder(earlier, nowMs), own)) found ??= this.#useDryRun().findReading(key, earlier, nowMs);
+      if (follows(findOrder(earlier, nowMs), own) || !isOfKey(earlier, key)) continue;
+      found ??= this.#useDryRun().findReading(key, earlier, nowMs);
     }
     pacer?.close();
     this.readings.adopt(slot, this.#copy(slot, key), found);

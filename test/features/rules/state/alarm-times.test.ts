@@ -89,6 +89,13 @@ describe('the times of an alarm', () => {
     assert.deepEqual(changes, [['a raised'], [], [], ['a cleared']]);
   });
 
+  it('do not take the time since a start for a date', async () => {
+    const rule = await LocalRule.start(`${reports}each: device\n${hot}`);
+    rule.bus.publish('/device/boiler/a/message/property/report', { t: 20, timeMs: 900_000 });
+    rule.bus.publish('/device/boiler/a/message/property/report', { t: 95, timeMs: 2000 });
+    assert.deepEqual(await rule.changes(1000), ['a raised']);
+  });
+
   it('show what happened in a backlog, if they follow the device', async () => {
     const rule = await LocalRule.start(
       `${reports}each: device\ntime: value.timeMs\n${hot.replace(' }', ', for: 1m }')}`,
