@@ -173,7 +173,7 @@ export class Intake {
       const kind = sent === undefined ? 'event' : 'sent';
       const mark = routeMarkToText({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
       // The order of a report means nothing outside the cluster. A mark that a publisher has set is replaced.
-      const { [orderHeader]: _order, ...headers } = event.headers;
+      const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const stored = this.#writerOf(part).write({ topic, source, id, key, headers, value, mayRepeat });

@@ -139,8 +139,8 @@ export class RuleMachine {
     if (!isOlderReading(reading, state.reading)) return false;
     const { usedMs: nowMs, reading: last } = state;
     // The clock that noted its arrival was ahead, so that time says nothing.
-    if (last !== undefined && last[1][2] > nowMs + skewMsMax && !isOlderReading(reading, limitArrival(last, 0)))
-      return false;
+    const wasAhead = last !== undefined && last[1][2] > nowMs + skewMsMax;
+    if (wasAhead && !isOlderReading(reading, limitArrival(last, 0))) return false;
     // No gateway has checked this time, and the clock that did was ahead.
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
     const timeMs = reading[1][3] ?? reading[1][2];

@@ -42,7 +42,7 @@ export interface RuleStateDeps
   /** See `RuleHost.readReports`. It resolves with `undefined` if the directory is out of reach. */
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
   /** A device can have several keys, such as one for each channel. */
-  readonly isOfKey: (event: RuleEvent, key: string) => boolean;
+  readonly isOfKey?: (event: RuleEvent, key: string) => boolean;
   joins(): RuleJoins;
 }
 
@@ -222,7 +222,7 @@ export class RuleState {
     pacer?.open();
     for (const report of reports) {
       const earlier = { ...event, ...report };
-      if (follows(findOrder(earlier, nowMs), own) || !isOfKey(earlier, key)) continue;
+      if (follows(findOrder(earlier, nowMs), own) || isOfKey?.(earlier, key) === false) continue;
       found ??= this.#useDryRun().findReading(key, earlier, nowMs);
     }
     pacer?.close();
