@@ -7,6 +7,7 @@ import { countPatternSegments, measurePattern, parsePattern, type TopicPattern }
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
+import type { FindModel } from './check/model-check.js';
 import { findRuleDoubts } from './check/rule-doubts.js';
 import { type CreateNode, type FlowPlan, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
@@ -68,6 +69,7 @@ export type RulePlacement = 'one' | 'spread';
 
 /** What reading the rules of one file needs. */
 export interface RuleReaderDeps {
+  readonly findModel: FindModel | undefined;
   readonly file: string;
   readonly report: ReportFault;
   readonly clock: WallClock;
@@ -166,7 +168,8 @@ export class RuleReader {
       heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
-      findDoubts: () => findRuleDoubts({ ...read, expressions: reader.outputExpressions }),
+      findDoubts: () =>
+        findRuleDoubts({ ...read, expressions: reader.outputExpressions, findModel: this.#deps.findModel }),
     };
   }
 

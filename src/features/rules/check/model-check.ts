@@ -2,13 +2,13 @@ import type { ParsedNode } from 'yaml';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import { segmentToText } from '../../../core/topic.js';
-import type { ThingModel, ValueModel } from '../../devices/api/product.js';
+import type { ProductModel, ThingModel, ValueModel } from '../../devices/api/product.js';
 import type { ReportFault, TextPlace } from '../../../expression/api.js';
 import { suggestName } from '../../../config/similar-names.js';
 import { findChild, itemsOf, pairsOf, placeIn, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 
 /** Finds the model of a product. */
-export type FindModel = (product: string) => ThingModel | undefined;
+export type FindModel = (product: string) => (ThingModel & Pick<ProductModel, 'settings'>) | undefined;
 
 type Fields = Readonly<Record<string, ValueModel>>;
 

@@ -4,9 +4,11 @@ import type { TopicPattern } from '../../../core/topic.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { collectNames } from '../../../expression/fast-expression.js';
 import { textToValue } from '../cluster/text-to-value.js';
+import { findProducts } from '../facts/device-topics.js';
 import { findChild, scalarsOf, textOf } from '../fields/yaml-nodes.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import { canBeMet, type Demand } from './can-be-true.js';
+import type { FindModel } from './model-check.js';
 
 /** A rule that was read without a fault. */
 export interface ReadRule {
@@ -16,6 +18,7 @@ export interface ReadRule {
   /** It remembers something for each key that `each` gives. */
   readonly hasKeys: boolean;
   readonly expressions: ExpressionCompiler;
+  readonly findModel: FindModel | undefined;
 }
 
 /** One line for each part of a rule that runs, but will hardly do what its author means. */
@@ -61,17 +64,19 @@ function findEndlessAlarm(rule: ReadRule): string[] {
   return [`${lead} that passes where; let where pass the normal values too`];
 }
 
-/** A setting that spells a number is a number, and so equals no text. */
-function findQuotedSettings({ node, expressions }: ReadRule): string[] {
+/** A setting that spells a number is a number, and so equals no text, unless its product declares it as one. */
+function findQuotedSettings({ node, expressions, patterns, findModel }: ReadRule): string[] {
   if (node === undefined || !expressions.usedFacts.includes('settings')) return [];
   const comparisons = scalarsOf(node).flatMap((one) =>
-    Array.from(textOf(one).matchAll(/(?<![\w.])(settings\.\w+) *[=!]= *["']([^"']{1,40})["']/g)),
+    Array.from(textOf(one).matchAll(/(?<![\w.])settings\.(\w+) *[=!]= *["']([^"']{1,40})["']/g)),
   );
+  const models = findProducts(patterns)?.map((product) => findModel?.(product)) ?? [];
   return comparisons
+    .filter(([, name = '']) => !models.some((model) => model?.settings?.[name]?.type === 'text'))
     .filter(([, , text = '']) => typeof textToValue(text) !== 'string')
     .map(
       ([, name, text]) =>
-        `${name} never equals the text "${text}", because such a setting gets its type; leave out the quotes`,
+        `settings.${name} never equals the text "${text}", unless its product declares it as text; otherwise leave out the quotes`,
     );
 }
 

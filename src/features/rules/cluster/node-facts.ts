@@ -5,7 +5,9 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf, perNode } from '../../../host/host-of.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { findStateName, readWholeInfo, toLastValue } from '../../devices/api/device-facts.js';
+import { nameToRef } from '../../devices/api/device-names.js';
 import { loadDevices } from '../../devices/api/directory.js';
+import { productsOf } from '../../devices/api/node-products.js';
 import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
 import type { TenantShare } from '../share/tenant-share.js';
 
@@ -56,7 +58,10 @@ class NodeFacts {
       logger: node.parts.logger,
       account: share?.events,
       findBytesMax: () => (share === undefined ? bytesMax : share.events.bytesMax / 2),
-      readDevice: (name) => outsideCalls(() => readWholeInfo(node, name)),
+      readDevice: async (name) => ({
+        ...(await outsideCalls(() => readWholeInfo(node, name))),
+        model: productsOf(node).find(nameToRef(name).product)?.model,
+      }),
       readValues: async (name) => {
         const read = await outsideCalls(async () => (await loadDevices(node)).readOrdered(name));
         const orders = new Map(read.orders);
@@ -75,6 +80,8 @@ class NodeFacts {
     };
     const options = { id: 'devices of rules', onGap: doubt, onDropped: doubt };
     const states = bus.subscribe('/device-state/*/*', (event) => this.#onState(event), options);
+    // The types of settings come from the product.
+    const unlisten = productsOf(this.#node).added.add(doubt);
     let members = '';
     const following = members$.subscribe(() => {
       const now = this.#node.members().map(({ name, epoch }) => `${name} ${epoch}`);
@@ -85,6 +92,7 @@ class NodeFacts {
       states,
       stop: () => {
         states.stop();
+        unlisten();
         following.unsubscribe();
       },
     };

@@ -9,6 +9,7 @@ import {
   propertiesMax,
   toLastValue,
 } from '../../devices/api/device-facts.js';
+import type { ProductModel } from '../../devices/api/product.js';
 import type { ReportOrder } from '../../../core/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { textToValue } from '../cluster/text-to-value.js';
@@ -21,6 +22,7 @@ export type ReadDevice = Pick<DeviceInfo, 'state' | 'node' | 'labels' | 'setting
   readonly wanted?: Pick<DeviceWanted, 'values' | 'version'>;
   /** The owner of its record cannot tell yet what is wanted. */
   readonly isWantedUnknown?: boolean;
+  readonly model?: Pick<ProductModel, 'settings'> | undefined;
 };
 
 /** What rules know of a device at one moment. It is built field by field, so nothing else of an entry can reach an expression. */
@@ -35,12 +37,16 @@ export interface KnownDevice {
 
 const none: Readonly<Record<string, never>> = Object.freeze({});
 
-/** The command line and the import store each setting as a text, so a text gets its type like the cell of a table. */
+/** The command line and the import store a setting without a type as a text. So a text gets its type like the cell of a table, unless it is declared as one. */
 export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
-  const { labels = none, settings, isWantedUnknown } = device;
+  const { labels = none, settings, isWantedUnknown, model } = device;
   const wanted = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
   const typed = Object.entries(settings ?? {}).map(
-    ([name, value]) => [name, typeof value === 'string' ? textToValue(value) : value] as const,
+    ([name, value]) =>
+      [
+        name,
+        typeof value === 'string' && model?.settings?.[name]?.type !== 'text' ? textToValue(value) : value,
+      ] as const,
   );
   return { labels, settings: settings ? Object.fromEntries(typed) : none, wanted, values };
 }

@@ -13,6 +13,7 @@ import { eachPage } from '../../../host/operations/paging.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import { readWholeInfo } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
+import { productsOf } from '../../devices/api/node-products.js';
 import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../../history/api.js';
 import { historyService, historyWires, nestReadings, questionMs } from '../../history/api/past-events.js';
 import { findDeviceSegments, findProducts, findSeenDevice, type SeenDevice } from '../facts/device-topics.js';
@@ -174,7 +175,7 @@ export class PastEvents {
         ...seen,
         name,
         reportTopic: seen.root + reportEnd,
-        known: toKnown(info, undefined),
+        known: toKnown({ ...info, model: productsOf(this.#node).find(nameToRef(name).product)?.model }, undefined),
         labels: info.labels ?? {},
       };
       this.#devices.set(name, device);

@@ -90,7 +90,7 @@ class RuleTrial {
     const services = createTrialServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
-      openFacts: () => (this.#facts ??= createTrialFacts(clock, this.#setup.devices)),
+      openFacts: () => (this.#facts ??= createTrialFacts(clock, this.#setup.devices, language.findModel)),
       devices: createTrialFeed(clock.wallMs(), this.#setup.devices),
       openTable: (...table) => this.#setup.host.openTable(...table),
       openMap: async (name) => ({ get: (key) => services.readMap(name, key), close: () => undefined }),

@@ -6,6 +6,7 @@ import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
+import type { FindModel } from '../check/model-check.js';
 import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
 import { factTypes, findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs, mergeValues, reportToValues } from '../facts/known-device.js';
@@ -31,7 +32,11 @@ export interface TrialFacts extends FactsLease {
 }
 
 /** It has only the given devices. A trial never reads the real directory. */
-export function createTrialFacts(clock: Clock, devices: ReadonlyMap<string, TrialDevice> = new Map()): TrialFacts {
+export function createTrialFacts(
+  clock: Clock,
+  devices: ReadonlyMap<string, TrialDevice> = new Map(),
+  findModel?: FindModel,
+): TrialFacts {
   const reported = new Map<string, readonly LastValue[]>();
   const valuesOf = (name: string): readonly LastValue[] =>
     reported.get(name) ?? reportToValues({ properties: devices.get(name)?.latest }, 0);
@@ -41,7 +46,8 @@ export function createTrialFacts(clock: Clock, devices: ReadonlyMap<string, Tria
     findBytesMax: () => cacheBytesMax,
     readDevice: async (name) => {
       const { labels = {}, settings = {}, wanted = {} } = devices.get(name) ?? {};
-      return { state: 'unknown', labels, settings, wanted: { values: wanted, version: 0 } };
+      const model = findModel?.(nameToRef(name).product);
+      return { state: 'unknown', model, labels, settings, wanted: { values: wanted, version: 0 } };
     },
     readValues: async (name) => valuesOf(name),
   });

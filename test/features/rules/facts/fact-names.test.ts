@@ -92,6 +92,20 @@ describe('the facts of a device in a rule', () => {
     assert.match(rule?.findDoubts().join('\n') ?? '', /^rule r: settings.a never equals the text "90"[^\n]*$/);
   });
 
+  it('leave a setting that its product declares as a text, and let a rule compare it with one', async () => {
+    const doubts: string[] = [];
+    const lines = await outputsOf(
+      `${head}where: settings.pin == "1234"\nselect: settings\nto: /out`,
+      [report('b1', {})],
+      {
+        devices: readTrialDevices({ 'boiler/b1': { settings: { pin: '1234', limit: '90' } } }),
+        language: { findModel: () => ({ settings: { pin: { type: 'text' }, limit: { type: 'number' } } }) },
+        warn: (doubt) => void doubts.push(doubt),
+      },
+    );
+    assert.deepEqual([lines, doubts], [['/out {"pin":"1234","limit":90}'], []]);
+  });
+
   it('take no name from a rule that has it already, and cost it nothing', async () => {
     const rules = [
       'from: /device/boiler/{labels}/message/**\nselect: labels',

@@ -13,6 +13,7 @@ import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { settleLoading } from '../../../settle-loading.js';
+import { addProduct } from '../../devices/wanted/wanted-fixture.js';
 import { LocalRule } from '../state/local-rule.js';
 
 const head = 'name: r\nfrom: /device/boiler/{device}/message/property/report\n';
@@ -221,6 +222,21 @@ describe('a rule that reads its device in a cluster', () => {
     };
     return { rules, cluster, got, put, fill };
   }
+
+  it('reads a setting as a text once its product declares it as one', async () => {
+    const { cluster, got, fill } = await start(`${head}select: settings.limit\nto: /out/x`);
+    await fill();
+    const send = async (): Promise<unknown> => {
+      cluster.node('a').bus.publish(topicOf(ids[0] ?? ''), {});
+      await cluster.pass(2000);
+      return got.at(-1);
+    };
+    assert.equal(await send(), 90);
+    addProduct(cluster, { name: 'boiler', settings: { limit: { type: 'text' } } });
+    // This event begins the new reading, and does not wait for it.
+    await send();
+    assert.equal(await send(), '90');
+  });
 
   it('follows a setting and the reports at other nodes without a call, and shows no secret', async () => {
     const text = `name: r\nfrom: /device/boiler/*/message/event/*\nselect: '[settings, labels, wanted, latest]'\nto: /out/x`;
