@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import mqtt from 'mqtt';
 import type { Locator, Page } from 'playwright-core';
 import { toClusterName } from '../../../src/core/tenant-names.js';
+import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { type ClusterNode, createConsole, createMqttBroker, createNode } from '../../../src/index.js';
 import { skipWithout } from '../needs.js';
 import { type ConsoleTab, openConsoleTab } from './console-tab.js';
@@ -168,6 +169,15 @@ describe('the pages of a site and of its devices in Chromium', function inChromi
     await tab.button('Cancel the command').click();
     await confirm('Cancel the command');
     assert.equal((await node.devices.get('meter/m2')).kept, undefined);
+  });
+
+  inPage('say above the charts why a device was refused', async () => {
+    (await loadDevices(node)).host.log({ product: 'meter', id: 'm2' }, 'refused', 'its password is wrong');
+    await page
+      .getByRole('status')
+      .filter({ hasText: /^Refused at .*its password is wrong/ })
+      .waitFor();
+    assert.match(await page.innerText('main'), /Refused at[^]*Energy \(kWh\)/);
   });
 
   inPage('show an account with a scope only its own devices', async () => {

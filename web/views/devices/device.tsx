@@ -55,6 +55,11 @@ export function Device({
               tone="warn"
               text={isKnown ? '' : 'Nobody has added this device, and it has not connected.'}
             />,
+            <Notice
+              key="refused"
+              tone="warn"
+              text={info.refused && `Refused at ${timeToText(info.refused.timeMs)}: ${info.refused.why}`}
+            />,
             isNew && connect,
             <DeviceHistory key="history" device={device} />,
             <DeviceAlarms key="alarms" device={device} session={session} />,
@@ -113,7 +118,6 @@ function DeviceFacts({ info, product }: { info: DeviceInfo; product: ProductMode
       of={[
         ['In this state since', sinceMs && timeToText(sinceMs)],
         ['Reason', reason],
-        ['Refused', info.refused && `${timeToText(info.refused.timeMs)}: ${info.refused.why}`],
         [
           'Product',
           product === undefined ? (
