@@ -172,7 +172,7 @@ export interface DeviceFilter {
 export interface DeviceQuery extends DeviceFilter {
   /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. `refused` selects those with that field, also unknown ones. */
   readonly state?: DeviceState | 'disconnected' | 'refused';
-  /** A part of the name. */
+  /** A part of the name or of the display name, in any letter case. */
   readonly search?: string;
   /** From 1 to 1000. @defaultValue 100 */
   readonly limit?: number;

@@ -77,7 +77,7 @@ export function createFleetOperations({ list, read }: TableWires) {
       input: fields({
         ...filter,
         state: anyState,
-        search: optional('a part of the name'),
+        search: optional('a part of the name or of the display name'),
         property: optional(`properties that come first among the ${valuesMax} values of a device`, names),
         after: page.after,
         limit: optional(`most rows, up to ${rowsMax}; ${usualRows} unless given`, whole),

@@ -118,6 +118,8 @@ const remove = {
 export const productsWire = defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent));
 /** For commands that register devices. */
 export const putWire = put;
+/** For commands that name devices. */
+export const listWire = list;
 
 const view = { right: ['view', 'devices'] } as const;
 const manage = { right: ['manage', 'devices'] } as const;
@@ -147,7 +149,7 @@ export const operations = [
     input: fields({
       ...filter,
       state: anyState,
-      search: optional('a part of the name'),
+      search: optional('a part of the name or of the display name'),
       ...page,
     }),
     wire: list,
@@ -175,6 +177,7 @@ export const operations = [
       labels,
       wanted,
       state: stateFlag,
+      search: flag('--search <TEXT>', 'only devices with this text in their name or display name'),
     }),
     run: async (work, query) => {
       let isEmpty = true;

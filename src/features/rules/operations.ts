@@ -1,3 +1,4 @@
+import { alarmToDevice } from '../../cluster/access/alarm-device.js';
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
@@ -249,7 +250,9 @@ export const operations = [
       const query = withoutUndefined({ rule: named ?? ofRule });
       let isPartial = false;
       for await (const found of eachPage((after) => readAlarms(work, { ...query, after, limit: 1000 }))) {
-        for (const alarm of found.alarms) work.print(alarm, alarmToLine(alarm));
+        const { readDisplayNames } = await import('../devices/api/read-display-names.js');
+        const names = await readDisplayNames(work, work.json ? [] : found.alarms.map(alarmToDevice));
+        for (const alarm of found.alarms) work.print(alarm, alarmToLine(alarm, names.get(alarmToDevice(alarm))));
         if (found.total === 0) work.hint(found.partial ? 'no active alarm was found' : 'no alarm is active');
         isPartial ||= found.partial;
       }
@@ -264,7 +267,7 @@ export const operations = [
     answer: (input, request) => changeInScope(acknowledge, input, request),
     relay: (input, request) => changeInScope(acknowledge, input, request),
     http: 'POST /api/alarms/acknowledge',
-    cli: { usage: 'alarm ack <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
+    cli: { usage: 'alarm ack <rule> <key>', flags: alarmFlags, send: withUser, lines: (alarm) => alarmToLine(alarm) },
   }),
   defineOperation({
     ...changeAlarm,
@@ -274,7 +277,7 @@ export const operations = [
     answer: (input, request) => changeInScope(clear, input, request),
     relay: (input, request) => changeInScope(clear, input, request),
     http: 'POST /api/alarms/clear',
-    cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
+    cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: (alarm) => alarmToLine(alarm) },
   }),
   ...muteOperations,
   ...receiverOperations,

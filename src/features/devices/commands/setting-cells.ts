@@ -11,7 +11,9 @@ export function withSettings(columns: readonly Column[], product: ProductModel |
   const models = Object.entries(product?.settings ?? {});
   return columns.map((column) => {
     const { field, key, title } = column;
-    if (field !== 'setting' && (field !== 'label' || key !== title)) return column;
+    // A title such as `bypass` only sounds like a secret.
+    const isGuessed = key === title && (field === 'label' || (field === 'secret' && key !== 'password'));
+    if (field !== 'setting' && !isGuessed) return column;
     if (models.some(([name]) => name === key)) return { ...column, field: 'setting' };
     const word = toWord(key);
     const found = word === '' ? undefined : models.find(([name, model]) => listWords(name, model).includes(word));

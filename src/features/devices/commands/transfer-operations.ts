@@ -90,7 +90,7 @@ function createExport({ list }: TransferWires) {
       input: fields({
         ...filter,
         state: anyState,
-        search: optional('a part of the name'),
+        search: optional('a part of the name or of the display name'),
         ...page,
       }),
       tenants: 'by-view',
@@ -109,7 +109,7 @@ function createExport({ list }: TransferWires) {
         labels,
         parent: flag('--parent <DEVICE>', 'only devices behind this one'),
         state: stateFlag,
-        search: flag('--search <TEXT>', 'only devices with this text in their name'),
+        search: flag('--search <TEXT>', 'only devices with this text in their name or display name'),
         format: flag(
           '--format <FORMAT>',
           'csv, unless --json or the name of --out says jsonl',

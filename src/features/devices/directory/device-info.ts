@@ -67,14 +67,15 @@ export function toInfo(
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };
 }
 
-/** The part of a query that needs no record. */
-export function matchesName(query: ScopedQuery, name: string): boolean {
+/** The part of a query that is about names. Only a search needs the labels. */
+export function matchesName(query: ScopedQuery, name: string, labels?: Labels): boolean {
   const { product, search, scope } = query;
   const { devices } = query.withWanted ?? query;
   if (product !== undefined && nameToRef(name).product !== product) return false;
   if (devices?.includes(name) === false) return false;
   if (search === undefined) return true;
-  return (isOfTenant(scope) ? toOwnName(name) : name).toLowerCase().includes(search.toLowerCase());
+  const texts = [isOfTenant(scope) ? toOwnName(name) : name, findDisplayName(labels) ?? ''];
+  return texts.some((text) => text.toLowerCase().includes(search.toLowerCase()));
 }
 
 /** Each selector of a tenant begins with its mark, which the tenant never sees. */
@@ -85,7 +86,7 @@ export function isOfTenant(scope: ScopedFilter['scope']): boolean {
 /** Says whether a query selects a device. */
 export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): boolean {
   const { device, labels = {} } = info;
-  if (!matchesName(query, device) || (query.state ?? info.state) !== info.state) return false;
+  if (!matchesName(query, device, labels) || (query.state ?? info.state) !== info.state) return false;
   if (query.wanted !== undefined && query.wanted !== info.wanted?.state) return false;
   if (query.parent !== undefined && query.parent !== (info.parent ?? info.via)) return false;
   if (Object.entries(query.labels ?? {}).some(([label, value]) => findLabel(labels, label) !== value)) return false;

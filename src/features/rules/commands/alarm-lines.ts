@@ -5,7 +5,7 @@ import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state
 import { escapeControls } from '../../../core/log-text.js';
 
 /** An alarm for a person. */
-export function alarmToLine(alarm: Alarm): string {
+export function alarmToLine(alarm: Alarm, displayName?: string): string {
   const { rule, key, severity, active, seen, by, raisedMs, value, escalation, muted } = alarm;
   const state = active ? (seen ? 'seen' : pc.red('unseen')) : 'cleared';
   const who = by === undefined ? '' : ` by ${escapeControls(by)}`;
@@ -14,7 +14,8 @@ export function alarmToLine(alarm: Alarm): string {
     escalation && `escalation ${escalation}`,
     active && muted && `muted until ${timeToText(muted.untilMs)}`,
   ];
-  const head = [`${pc.cyan(rule)} ${escapeControls(key)}`, severity, state + who];
+  const subject = displayName === undefined ? key : `${key} "${displayName}"`;
+  const head = [`${pc.cyan(rule)} ${escapeControls(subject)}`, severity, state + who];
   const line = [...head, ...notes.filter(Boolean), since, toJson(value).slice(0, 200)].join('  ');
   return [line, ...(alarm.deliveries ?? []).map((one) => `  ${deliveryToText(one)}`)].join('\n');
 }

@@ -12,6 +12,7 @@ const boiler: ProductModel = {
     mail: { type: 'boolean' },
     code: { type: 'text' },
     since: { type: 'time' },
+    bypass: { type: 'boolean' },
     hours: { type: 'list', items: { type: 'integer' } },
   },
 };
@@ -49,6 +50,11 @@ describe('the settings in a file of devices', () => {
     assert.match(String(await read('id,limit,Alarm limit\na,90,80')), /mean the same/);
     assert.deepEqual(await read('id,label.limit\na,90'), [{}]);
     assert.deepEqual(await read('id,limit\na,90', 'pump'), [{}]);
+  });
+
+  it('are no secrets if their declared name only sounds like one', async () => {
+    assert.deepEqual(await read('id,Bypass,password,wifiKey\na,true,x,y'), [{ bypass: true }]);
+    assert.deepEqual(await read('id,secret.bypass\na,true'), [{}]);
   });
 
   it('may have a decimal comma, and are refused where they can mean two numbers or have lost digits', async () => {

@@ -91,6 +91,26 @@ describe('the list of many devices in few slots', () => {
     labels: id % 97 < texts.length ? { site: must(texts[id % 97], 'a text') } : { note: 'north' },
   })).toSorted((one, other) => (one.device < other.device ? -1 : 1));
 
+  it('finds a part of a display name in any letter case, and no other label', async () => {
+    const { cluster, devices } = await startFleet({ slots: 4 });
+    const names = ['Cellar, left', 'KÜHLRAUM Süd', '北京 1', '\u212Aelvin İzmir'];
+    await cluster.settle(Promise.all(names.map((displayName, at) => devices.put(`p/${at}`, { displayName }))));
+    await cluster.settle(devices.put('p/cellar', { labels: { note: 'left' } }));
+    const find = async (query: ScopedQuery): Promise<string> =>
+      (await cluster.settle(devices.list(query))).devices.map(({ device }) => device).join();
+    const found = {
+      CELLAR: 'p/0,p/cellar',
+      'r, LEFT': 'p/0',
+      kühlraum: 'p/1',
+      Ü: 'p/1',
+      北京: 'p/2',
+      kel: 'p/3',
+      İZ: 'p/3',
+    };
+    for (const [search, expected] of Object.entries(found)) assert.equal(await find({ search }), expected, search);
+    assert.equal(await find({ search: 'cellar', scope: ['p/cellar'] }), 'p/cellar');
+  });
+
   it('gives exactly the devices that match, however rare they are', async () => {
     const { cluster, devices } = await startFleet({ slots: 4 });
     await cluster.settle(Promise.all(entries.map(({ device, labels }) => devices.put(device, { labels }))));

@@ -18,11 +18,16 @@ const searchedBytesMax = 500_000;
 const patternBytesMax = 16;
 /** MessagePack begins a short text with this byte plus its length. */
 const shortTextByte = 0xa0;
+const lowerCaseBit = 0x20;
+/** The letters whose other case differs in more than that bit. `i` and `k` are also the lower case of `İ` and of the sign for kelvin. */
+const irregularLetter = /[ik\p{Mn}\p{Cs}]|(?![a-z])\p{Cased}/u;
 
 /** Bytes to find, and for each byte how far a search may go on when it stands at the end. */
 interface Pattern {
   readonly text: Uint8Array;
   readonly steps: Uint8Array;
+  /** These bits are set in each byte before it is compared. */
+  readonly mask: number;
 }
 
 /**
@@ -35,7 +40,7 @@ export class RecordSieve {
   readonly prefix: string;
   /** False if each record passes whose name has passed. */
   readonly needsRecords: boolean;
-  readonly #search: string | undefined;
+  readonly #search: { readonly text: string; readonly pattern: Pattern } | undefined;
   readonly #isOfTenant: boolean;
   readonly #hasScope: boolean;
   readonly #state: ScopedQuery['state'];
@@ -54,7 +59,7 @@ export class RecordSieve {
     const names = scope.filter((selector) => !isLabelSelector(selector));
     this.query = query;
     this.prefix = findPrefix(query);
-    this.#search = search?.toLowerCase();
+    this.#search = search === undefined ? undefined : { text: search.toLowerCase(), pattern: toSearchPattern(search) };
     this.#isOfTenant = isOfTenant(query.scope);
     this.#hasScope = query.scope !== undefined;
     this.#state = state;
@@ -65,7 +70,7 @@ export class RecordSieve {
     this.#scopePrefixes = names.filter((name) => name.endsWith('*')).map((name) => name.slice(0, -1));
     this.#scopeValues = scope.filter(isLabelSelector).map((one) => toPattern(one.slice(one.indexOf('=') + 1)));
     const patterns = this.#values.length + this.#scopeValues.length;
-    this.needsRecords = patterns > 0 || (state ?? wanted) !== undefined;
+    this.needsRecords = patterns > 0 || (state ?? wanted ?? search) !== undefined;
     this.#work = patterns / 16 + (scope.length + (devices?.length ?? 0)) / namesPerDevice;
   }
 
@@ -77,9 +82,6 @@ export class RecordSieve {
   passesName(name: string): boolean {
     this.#work += 1 / namesPerDevice;
     if (this.#devices?.has(name) === false || (this.prefix !== '' && !name.startsWith(this.prefix))) return false;
-    if (this.#search !== undefined) {
-      if (!(this.#isOfTenant ? toOwnName(name) : name).toLowerCase().includes(this.#search)) return false;
-    }
     return this.#scopeValues.length > 0 || this.#isNamedByScope(name);
   }
 
@@ -91,9 +93,7 @@ export class RecordSieve {
     if (bytes.length * (1 + this.#values.length + this.#scopeValues.length) > searchedBytesMax) return true;
     if (isCurrent && this.#wanted !== undefined && !this.#has(bytes, this.#wanted)) return false;
     for (const value of this.#values) if (!this.#has(bytes, value)) return false;
-    if (this.#scopeValues.length === 0 || this.#isNamedByScope(name)) return true;
-    for (const value of this.#scopeValues) if (this.#has(bytes, value)) return true;
-    return false;
+    return this.#passesSearch(name, bytes) && this.#passesScope(name, bytes);
   }
 
   /** Counts a name that its user has ruled out. */
@@ -112,6 +112,19 @@ export class RecordSieve {
     return work;
   }
 
+  /** The display name is in the record. */
+  #passesSearch(name: string, bytes: ValuePlace): boolean {
+    if (this.#search === undefined) return true;
+    const { text, pattern } = this.#search;
+    return (this.#isOfTenant ? toOwnName(name) : name).toLowerCase().includes(text) || this.#has(bytes, pattern);
+  }
+
+  #passesScope(name: string, bytes: ValuePlace): boolean {
+    if (this.#scopeValues.length === 0 || this.#isNamedByScope(name)) return true;
+    for (const value of this.#scopeValues) if (this.#has(bytes, value)) return true;
+    return false;
+  }
+
   #isNamedByScope(name: string): boolean {
     if (!this.#hasScope) return true;
     this.#work += this.#scopePrefixes.length / prefixesPerDevice;
@@ -120,7 +133,7 @@ export class RecordSieve {
   }
 
   /** The search of Horspool, which looks at few bytes of a record. */
-  #has({ block: bytes, start, length }: ValuePlace, { text, steps }: Pattern): boolean {
+  #has({ block: bytes, start, length }: ValuePlace, { text, steps, mask }: Pattern): boolean {
     const last = text.length - 1;
     if (last < 0) return true;
     const lastByte = text[last];
@@ -128,10 +141,10 @@ export class RecordSieve {
     let compared = 0;
     let same = 0;
     for (let end = start + last; end < stop && same <= last; compared += 1) {
-      const byte = bytes[end] ?? 0;
+      const byte = (bytes[end] ?? 0) | mask;
       if (byte === lastByte) {
         same = 1;
-        while (same <= last && bytes[end - same] === text[last - same]) same += 1;
+        while (same <= last && ((bytes[end - same] ?? 0) | mask) === text[last - same]) same += 1;
         compared += same;
       }
       end += steps[byte] ?? 1;
@@ -154,8 +167,22 @@ function findPrefix({ product, scope = [] }: ScopedQuery): string {
 function toPattern(value: string): Pattern {
   const bytes = textToBytes(isWellFormed(value) ? value : '');
   const isShort = bytes.length === value.length && bytes.length < patternBytesMax;
-  const text = isShort ? Uint8Array.of(shortTextByte + bytes.length, ...bytes) : bytes.subarray(-patternBytesMax);
+  return bytesToPattern(isShort ? Uint8Array.of(shortTextByte + bytes.length, ...bytes) : bytes, 0);
+}
+
+/** The longest part of a text that a record must have in some letter case. */
+function toSearchPattern(search: string): Pattern {
+  const parts = search
+    .slice(0, 4 * patternBytesMax)
+    .toLowerCase()
+    .split(irregularLetter);
+  const [longest = ''] = parts.toSorted((one, other) => other.length - one.length);
+  return bytesToPattern(textToBytes(longest), lowerCaseBit);
+}
+
+function bytesToPattern(bytes: Uint8Array, mask: number): Pattern {
+  const text = bytes.subarray(-patternBytesMax).map((byte) => byte | mask);
   const steps = new Uint8Array(256).fill(text.length);
   for (const [at, byte] of text.subarray(0, -1).entries()) steps[byte] = text.length - 1 - at;
-  return { text, steps };
+  return { text, steps, mask };
 }

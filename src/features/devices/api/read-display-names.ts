@@ -1,0 +1,24 @@
+import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import type { GuestWork } from '../../../host/commands/command.js';
+import { findName } from '../directory/device-name.js';
+import { listWire } from '../operations.js';
+import { findDisplayName } from './display-name.js';
+
+/** The display names of up to 1,000 devices, for the lines of a command. The lines are right without them, so a failure is only a hint. */
+export async function readDisplayNames(
+  work: GuestWork,
+  names: readonly string[],
+): Promise<ReadonlyMap<string, string | undefined>> {
+  const devices = [...new Set(names.flatMap((name) => findName(name) ?? []))];
+  try {
+    if (devices.length === 0 || (await work.nodesOf(listWire.service)).length === 0) return new Map();
+    const page = await work.ask(listWire, { devices, limit: devices.length }, { timeoutMs: 3000 });
+    return new Map(page.devices.map(({ device, labels }) => [device, findDisplayName(labels)]));
+  } catch (error) {
+    // An account may have the right for alarms without that for devices.
+    if (readField(error, 'code') !== 'unauthorized') {
+      work.hint(`the display names were not read: ${withoutCode(errorText(error))}`);
+    }
+    return new Map();
+  }
+}
