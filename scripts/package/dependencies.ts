@@ -26,6 +26,10 @@ export const takeOwnParts: Plugin = {
       path: fileURLToPath(import.meta.resolve(path)),
       sideEffects: false,
     }));
+    // Its source maps name files that it does not ship.
+    bundler.onLoad({ filter: /read-excel-file.+\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(/^\/\/# sourceMappingURL=.*/m, ''),
+    }));
   },
 };
 
