@@ -60,6 +60,7 @@ const foreign: ReadonlySet<string> = new Set([
   'echo',
   'sha256sum',
   'mv',
+  'rm',
   'cp',
 ]);
 
