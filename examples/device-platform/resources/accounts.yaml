@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../node_modules/scalebus/dist/schemas/resources.json
-# To change a password, change its file: each apply sets it again.
+# To change a password, change its file and apply again. One that its owner has chosen stays until then.
 kind: account
 name: admin
 password: !file ../secrets/admin-password

@@ -38,7 +38,7 @@ keepSummaries: 730d
 `;
 
 const accounts = `${schemaLine}
-# To change a password, change its file: each apply sets it again.
+# To change a password, change its file and apply again. One that its owner has chosen stays until then.
 kind: account
 name: admin
 password: !file ../secrets/admin-password

@@ -3,7 +3,15 @@ import { parsePattern } from '../../core/topic.js';
 import { isTelemetryTopic } from '../bus/followers.js';
 import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.js';
 import { neverRevoked, type RevokedSignal } from './revocations.js';
-import { findOwnFilter, findOwnMqttTopic, hasTopic, hasWrittenTopic, listEdgePrefixes, type Scope } from './scope.js';
+import {
+  findOwnFilter,
+  findOwnMqttTopic,
+  hasClient,
+  hasTopic,
+  hasWrittenTopic,
+  listEdgePrefixes,
+  type Scope,
+} from './scope.js';
 import {
   isFileStream,
   isReportTopic,
@@ -149,7 +157,12 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   request: (topic, { scope }) => (!isSystemTopic(topic) && hasTopic(scope, topic) ? topic : undefined),
   answer: findWritable,
   subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
-  receive: (event, { scope }) => (hasTopic(scope, event.topic, event.value) ? event : undefined),
+  receive: (event, principal) => {
+    const [{ scope }, { topic, value }] = [principal, event];
+    return hasTopic(scope, topic, value) && (hasClient(scope, topic, value) || seesClients(principal))
+      ? event
+      : undefined;
+  },
   call: findProgramService,
   serve: findProgramService,
   follow: (stream) => (isFileStream(stream) ? undefined : stream),
@@ -170,8 +183,18 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
     if (isTenantMqttTopic(wish.filter)) return undefined;
     return scope === none ? wish : findOwnFilter(scope, wish);
   },
-  'mqtt-read': (topic, { scope }) => (isTenantMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
+  'mqtt-read': (topic, principal) => {
+    const { scope } = principal;
+    const isHidden =
+      scope.devices !== undefined && /^\$SYS\/brokers\/[^/]*\/clients\//.test(topic) && !seesClients(principal);
+    return isHidden || isTenantMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic);
+  },
 };
+
+/** The right `devices` does not limit this area. */
+function seesClients(principal: Principal): boolean {
+  return principal.allows('view', 'clients');
+}
 
 /** The areas of the console in which a tenant has things of its own. */
 const tenantAreas: ReadonlySet<string> = new Set([

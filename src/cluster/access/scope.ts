@@ -79,6 +79,20 @@ export function hasWrittenTopic(scope: Scope, topic: string, value?: unknown): b
   return devices === undefined || isOfDevices(scope, devices, topic, value);
 }
 
+/** False if an event of the bus tells of an MQTT client that is not, by its login or its id, a device of the scope. */
+export function hasClient(scope: Scope, topic: string, value: unknown): boolean {
+  const { devices } = scope;
+  if (devices === undefined) return true;
+  return ['', ...listEdgePrefixes(scope, topic)].every((prefix) => {
+    if (!topic.startsWith(`${prefix}/mqtt-client/`)) return true;
+    const names = ['user', 'clientId']
+      .map((field) => readField(value, field))
+      .filter((name) => typeof name === 'string');
+    const own = prefix === '' || prefix === scope.prefix ? devices : ofEdge(devices, prefix);
+    return names.some((name) => name.includes('/') && own.has(scope.tenant === undefined ? name : toOwnName(name)));
+  });
+}
+
 /** The prefixes of edges with which a topic begins. */
 export function listEdgePrefixes({ edgePrefixes }: Scope, topic: string): readonly string[] {
   if (edgePrefixes === undefined || edgePrefixes.size === 0) return [];
@@ -147,6 +161,9 @@ function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: S
 
 /** Brokers may read one topic with different protocols, so each device that it can belong to must be in the scope. */
 function hasMqttTopic({ topics }: Scope, devices: DeviceSet, topic: string): boolean {
+  // A delayed or direct message is one on the topic that follows.
+  const inner = topic.replace(/^(?:\$delayed\/\d+\/|\$p2p\/[^/]*\/)+/, '');
+  if (inner !== topic && !hasMqttTopic({ topics }, devices, inner)) return false;
   for (const protocol of topics?.protocols ?? []) {
     const device = protocol.findDevice(topic);
     if (device !== undefined && !devices.has(device)) return false;

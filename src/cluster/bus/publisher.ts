@@ -147,8 +147,8 @@ export class Publisher {
 
   /** See `BusBypass.findMember`. */
   findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined {
-    const here = this.#delivery.find(topic).match.own.groups.find(({ name }) => name === group);
-    const there = this.#outlet?.find(topic).groups.find(({ name }) => name === group);
+    const here = findGroup(this.#delivery.find(topic).match.own.groups, group);
+    const there = findGroup(this.#outlet?.find(topic).groups ?? noGroups, group);
     return (here ?? there) && this.#chooseNode(here, there, { key: key ?? topic, except });
   }
 
@@ -315,8 +315,8 @@ export class Publisher {
     let dropped = 0;
     let unreachable = 0;
     for (const name of without(groupNames(recipients.groups, theirs), wide.options.exceptGroups)) {
-      const here = recipients.groups.find((group) => group.name === name);
-      const there = theirs.find((group) => group.name === name);
+      const here = findGroup(recipients.groups, name);
+      const there = findGroup(theirs, name);
       const winner = this.#chooseNode(here, there, choice);
       if (winner === undefined) {
         unreachable += 1;
@@ -450,6 +450,18 @@ function groupNames(here: readonly RecipientGroup[], there: readonly RouteGroup[
   for (const { name } of here) names.add(name);
   for (const { name } of there) names.add(name);
   return names;
+}
+
+/** The lists of plans and routes never change. */
+const groupPlaces = new WeakMap<object, ReadonlyMap<string, number>>();
+
+/** A search for each of many groups would take the square of their number. */
+function findGroup<Group extends { readonly name: string }>(groups: readonly Group[], name: string): Group | undefined {
+  if (groups.length < 16) return groups.find((group) => group.name === name);
+  let places = groupPlaces.get(groups);
+  if (places === undefined) groupPlaces.set(groups, (places = new Map(groups.map((group, at) => [group.name, at]))));
+  const place = places.get(name);
+  return place === undefined ? undefined : groups[place];
 }
 
 const noGroups: readonly RouteGroup[] = [];

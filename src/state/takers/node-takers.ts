@@ -362,7 +362,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     if (taker.group === undefined) return this.#streams?.append(taker.name, event, isOnBeat);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
-    if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
+    if (node !== undefined) return this.#takeThere(node, id, event, isFirst);
     return own === undefined ? undefined : this.#takeHere(id, event, isFirst && this.#eventIds.isOwn(event.id));
   }
 
@@ -385,6 +385,14 @@ export class NodeTakers implements Takers, TakerDirectory {
     return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(
       ({ isPlain, isAwaited }) => !isPlain && !isAwaited,
     );
+  }
+
+  /** Repetitions do not count, or a taker that is stuck would hold back all senders of its tenant. The line limits them. */
+  #takeThere(node: string, id: string, event: KeptEvent, isFirst: boolean): Promise<unknown> | undefined {
+    const taken = this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
+    const tenant = isFirst ? findBusTenant(event.topic) : undefined;
+    if (taken === undefined || tenant === undefined) return taken;
+    return taken.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
   }
 
   #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<unknown> {

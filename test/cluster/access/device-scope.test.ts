@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { always } from '../../../src/cluster/access/grants.js';
+import { Principal } from '../../../src/cluster/access/principal.js';
 import { hasTopic } from '../../../src/cluster/access/scope.js';
 import { toRoutes } from '../../../src/console/route.js';
 import * as busTopics from '../../../src/features/devices/api/device-topic.js';
@@ -6,7 +8,7 @@ import { stateTopic } from '../../../src/features/devices/directory/device-name.
 import { historyTopics } from '../../../src/features/history/intake/history-topics.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
-import { allRights, publish, subscribe, TenantSite } from './tenant-site.js';
+import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
 
 const [own, foreign] = ['boiler/north1', 'boiler/south1'];
 const mqttTopics = ['report', 'event/open', 'command/fan', 'reply', 'ask/wanted', 'answer/wanted'];
@@ -25,6 +27,9 @@ describe('the right devices', function suite() {
     await site.plant.apply(
       `{ kind: account, name: north, ${allRights}, devices: [site=north] }`,
       `{ kind: account, name: north, tenant: acme, ${allRights}, devices: [site=north] }`,
+      ...['', 'tenant: acme,'].map(
+        (tenant) => `{ kind: account, name: reader, ${tenant} key: ${key}, subscribe: ['/**'], devices: [site=north] }`,
+      ),
     );
     for (const user of ['root', 'admin@acme']) {
       await site.read(user, 'devices/put', { device: own, entry: { labels: { site: 'north' } } });
@@ -49,7 +54,36 @@ describe('the right devices', function suite() {
         assert.deepEqual([(await ask(own)).status, (await ask(foreign)).status], [200, 403], rest);
       }
     });
+
+    it(`refuses ${user} a delayed or direct message on the topic of another device`, async () => {
+      const client = await site.connect(user, 'direct');
+      for (const start of ['$delayed/1', '$p2p/anybody', '$delayed/1/$p2p/anybody']) {
+        const topic = (device: string): string => `${start}/${device}/command/fan`;
+        assert.deepEqual(await client.say(message(topic(foreign), '{}', 1)), ['puback 1 0x87'], start);
+        const ask = (device: string) => site.ask(user, 'publish', { topic: `/mqtt/${topic(device)}`, value: {} });
+        assert.deepEqual([(await ask(own)).status, (await ask(foreign)).status], [200, 403], start);
+      }
+    });
+
+    it(`shows the clients of other devices to ${user} only with the area clients`, async () => {
+      const follow = (name: string) => site.follow(name, 'live?topic=/mqtt-client/**');
+      const [withArea, without] = [await follow(user), await follow(user.replace('north', 'reader'))];
+      for (const device of [own, foreign]) await subscribe(await site.connect(admin, device), 'news');
+      await site.plant.pass(1000);
+      const sees = (texts: readonly string[]) => [own, foreign].map((device) => texts.join().includes(device));
+      assert.deepEqual([...sees(withArea), ...sees(without)], [true, true, true, false]);
+    });
   }
+
+  it('shows clients below $SYS only with the area clients', () => {
+    const scope = { devices: { selectors: [], has: () => false } };
+    const reads = (area: string): boolean =>
+      new Principal({ name: 'some', scope, grants: { 'mqtt-read': always, view: (one) => one === area } }).allows(
+        'mqtt-read',
+        '$SYS/brokers/a/clients/one/connected',
+      );
+    assert.deepEqual([reads('clients'), reads('devices')], [true, false]);
+  });
 
   it('has every topic of a device on the bus', () => {
     const device = { product: 'boiler', id: 'b1' };

@@ -109,8 +109,9 @@ export class Deliverer {
   #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ArrivedEvent): readonly Subscriber[] {
     if (recipients === undefined || won.length === 0) return nobody;
     const chosen: Subscriber[] = [];
+    const names = won.length === 1 ? undefined : new Set(won);
     for (const group of recipients.groups) {
-      if (!won.includes(group.name)) continue;
+      if (!(names?.has(group.name) ?? group.name === won[0])) continue;
       const member = this.#core.delivery.chooseMember(group, head.key ?? topic);
       if (member !== undefined) chosen.push(member);
     }

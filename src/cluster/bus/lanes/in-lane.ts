@@ -86,6 +86,8 @@ export class InLane {
   #ackDueAt: MonotonicMs | undefined;
   #ackNow = false;
   #unackedBytes = 0;
+  /** The sender counts an event once for each of its groups, and waits when they are many. */
+  #unackedGroups = 0;
   #isAckWaiting = false;
   readonly #waiting: Uint8Array[] = [];
   /** Results of handlers that are sent together. */
@@ -205,7 +207,8 @@ export class InLane {
       this.#host.onMalformed(this);
       return;
     }
-    const isMuch = this.window.unacknowledged >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
+    const isMuch =
+      Math.max(this.window.unacknowledged, this.#unackedGroups) >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
     if (isMuch || this.#ackNow) this.#sendAck();
     else if (this.window.unacknowledged > 0) this.#ackLater();
   }
@@ -284,6 +287,7 @@ export class InLane {
       this.#skip(number);
       return;
     }
+    this.#unackedGroups += event.won.length;
     const { confirm } = event.head;
     if (confirm > 0) this.#ackNow = true;
     // A connection keeps the stores of the request that has opened it, and `enterWith` in a handler must not reach the next event.
@@ -360,6 +364,7 @@ export class InLane {
     this.#cancelAck = undefined;
     this.#ackNow = false;
     this.#unackedBytes = 0;
+    this.#unackedGroups = 0;
     this.#isAckWaiting = this.#stream.credit === 0;
     if (!this.#isOpen || this.#isAckWaiting) return;
     const number = this.window.takeAck();

@@ -7,6 +7,7 @@ import type { Link, StreamFault } from '../../link/api.js';
 import { LaneConfirms } from './lane-confirms.js';
 import { writeHello } from './lane-hello.js';
 import { LaneFrames } from './lane-frames.js';
+import { LaneLoad } from './lane-load.js';
 import { LaneStream, type LaneStreamOwner } from './lane-stream.js';
 import type { OutEvent } from './out-event.js';
 import { StuckWatch } from './stuck-watch.js';
@@ -61,6 +62,7 @@ export class OutLane implements LaneStreamOwner {
   readonly #window: SendWindow<OutEvent>;
   readonly #frames: LaneFrames;
   readonly #confirms: LaneConfirms;
+  readonly #load: LaneLoad;
   readonly #written: WrittenWatch;
   readonly #stuck = new StuckWatch();
   #phase: LanePhase = 'open';
@@ -87,6 +89,7 @@ export class OutLane implements LaneStreamOwner {
     this.#window = new SendWindow(options.window, releaseChunk);
     this.#frames = new LaneFrames(this.#window, options.batchMax, (event) => this.#countResent(event));
     this.#confirms = new LaneConfirms(options.node);
+    this.#load = new LaneLoad(host.clock);
     this.#written = new WrittenWatch(host.clock, this.#confirms);
     this.#windowId = options.windowId();
   }
@@ -131,6 +134,7 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += 1;
+    if (event.won !== undefined && event.won.length > 1) this.#load.add(number, event.topic, event.won.length);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // In a long turn, the link can send and the peer can read while this side continues.
@@ -204,6 +208,7 @@ export class OutLane implements LaneStreamOwner {
       const number = reader.varint();
       if (reader.ok && this.#window.acknowledge(number)) {
         this.#confirms.delivered(number);
+        this.#load.settle(number);
         if (this.#window.unsentCount > 0) this.#flushLater();
       }
     } else if (kind === recordKind.handled) {
@@ -262,6 +267,8 @@ export class OutLane implements LaneStreamOwner {
     const stream = this.#stream;
     if (stream === undefined || stream.isReady || this.#phase === 'retired') return;
     this.#frames.forget();
+    // The window may have forgotten some of them, and those are acknowledged only with a later event.
+    this.#load.settle(this.#window.sent);
     if (known) {
       const unknown = this.#window.resume(received);
       this.#confirms.delivered(this.#window.acked);
@@ -304,6 +311,7 @@ export class OutLane implements LaneStreamOwner {
   /** Reports what is not acknowledged. With `kept`, unsent events and their confirmations stay for another window. */
   #abandon(kept = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();
+    this.#load.settle(Infinity);
     const neverSent = new Set(unsent.map((event) => event.confirm));
     this.#frames.toldTo = 0;
     if (unknown !== undefined) this.#host.onUnknown(this, unknown);
@@ -335,7 +343,7 @@ export class OutLane implements LaneStreamOwner {
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
     if (channel === undefined) return;
-    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel)) {
+    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel, this.#load.firstHeld)) {
       // Each call writes one frame.
     }
   }

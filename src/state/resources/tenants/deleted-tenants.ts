@@ -57,7 +57,7 @@ export async function warnOfData(host: FeatureHost, tenants: readonly string[]):
   if (tenants.length === 0) return;
   for (const [tenant, has] of (await searchCluster(host, { tenants }, warningMs)).counts) {
     const text =
-      'the name of a new tenant has data, which the tenant now gets; if that is of another customer, run scalebus tenant remove and apply it again';
+      'the name of a new tenant has data, which the tenant now gets; that is right after scalebus tenant restore; if it is of another customer, run scalebus tenant remove and apply it again';
     host.parts.logger.warn(text, { tenant, has: listNames(Object.keys(has)) });
   }
 }

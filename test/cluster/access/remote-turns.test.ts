@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { generate } from 'mqtt-packet';
+import { turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { message } from '../../features/broker/broker-fixture.js';
+import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
+import { publish, subscribe, TenantSite } from './tenant-site.js';
+
+const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
+const ruleCount = 50;
+const sentCount = 150;
+/** The message that uses up a turn passes whole. */
+const messagesMax = turnDeliveriesMax / ruleCount + 1;
+
+const user = 'admin@acme';
+
+describe('the work that a client of a tenant causes for the rules of another node', () => {
+  let site: TenantSite;
+
+  /** The rules run on `a`, the oldest node. */
+  async function start(options: Parameters<typeof TenantSite.start>[0] = {}): Promise<void> {
+    site = await TenantSite.start(options, ['b', 'c']);
+    const actions = numbers(ruleCount).map((at) => (at === 0 ? 'to: /out' : "where: 'false', to: /no"));
+    await site.plant.apply(
+      ...actions.map((one, at) => `{ kind: rule, name: r${at}, tenant: acme, from: /mqtt/in, ${one} }`),
+    );
+    await site.plant.pass(5000);
+  }
+
+  function watch(node: string, topic: string): readonly string[] {
+    const values: string[] = [];
+    site.plant.node(node).bus.subscribe(`/$tenant/acme${topic}`, ({ value }) => {
+      values.push(String(value instanceof Uint8Array ? Buffer.from(value) : value));
+    });
+    return values;
+  }
+
+  function flood(client: RawClient, qos: 0 | 1, from = 0, to = sentCount): void {
+    const packets = numbers(to)
+      .slice(from)
+      .map((n) => ({ ...message('in', String(n), qos), messageId: n + 1 }));
+    client.bytes(Buffer.concat(packets.map((packet) => generate(packet, { protocolVersion: 5 }))));
+  }
+
+  const connect = (name: string, id: string): Promise<RawClient> => site.connect(name, id, {}, 'c:1883');
+
+  for (const qos of [0, 1] as const) {
+    it(`holds back only this client while that node is behind, and loses nothing at QoS ${qos} @slow`, async () => {
+      await start(qos === 0 ? {} : { copies: 3 });
+      const [taken, out] = [watch('c', '/mqtt/in'), watch('a', '/out')];
+      const [client, other] = [await connect(user, 'one'), await connect('admin@zeta', 'other')];
+      await subscribe(other, 'own');
+      site.plant.network.machine('a').loop.stall(600, 'timer');
+      // Acknowledged messages count from the beat on which they leave.
+      flood(client, qos, 0, messagesMax);
+      await site.plant.pass(100);
+      flood(client, qos, messagesMax);
+      await site.plant.pass(200);
+      await publish(other, 'own', 'x');
+      assert.ok(taken.length <= messagesMax, `${taken.length} messages`);
+      assert.equal(other.take().length, 1);
+      await site.plant.pass(5000);
+      assert.deepEqual(out, numbers(sentCount).map(String));
+    });
+  }
+
+  it('lets a client go on that closes while it waits', async () => {
+    await start();
+    const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
+    site.plant.network.machine('a').loop.stall(300, 'timer');
+    flood(client, 0);
+    client.connection.end();
+    await site.plant.pass(3000);
+    assert.deepEqual(out, numbers(sentCount).map(String));
+  });
+
+  it('goes on slowly while that node does not answer', async () => {
+    await start();
+    const [client, taken] = [await connect(user, 'one'), watch('c', '/mqtt/in')];
+    site.plant.network.faults.cutStreams('a');
+    flood(client, 0);
+    await site.plant.pass(1500);
+    assert.ok(taken.length > messagesMax && taken.length <= 2 * messagesMax, `${taken.length} messages`);
+  });
+});
