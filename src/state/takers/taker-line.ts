@@ -63,8 +63,6 @@ const stuckPerMs = 5;
 const pauseMaxMs = 5000;
 /** See `hasWindow`. */
 const windowMin = 4;
-/** With a window, repetitions wait this long for the answers to earlier ones. A slow taker has not accepted them yet. */
-const answerMs = 3000;
 /** Longer than a takeover. */
 const concernAfterMs = 10_000;
 /** Devices may have moved to other nodes, and then no success on this one shows that a running taker works again. */
@@ -88,7 +86,6 @@ export class TakerLine {
   #resendAtMs = 0;
   /** The last repetitions, less the failures since. */
   #acceptedCount = 0;
-  #repeatedAtMs = -Infinity;
   #clearConcern: (() => void) | undefined;
 
   constructor(deps: TakerLineDeps) {
@@ -200,9 +197,7 @@ export class TakerLine {
     this.#waitedAtMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
     let late: ClusterError | undefined;
-    const hasUnanswered = this.#open.size > this.#unsent.size + this.#held.length;
-    const awaitsAnswers = this.#deps.hasWindow === true && hasUnanswered && nowMs - this.#repeatedAtMs < answerMs;
-    let isSending = nowMs >= this.#resendAtMs && !awaitsAnswers;
+    let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;
     const sentMax = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
     for (const delivery of this.#open.all()) {
@@ -220,7 +215,6 @@ export class TakerLine {
     }
     if (sentCount === 0) return;
     this.#acceptedCount = sentCount;
-    this.#repeatedAtMs = nowMs;
     this.#resendAtMs = nowMs + Math.min(pauseMaxMs, sentCount / stuckPerMs);
   }
 }

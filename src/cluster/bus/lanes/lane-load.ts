@@ -2,6 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { findBusTenant } from '../../../core/tenant-names.js';
 import { tenantTurnsOf } from '../tenant-turns.js';
+import type { OutEvent } from './out-event.js';
 
 /** Most deliveries to groups that a lane has on its link. Calls, the registry and the copies of streams wait behind them. */
 export const linkDeliveriesMax = 8192;
@@ -29,7 +30,9 @@ export class LaneLoad {
     return this.#held.peek()?.number ?? Infinity;
   }
 
-  add(number: number, topic: string, deliveries: number): void {
+  add(number: number, { topic, won }: OutEvent): void {
+    const deliveries = won?.length ?? 0;
+    if (deliveries < 2) return;
     const tenant = findBusTenant(topic);
     const end = tenant === undefined ? undefined : tenantTurnsOf(this.#clock).countRemote(tenant, deliveries);
     this.#held.push({ number, deliveries, end });

@@ -134,7 +134,7 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += 1;
-    if (event.won !== undefined && event.won.length > 1) this.#load.add(number, event.topic, event.won.length);
+    this.#load.add(number, event);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // In a long turn, the link can send and the peer can read while this side continues.
