@@ -353,7 +353,8 @@ export class RoleHome implements PlacedRole {
     const { ranking } = this.#machine.context;
     if (this.isStrict) degraded.look();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
-    this.#machine.avoid(avoided, now);
+    // A role may have only three of five nodes. Then nobody can replace the third copy, and it must stay listed.
+    this.#machine.avoid(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }
 

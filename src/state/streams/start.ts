@@ -14,6 +14,7 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.js';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
+import type { CopiedStreams } from './copies/copied-streams.js';
 import { keeperOf } from '../takers/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
@@ -39,6 +40,8 @@ export type StreamsHostOptions = Parameters<typeof createMsgpackCodec>[0] & { re
 export interface RunningStreams {
   readonly streams: NodeStreams;
   readonly directory: Pick<StreamDirectory, 'names' | 'find' | 'dataNodes'>;
+  /** Missing without a data folder. */
+  readonly copies: Pick<CopiedStreams, 'lacksOnlySpared'> | undefined;
   stop(): Promise<void>;
 }
 
@@ -94,7 +97,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       await streams.stop().finally(() => homes?.stop());
     }
   };
-  return { streams, directory, stop };
+  return { streams, directory, copies, stop };
 }
 
 /** Under the switch `copies`, each node helps to keep the events of `publishAt`, from the first such event in the cluster on. */

@@ -5,8 +5,12 @@ import { atGrid } from '../../../core/time/grid.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
+import { findStoringMembers } from '../../../host/member-traits.js';
 import { askPeersMs, chooseAvoided, Degradation, type DegradationCause } from '../machine/degradation.js';
 import { degradedRow } from '../placement-rows.js';
+
+/** From this number of nodes with a data folder on, a cluster must survive two failures at once. */
+export const largeClusterNodes = 5;
 
 const lookMs = 250;
 const nobody: readonly string[] = [];
@@ -65,6 +69,15 @@ export class DegradedNodes {
     return chooseAvoided(listHolders(), degraded, [hostOf, zoneOf]);
   }
 
+  /** True if two nodes may fail at once, so that no data may do with two disks. */
+  get isLargeCluster(): boolean {
+    return this.#listStoring().length >= largeClusterNodes;
+  }
+
+  #listStoring(): readonly string[] {
+    return [this.#host.name, ...findStoringMembers(this.#host.clusterParts)];
+  }
+
   #judge(now: MonotonicMs): void {
     const { storage, clusterParts } = this.#host;
     const { cause } = this.#own;
@@ -72,25 +85,35 @@ export class DegradedNodes {
     this.#lookedAt = now;
     this.#own.update({ slowSyncs: storage?.countSlowSyncs?.() ?? 0, silencesMs }, now);
     if (this.#own.cause !== cause) this.#announce(this.#own.cause);
+    this.#updateConcern();
   }
 
   #announce(cause: DegradationCause | undefined): void {
-    const { name, clusterParts, environment } = this.#host;
+    const { clusterParts, environment } = this.#host;
     if (cause === undefined) {
       clusterParts.placementTable.remove(degradedRow);
-      this.#clearConcern?.();
       environment.logger.info('this node is not degraded any more');
+    } else {
+      clusterParts.placementTable.set(degradedRow, emptyBytes);
+      environment.logger.warn(`this node is degraded, because it ${texts[cause].fault}`);
+    }
+  }
+
+  /** Nothing is at risk while the others still wait for this node, as in a cluster of two, or when all disks are slow. */
+  #updateConcern(): void {
+    const { name } = this.#host;
+    const { cause } = this.#own;
+    if (cause === undefined || !this.findAvoided(() => this.#listStoring()).includes(name)) {
+      this.#clearConcern?.();
       return;
     }
     const { fault, remedy } = texts[cause];
-    clusterParts.placementTable.set(degradedRow, emptyBytes);
     this.#clearConcern = concernsOf(this.#host).raise({
       kind: 'at-risk',
       subject: `node ${name}`,
-      message: `Node ${name} ${fault}. While most nodes are well, they do not wait for it, so strict data may have one copy less.`,
+      message: `Node ${name} ${fault}. The others do not wait for it, so strict data may have one copy less.`,
       remedy: `${remedy} The node counts again by itself when it has been well for some time.`,
     });
-    environment.logger.warn(`this node is degraded, because it ${fault}`);
   }
 }
 

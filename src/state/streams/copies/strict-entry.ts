@@ -1,4 +1,5 @@
 import { ClusterError, readField } from '../../../core/errors.js';
+import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { strictStreamsPath } from '../api/strict-holders.js';
 import { holdersOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
@@ -36,8 +37,6 @@ export interface FoundEntry {
 
 /** How long a new home goes by the entry that it has written. In a new registry, another entry could have the same revision. */
 const enteredMs = 1000;
-/** From this number of nodes with a data folder on, a cluster must survive two failures at once. */
-const largeClusterNodes = 5;
 
 /** A holder with the name of its node. */
 interface NamedHolder {

@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import { operate } from '../../../src/features/operations/operations-contract.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { withCopies } from '../../../src/testing/sim-cluster.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+const three = ['a', 'b', 'c'];
+const patient = { repeat: true, timeoutMs: 30_000 };
+
+describe('a cluster with slow disks', () => {
+  let nodes: PlacedNodes;
+
+  /** The nodes a, b and c share a strict role, and a is the home of a strict stream. */
+  async function begin(names: readonly string[]): Promise<void> {
+    nodes = new PlacedNodes(1, names, { strict: true, slots: 4 });
+    const { cluster } = nodes;
+    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, withCopies(names)))));
+    for (const name of three) {
+      nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
+      nodes.join(name);
+    }
+    await cluster.pass(7000);
+    await cluster.settle(cluster.node('a').streams.define('jobs'));
+  }
+
+  async function write(count: number): Promise<void> {
+    const { cluster } = nodes;
+    const stream = await cluster.settle(cluster.node('a').streams.open('jobs'));
+    for (let left = count; left > 0; left -= 1) {
+      await cluster.settle(Promise.all([stream.append(left), nodes.send('a', 'k', 'word', patient)]));
+      await cluster.pass(100);
+    }
+  }
+
+  async function slowDown(...names: readonly string[]): Promise<void> {
+    for (const name of names) nodes.cluster.disk(name).faults.delayMaxMs = 600;
+    await write(40);
+  }
+
+  function findDegraded(): readonly string[] {
+    const { cluster } = nodes;
+    const hasConcern = (name: string): boolean =>
+      concernsOf(cluster.node(name))
+        .list()
+        .some(({ subject }) => subject === `node ${name}`);
+    return cluster.running.filter(hasConcern);
+  }
+
+  afterEach(() => {
+    for (const name of nodes.cluster.running) nodes.kill(name);
+  });
+
+  for (const [node, other] of [['c', 'b'] as const, ['b', 'c'] as const]) {
+    it(`lets ${node} be drained while c is degraded`, async () => {
+      await begin(three);
+      await slowDown('c');
+      const { cluster } = nodes;
+      const drain = operate(cluster.node(other).rpc, { node, timeoutMs: 9000 }, 'drain', { waitMs: 4000 });
+      assert.deepEqual(findDegraded(), ['c']);
+      await cluster.settle(drain);
+      await cluster.until(() => cluster.node(node).state === 'stopped');
+      await write(1);
+    });
+  }
+
+  it('does not let b be drained while the degraded node is far behind', async () => {
+    await begin(three);
+    await slowDown('c');
+    const { cluster } = nodes;
+    const stream = await cluster.settle(cluster.node('a').streams.open('jobs'));
+    await cluster.settle(Promise.all(Array.from({ length: 40 }, () => stream.append(new Uint8Array(200_000)))));
+    const drain = operate(cluster.node('a').rpc, { node: 'b', timeoutMs: 9000 }, 'drain', { waitMs: 1 });
+    await assert.rejects(cluster.settle(drain), /stream jobs has no complete copy/);
+  });
+
+  it('has no concern if all disks are slow, because no copy is missing', async () => {
+    await begin(three);
+    await slowDown(...three);
+    assert.deepEqual(findDegraded(), []);
+  });
+
+  it('survives two failures among five nodes, also for a role that only three of them have', async () => {
+    await begin([...three, 'd', 'e']);
+    await slowDown('c');
+    assert.deepEqual(findDegraded(), ['c']);
+    await nodes.call('a', 'last', 'kept', patient);
+    for (const name of ['a', 'b']) {
+      nodes.kill(name);
+      nodes.cluster.disk(name).erase();
+    }
+    await nodes.start('a', withCopies([...three, 'd', 'e']));
+    assert.equal(await nodes.call('c', 'last', '', patient), 'kept');
+  });
+});
