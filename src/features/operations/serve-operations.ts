@@ -44,11 +44,9 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const placed = node.find(placement)?.placement.info() ?? [];
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.api(streamsFeature).list();
-  const copies = node.find(streamsFeature)?.copies;
-  const single = streams
-    .filter(({ home, copy, definition }) => home === node.name && (definition.copies ?? 1) > 1 && copy === undefined)
-    // A node may stay degraded for good. It counts again as soon as another one begins to stop.
-    .filter(({ name }) => copies?.lacksOnlySpared(name) !== true);
+  const single = streams.filter(
+    ({ home, copy, definition }) => home === node.name && (definition.copies ?? 1) > 1 && copy === undefined,
+  );
   const unsettled = [
     ...findStarting(node),
     ...(findOpening(node.startup) === 'voter' ? ['it does not vote in the registry yet'] : []),

@@ -14,7 +14,6 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.js';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
-import type { CopiedStreams } from './copies/copied-streams.js';
 import { keeperOf } from '../takers/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
@@ -40,8 +39,6 @@ export type StreamsHostOptions = Parameters<typeof createMsgpackCodec>[0] & { re
 export interface RunningStreams {
   readonly streams: NodeStreams;
   readonly directory: Pick<StreamDirectory, 'names' | 'find' | 'dataNodes'>;
-  /** Missing without a data folder. */
-  readonly copies: Pick<CopiedStreams, 'lacksOnlySpared'> | undefined;
   stop(): Promise<void>;
 }
 
@@ -97,7 +94,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       await streams.stop().finally(() => homes?.stop());
     }
   };
-  return { streams, directory, copies, stop };
+  return { streams, directory, stop };
 }
 
 /** Under the switch `copies`, each node helps to keep the events of `publishAt`, from the first such event in the cluster on. */

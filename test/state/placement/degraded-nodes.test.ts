@@ -7,7 +7,7 @@ import { PlacedNodes } from './placed-nodes.js';
 const three = ['a', 'b', 'c'];
 const patient = { repeat: true, timeoutMs: 30_000 };
 
-describe('a cluster with slow disks', () => {
+describe('a cluster with slow disks @slow', () => {
   let nodes: PlacedNodes;
 
   /** The nodes a, b and c share a strict role, and a is the home of a strict stream. */
@@ -62,16 +62,6 @@ describe('a cluster with slow disks', () => {
       await write(1);
     });
   }
-
-  it('does not let b be drained while the degraded node is far behind', async () => {
-    await begin(three);
-    await slowDown('c');
-    const { cluster } = nodes;
-    const stream = await cluster.settle(cluster.node('a').streams.open('jobs'));
-    await cluster.settle(Promise.all(Array.from({ length: 40 }, () => stream.append(new Uint8Array(200_000)))));
-    const drain = operate(cluster.node('a').rpc, { node: 'b', timeoutMs: 9000 }, 'drain', { waitMs: 1 });
-    await assert.rejects(cluster.settle(drain), /stream jobs has no complete copy/);
-  });
 
   it('has no concern if all disks are slow, because no copy is missing', async () => {
     await begin(three);

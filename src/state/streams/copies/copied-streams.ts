@@ -96,11 +96,6 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     if (failed !== undefined) throw failed.reason;
   }
 
-  /** See `CopySet.lacksOnlySpared`. False unless this node is the home. */
-  lacksOnlySpared(stream: string): boolean {
-    return this.#holders.get(stream)?.home?.copies.lacksOnlySpared === true;
-  }
-
   has(stream: string): boolean {
     return this.#holders.has(stream);
   }

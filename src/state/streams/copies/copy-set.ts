@@ -101,20 +101,6 @@ export class CopySet {
     return this.names.length >= this.#wanted && this.#copies.size === this.names.length;
   }
 
-  /** True if the stream lacks only the copies of degraded nodes, and these follow so closely that they can step in at once. */
-  get lacksOnlySpared(): boolean {
-    const { log } = this.#home.held;
-    const isClose = ({ start, sender: { next } }: Copy): boolean =>
-      start !== undefined && (next >= log.end || log.bytesFrom(next) <= updateBytes);
-    const spared = [...this.#copies.values()].filter((copy) => !this.names.includes(copy.name) && this.#isSpared(copy));
-    return (
-      this.names.length > 0 &&
-      spared.length > 0 &&
-      this.names.length + spared.length >= this.#wanted &&
-      spared.every(isClose)
-    );
-  }
-
   /** The complete copy to which this home should hand over; see `HomeWishes`. */
   get successor(): string | undefined {
     return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
