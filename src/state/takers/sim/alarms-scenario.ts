@@ -7,6 +7,7 @@ import { createTimedProtocol, SimFleet } from '../../../features/devices/sim/sim
 import { SimRules, textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import { jumpClock } from '../../../testing/chaos-run.js';
+import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { keeperOf } from '../api/keeper-of.js';
@@ -18,12 +19,12 @@ export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
   summary:
-    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, or has a wrong clock or a full or hanging disk: each alarm changes exactly when the reports of its device do, and in the end alarms and latest values agree with the newest reports',
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, flaps, or has a wrong clock or a full, slow or hanging disk: each alarm changes exactly when the reports of its device do, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new AlarmsRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'];
-const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'clock', ...diskOutages] as const;
+const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'clock', ...diskOutages, ...grayFailures] as const;
 const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
 const senders = 6;
 const patienceMs = 8000;
@@ -144,6 +145,9 @@ class AlarmsRun {
     else if (kind === 'clock') repair = jumpClock(cluster, name, this.#random);
     else if (kind === 'full' || kind === 'hanging' || kind === 'noFiles') {
       repair = beginDiskOutage(cluster.disk(name), kind, this.#random);
+    } else if (kind === 'slowDisk' || kind === 'flapping') {
+      repair = beginGrayFailure(cluster, name, kind, this.#random);
+      await cluster.pass(10_000);
     } else {
       this.#ready.delete(name);
       if (kind === 'stop') await cluster.settle(cluster.stop(name));

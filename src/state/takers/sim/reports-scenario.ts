@@ -8,6 +8,7 @@ import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-r
 import { textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import { jumpClock } from '../../../testing/chaos-run.js';
+import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { findReportFaults, type TakenReports } from './reports-checker.js';
@@ -18,12 +19,23 @@ export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,
   summary:
-    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, loses its files, or has a wrong clock or a full or hanging disk: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, flaps, loses its files, or has a wrong clock or a full, slow or hanging disk: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new ReportsRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'];
-const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', 'skew', 'removal', 'clock', ...diskOutages] as const;
+const faultKinds = [
+  'reset',
+  'pause',
+  'cut',
+  'silent',
+  'stop',
+  'skew',
+  'removal',
+  'clock',
+  ...diskOutages,
+  ...grayFailures,
+] as const;
 const topics = ['/mqtt/plant/**', '/device/meter/*/message/**'];
 const rules = `
 name: hot
@@ -166,20 +178,28 @@ class ReportsRun {
     await cluster.until(() => this.#reports.length > length);
     await cluster.pass(random.below(100) / 10);
     let repair: (() => void) | undefined;
-    if (kind === 'stop' || kind === 'reset' || kind === 'silent') this.#started.delete(name);
-    if (kind === 'stop') await cluster.settle(cluster.stop(name));
+    if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#end(name, kind);
     else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
     else if (kind === 'skew') this.#skew(name);
     else if (kind === 'clock') repair = jumpClock(cluster, name, random);
     else if (kind === 'removal') cluster.disk(name).remove(/./);
-    else if (kind === 'reset' || kind === 'silent') cluster.kill(name, kind);
-    else repair = beginDiskOutage(cluster.disk(name), kind, random);
+    else if (kind === 'slowDisk' || kind === 'flapping') {
+      repair = beginGrayFailure(cluster, name, kind, random);
+      await cluster.pass(10_000);
+    } else repair = beginDiskOutage(cluster.disk(name), kind, random);
     await cluster.pass(awayMs);
     repair?.();
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#start([name]);
     await cluster.pass(6000);
+  }
+
+  async #end(name: string, how: 'stop' | 'reset' | 'silent'): Promise<void> {
+    const { cluster } = this.#brokers;
+    this.#started.delete(name);
+    if (how === 'stop') await cluster.settle(cluster.stop(name));
+    else cluster.kill(name, how);
   }
 
   /** Devices still reach the node. */
