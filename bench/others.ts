@@ -140,7 +140,8 @@ export const others: readonly Other[] = [
   },
   {
     name: 'faults',
-    summary: 'time without a success while real nodes are stopped, killed, paused or cut off; needs Linux and root',
+    summary:
+      'time without a success while real nodes are stopped, killed, paused, cut off, slow or added; needs Linux and root',
     smoke: false,
     ownArguments: false,
     run: () => runNode(['--import', './scripts/typescript.js', 'test/faults/measure.ts']),

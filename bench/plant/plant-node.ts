@@ -4,7 +4,7 @@ import type * as Scalebus from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { packageEntry } from '../harness/paths.js';
-import { checkKept, checkNumbers, type Sent, temperatureMax } from './reports.js';
+import { checkKept, checkNumbers, type Given, type Sent, temperatureMax } from './reports.js';
 
 /** The place of one node. */
 export interface NodeSetup {
@@ -60,6 +60,8 @@ export const roles: Roles = {
       syncs: () => Number(/^scalebus_log_syncs_total\S* (\d+)/m.exec(node.metricsText())?.[1]),
       isSettled: () => !/^scalebus_placement_incomplete\S* [1-9]/m.test(node.metricsText()),
       stored: async () => ((await (await node.streams.open('reports')).info()).next ?? 1) - 1,
+      checkAcknowledged: async ({ count, open }: Given) =>
+        checkNumbers([...(await readNumbers(node)), ...open], count, 'stored'),
       check: async (sent: Sent) => {
         checkKept({ numbers: await readNumbers(node), alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent);
         if (hasHistory) checkNumbers(await readHistory(node), sent.count, 'in the history');

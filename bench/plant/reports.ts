@@ -31,6 +31,12 @@ export interface Sent {
   readonly firstHot: number;
 }
 
+/** How many reports were sent, and the numbers of those without an acknowledgement. */
+export interface Given {
+  readonly count: number;
+  readonly open: readonly number[];
+}
+
 /** Throws unless each report is there, and exactly the hot devices have an alarm. */
 export function checkKept({ numbers, alarms }: Kept, { count, devices, firstHot }: Sent): void {
   checkNumbers(numbers, count, 'stored');

@@ -4,7 +4,7 @@ import { generate, type Packet, parser } from 'mqtt-packet';
 import type { Actor, Roles } from '../harness/agent.js';
 import { pause, until } from '../harness/clock.js';
 import type { Load } from './fleet.js';
-import { toPayload, toTopic } from './reports.js';
+import { type Given, toPayload, toTopic } from './reports.js';
 
 /** What the devices have done. */
 export interface Progress {
@@ -63,6 +63,11 @@ export const roles: Roles = {
       await until('the acknowledgements', isSettled, 90_000, pollMs);
       return progress;
     };
+    /** Makes no more reports, and does not wait for those that are open. */
+    const giveUp = (): Given => {
+      end.abort();
+      return { count: progress.sent, open: [...devices.values()].flatMap((device) => device.openNumbers) };
+    };
     /** Resolves with the wait for each acknowledgement. */
     const report = async ({ rate, seconds, firstHot = 0 }: Load): Promise<number[]> => {
       const [first, waitsMs] = [progress.sent, new Array<number>()];
@@ -75,7 +80,7 @@ export const roles: Roles = {
       return waitsMs;
     };
     return {
-      verbs: { start: (pace: Pace) => void run(pace), finish, report, sent: () => progress.sent },
+      verbs: { start: (pace: Pace) => void run(pace), finish, giveUp, report, sent: () => progress.sent },
       countsNoBytes: true,
       stop: () => undefined,
     };
@@ -104,6 +109,10 @@ class Device {
 
   get isSettled(): boolean {
     return this.#isConnected && this.#open.size === 0;
+  }
+
+  get openNumbers(): readonly number[] {
+    return Array.from(this.#open.values(), ({ n }) => n);
   }
 
   report(n: number): void {

@@ -18,6 +18,9 @@ const compileBench = "import { compile } from './bench/harness/compile.ts'; awai
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
 
+/** It would starve the gates beside it. */
+const overloadTest = 'test/bench/overload.test.ts';
+
 /** Seeds of each scenario, and how many processes share the scenarios. */
 const search = { seeds: 200, parts: 7 };
 /** Scenarios of the whole product. A seed of theirs is so costly that the search gives them few, so they get more of their own. */
@@ -56,7 +59,10 @@ export function listLongStages(): Stage[] {
     ...eachFile('compatibility', 'loopback'),
     ...eachFile('servers', 'loopback').map((gate) => withVariables('SCALEBUS_LONG=1', gate)),
     historyOnCurrentPostgres(),
-    ...eachFile('processes', 'loopback').map((gate) => withVariables('SCALEBUS_NAMESPACES=1', gate)),
+    ...eachFile('processes', 'loopback', (path) => path !== overloadTest).map((gate) =>
+      withVariables('SCALEBUS_NAMESPACES=1', gate),
+    ),
+    ...eachFile('processes', 'all cores', (path) => path === overloadTest),
     ...listSlowGates(),
     ...listSeedGates(),
   ];

@@ -1,9 +1,11 @@
 /** What the fault tests do to a cluster. */
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { pickRandom, type Random } from '../../src/core/random.js';
 import type { DiskKind, Machine } from './machines.js';
 import type { NodeProcess } from './node-process.js';
+import type { Sickness } from './sickness.js';
 
 /** Where a fault strikes. */
 export interface Scene {
@@ -12,6 +14,8 @@ export interface Scene {
   readonly others: readonly NodeProcess[];
   /** The edge, if a workload needs one. */
   readonly edges: readonly NodeProcess[];
+  /** Nodes with empty disks that do not run, if the fault `grows`. */
+  readonly spares: readonly NodeProcess[];
   readonly random: Random;
   /** Waits for as long as a fault lasts. */
   readonly last: () => Promise<void>;
@@ -27,12 +31,19 @@ export interface Fault {
   readonly title: string;
   /** With the switch `copies`, the healthy nodes should be without a success for no longer than this. */
   readonly goalSeconds?: number;
+  /** With the switch `copies`, the median write on the healthy nodes should take at most so many times as long as before. */
+  readonly goalSlowdown?: number;
   /** It needs five members, and so the switch `copies`. */
   readonly hitsTwo?: true;
+  /** It needs two spare nodes, and so the switch `copies`. */
+  readonly grows?: true;
   readonly disk?: DiskKind;
   /** Resolves when the fault is healed. */
   strike(scene: Scene): Promise<void>;
 }
+
+const yearMs = 365 * 86_400_000;
+const [flaps, flapMs] = [4, 4000];
 
 /** Harm to one node, which may meet the harm to another one. */
 const harms = {
@@ -152,7 +163,61 @@ export const faults: Readonly<Record<string, Fault>> = {
       return hitTwo(scene, pickRandom(scene.random, names), pickRandom(scene.random, names));
     },
   },
+  'slow-disk': {
+    title: 'a slow disk',
+    goalSlowdown: 2,
+    async strike(scene) {
+      // The writes of this time give the healthy median.
+      await scene.last();
+      await sicken(scene, { syncDelayMs: 500 });
+    },
+  },
+  flapping: {
+    title: 'a node that is cut off for 4 s in every 8 s',
+    goalSeconds: 1,
+    async strike(scene) {
+      for (let flap = 0; flap < flaps; flap += 1) {
+        if (flap > 0) await pause(flapMs);
+        // Only the first cut may hold up the others, so the times count from the second.
+        if (flap < 2) scene.begin(`cut ${flap + 1} of ${flaps}`, [scene.victim]);
+        await harms['cut-off']({ ...scene, last: () => pause(flapMs) });
+      }
+    },
+  },
+  'clock-ahead': {
+    title: 'a clock that jumps a year ahead',
+    goalSeconds: 1,
+    strike: (scene) => sicken(scene, { clockAheadMs: yearMs }),
+  },
+  'clock-behind': {
+    title: 'a clock that jumps a year back',
+    goalSeconds: 1,
+    strike: (scene) => sicken(scene, { clockAheadMs: -yearMs }),
+  },
+  grow: { title: 'growing to five nodes and back', goalSeconds: 1, grows: true, strike: growAndShrink },
 };
+
+async function sicken({ victim, last, begin }: Scene, sickness: Sickness): Promise<void> {
+  begin(JSON.stringify(sickness), [victim]);
+  await victim.ask('sicken', sickness);
+  await last();
+  await victim.ask('sicken', {});
+}
+
+/** The steps of docs/guide/production.md. The new nodes vote and have writers too. */
+async function growAndShrink({ victim, spares, last, allWork, begin }: Scene): Promise<void> {
+  begin('two nodes join and leave', spares);
+  await Promise.all(spares.map((node) => node.start()));
+  await allWork();
+  for (const { machine } of spares) await victim.command('registry', 'voters', 'add', machine.address);
+  await last();
+  await allWork();
+  for (const node of spares) {
+    await victim.command('registry', 'voters', 'remove', node.machine.address);
+    await victim.command('drain', node.machine.name);
+    await node.end('SIGTERM');
+  }
+}
 
 function once(harm: Harm): Fault['strike'] {
   return (scene) => {

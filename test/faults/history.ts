@@ -8,6 +8,8 @@ export interface Held {
   readonly id: number;
   /** Where it is, if the workload promises that this never changes. */
   readonly place?: number;
+  /** A newer number stands in its place, so nobody can tell whether it was there. */
+  readonly isReplaced?: boolean;
   /** What should have followed from it, and has not. */
   readonly lacks?: string;
 }
@@ -86,7 +88,8 @@ export class History {
 }
 
 function judge(outcome: Outcome, held: Held | undefined): string | undefined {
-  if (outcome.result === 'refused' && held !== undefined) return `is there, but was refused: ${outcome.error}`;
+  if (outcome.result === 'refused' && held !== undefined && held.isReplaced !== true)
+    return `is there, but was refused: ${outcome.error}`;
   if (outcome.result !== 'confirmed') return undefined;
   if (held === undefined) return 'was confirmed and is lost';
   return held.place === outcome.place ? undefined : `has moved from ${outcome.place} to ${held.place}`;

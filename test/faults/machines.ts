@@ -86,6 +86,11 @@ export class Machine {
     this.#disk = disk;
   }
 
+  /** Where its node listens. */
+  get address(): string {
+    return `${this.host}:7700`;
+  }
+
   /** See `Namespace.entry`. */
   get entry(): readonly string[] {
     return this.#space.entry;

@@ -6,7 +6,9 @@ import { readPlan } from './plan.js';
 import { timesToText } from './times-table.js';
 import { type Measured, runTrial } from './trial-run.js';
 
-const withGoals = Object.entries(faults).flatMap(([name, { goalSeconds }]) => (goalSeconds === undefined ? [] : name));
+const withGoals = Object.entries(faults).flatMap(([name, { goalSeconds, goalSlowdown }]) =>
+  (goalSeconds ?? goalSlowdown) === undefined ? [] : name,
+);
 // No wait is longer than its fault, so a fault lasts twice as long as the highest goal.
 const defaults = { FAULT_CLUSTERS: 'copies', FAULT_NAMES: withGoals.join(), FAULT_SEEDS: '3', FAULT_SECONDS: '20' };
 const measured: Measured[] = [];

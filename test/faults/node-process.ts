@@ -1,6 +1,8 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { builtCommand } from '../integration/built-package.js';
 import { Ipc, type IpcMessage } from '../integration/ipc.js';
 import type { Machine } from './machines.js';
 import type { Arrival, NodeOrder } from './node-program.js';
@@ -15,6 +17,8 @@ export interface NodeSetup {
   readonly program: string;
   readonly order: Omit<NodeOrder, 'isFirstStart'>;
   readonly logFile: string;
+  /** It runs only while the fault wants it. */
+  readonly isSpare: boolean;
   readonly onArrival: (arrival: Arrival) => void;
 }
 
@@ -36,6 +40,11 @@ export class NodeProcess {
 
   get isRunning(): boolean {
     return this.#ipc !== undefined;
+  }
+
+  /** Nobody expects work from a spare node that does not run. */
+  get isOffDuty(): boolean {
+    return this.#setup.isSpare && !this.isRunning;
   }
 
   /** Resolves when the process takes questions. Its node may still be starting. */
@@ -66,8 +75,15 @@ export class NodeProcess {
     this.#ipc = ipc;
   }
 
-  ask<Answer>(what: 'write' | 'read', body: unknown): Promise<Answer> {
+  ask<Answer>(what: 'write' | 'read' | 'sicken', body: unknown): Promise<Answer> {
     return this.#ipc?.ask(what, body) ?? Promise.reject(new Error('the process does not run'));
+  }
+
+  /** Runs the command `scalebus` on this machine, against its node. Rejects if the command fails. */
+  async command(...words: readonly string[]): Promise<void> {
+    this.note(`scalebus ${words.join(' ')}`);
+    const { entry, address } = this.machine;
+    await promisify(execFile)('nsenter', [...entry, process.execPath, builtCommand(), ...words, '--node', address]);
   }
 
   /** Sends a signal that does not end the process. */

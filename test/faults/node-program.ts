@@ -4,6 +4,7 @@ import { Ipc, type IpcMessage } from '../integration/ipc.js';
 import type { Outcome } from './history.js';
 import { brokerAddress } from './local-broker.js';
 import { startTarget } from './report-senders.js';
+import { prepareSickness } from './sickness.js';
 import { type Workload, workloads } from './workloads.js';
 
 /** What the process is started with. */
@@ -22,6 +23,7 @@ export interface Arrival {
 
 const { options, ...order } = JSON.parse(process.argv[2] ?? '') as NodeOrder;
 const { createNode, createMqttBroker, ClusterError, JsonLogger, lan, mayHaveRun } = scalebus;
+const sicken = await prepareSickness();
 const node = createNode({ ...options, profile: lan(order.names.length), logger: new JsonLogger() });
 const ipc = new Ipc({
   send: (message) => process.send?.(message),
@@ -64,6 +66,7 @@ ipc.serve('write', async ({ name, id, lane }: { name: string; id: number; lane: 
   }
 });
 ipc.serve('read', async ({ name, lastId }: { name: string; lastId: number }) => (await open(name)).read(lastId));
+ipc.serve('sicken', sicken);
 process.on('disconnect', () => process.exit(1));
 process.on('SIGTERM', () => void node.stop().then(() => process.exit(0)));
 await ipc.ask('listening', undefined);

@@ -6,7 +6,7 @@ describe('the plan of the fault tests', () => {
   it('gives each fault of three nodes to the cluster without the switch once in four seeds', () => {
     const { trials } = readPlan({ FAULT_SEEDS: '4', FAULT_CLUSTERS: 'copies,plain' });
     const plain = trials.filter(({ cluster }) => cluster === 'plain');
-    const expected = Object.entries(faults).flatMap(([name, { hitsTwo }]) => (hitsTwo ? [] : name));
+    const expected = Object.entries(faults).flatMap(([name, { hitsTwo, grows }]) => (hitsTwo || grows ? [] : name));
     assert.deepEqual(plain.map(({ name }) => name).toSorted(), expected.toSorted());
     assert.equal(trials.length - plain.length, 4 * Object.keys(faults).length);
   });

@@ -42,7 +42,8 @@ export function readPlan(variables: Variables, cores?: number): Plan {
       const own = listWorkloads(cluster).filter((name) => chosen.includes(name));
       for (const [index, [name, fault]] of Object.entries(faults).entries()) {
         const isLeftOut =
-          cluster === 'plain' && (fault.hitsTwo || (isThinned && index % plainEvery !== seed % plainEvery));
+          cluster === 'plain' &&
+          (fault.hitsTwo || fault.grows || (isThinned && index % plainEvery !== seed % plainEvery));
         if (isLeftOut || !names.includes(name) || own.length === 0) continue;
         trials.push({ cluster, name, fault, seed, workloads: own, seconds });
       }

@@ -1,9 +1,12 @@
 import type { HistoryPoint } from '../../src/index.js';
 import type { Held } from './history.js';
 import { findMissingWork, findReadingFaults, type SeenTable } from './readings-checker.js';
+import { readTrueMs } from './sickness.js';
 import type { Workload, WorkloadContext } from './workloads.js';
 
 const dayMs = 86_400_000;
+/** A report without a time gets that of its node, whose clock may be wrong by a year. */
+const wrongClockDays = 368;
 /** An erasure writes about 20 MiB on each node, so it is seldom. The first one comes early, so that short trials have one too. */
 const [removesEvery, firstRemoval] = [60, 8];
 /** Eight runs of a day are merged, and each trial adds at least two. */
@@ -27,7 +30,7 @@ export async function openReadings(context: WorkloadContext): Promise<Workload> 
 export async function openCompaction(context: WorkloadContext): Promise<Workload> {
   const { node, names, isFirstStart } = context;
   const { history } = node;
-  const addRun = (): Promise<void> => history.write([{ device: 'run/1', timeMs: Date.now(), properties: { id: 0 } }]);
+  const addRun = (): Promise<void> => history.write([{ device: 'run/1', timeMs: readTrueMs(), properties: { id: 0 } }]);
   const runs = isFirstStart && node.name === names[0] ? firstRuns : 0;
   for (let run = 0; run < runs; run += 1) {
     await addRun();
@@ -59,11 +62,11 @@ export async function openCompaction(context: WorkloadContext): Promise<Workload
 
 /** All points of a product. Rejects if the history says that it has not read all that was confirmed. */
 export async function readPoints({ node }: WorkloadContext, product: string): Promise<readonly HistoryPoint[]> {
-  const askedMs = Date.now();
+  const askedMs = readTrueMs();
   const points: HistoryPoint[] = [];
   let after: string | undefined;
   do {
-    const page = await node.history.points({ product, ...findRange(), ...(after !== undefined && { after }) });
+    const page = await node.history.points({ product, ...findRange(wrongClockDays), ...(after !== undefined && { after }) });
     if (page.completeUntilMs < askedMs) throw new Error(`the history is behind: ${page.notes?.join()}`);
     points.push(...page.items);
     after = page.next;
@@ -73,7 +76,7 @@ export async function readPoints({ node }: WorkloadContext, product: string): Pr
 
 async function readChecked(context: WorkloadContext, product: string): Promise<readonly Held[]> {
   const points = await readPoints(context, product);
-  const query = { product, ...findRange(), every: '1h', aggregates: ['count', 'sum'] } as const;
+  const query = { product, ...findRange(3), every: '1h', aggregates: ['count', 'sum'] } as const;
   throwFaults(findReadingFaults({ points, answer: await context.node.history.query(query) }));
   return points.map((point) => ({ id: toId(point) }));
 }
@@ -96,13 +99,13 @@ function toId({ properties }: HistoryPoint): number {
   return Number(properties['id']);
 }
 
-/** It has room for a trial that runs across midnight. */
-function findRange(): { readonly from: number; readonly to: number } {
-  return { from: findMidnightMs() - 3 * dayMs, to: findMidnightMs() + 3 * dayMs };
+/** Three days have room for a trial that runs across midnight. */
+function findRange(days: number): { readonly from: number; readonly to: number } {
+  return { from: findMidnightMs() - days * dayMs, to: findMidnightMs() + days * dayMs };
 }
 
 function findMidnightMs(): number {
-  return Math.floor(Date.now() / dayMs) * dayMs;
+  return Math.floor(readTrueMs() / dayMs) * dayMs;
 }
 
 function throwFaults(faults: readonly string[]): void {

@@ -1,4 +1,5 @@
 import type { Held } from './history.js';
+import { listHeld, type SeenMeter, toMeter, toTemperature } from './latest-checker.js';
 import { readPoints } from './readings-workloads.js';
 import { createMqttSender, ports, sendByCoap, sendByHttp, type SendReport } from './report-senders.js';
 import type { Workload, WorkloadContext } from './workloads.js';
@@ -7,11 +8,17 @@ import type { Workload, WorkloadContext } from './workloads.js';
 export type ReportWay = 'mqtt3' | 'mqtt5' | 'http' | 'coap';
 
 const reports = '/device/{product}/{device}/message/property/report';
+/** A time that is ahead of a node counts as none. This one is in the past also for a clock that is a year behind. */
+const meterStartMs = Date.UTC(2024, 0);
 /** Nothing here has a setting for its safety: the switch `copies` alone must keep the reports. */
 const plant = `
 kind: stream
 name: reports
 topics: [/device/*/*/message/property/report]
+---
+kind: product
+name: meter
+timeField: ts
 ---
 kind: rule
 name: hot
@@ -59,6 +66,33 @@ export async function openReports(context: WorkloadContext, way: ReportWay): Pro
         else held.push(alarms.has(`${way}-${id}`) ? { id } : { id, lacks: 'alarm' });
       }
       return held;
+    },
+  };
+}
+
+/**
+ * Some numbers in a row are reports of one meter, which go through different nodes, with its own rising time. Then the meter is silent, so
+ * no later report covers up the harm of one that a sick node has delivered late.
+ */
+export async function openLatest(context: WorkloadContext): Promise<Workload> {
+  const { node, isFirstStart, startBroker } = context;
+  if (isFirstStart) await applyPlant(context);
+  await startBroker();
+  const send = createMqttSender(5, `meters-${node.name}`);
+  return {
+    async write(id) {
+      const report = { ts: meterStartMs + id, id, temperature: toTemperature(id) };
+      await send(`meter/${toMeter(id)}/report`, JSON.stringify(report), id);
+      return undefined;
+    },
+    async read(lastId) {
+      const alarms = await listAlarms(context);
+      const meters: SeenMeter[] = [];
+      for (let meter = 0; meter <= toMeter(lastId); meter += 1) {
+        const { properties } = await node.devices.read(`meter/${meter}`);
+        meters.push({ properties, hasAlarm: alarms.has(`meter-${meter}`) });
+      }
+      return listHeld(meters, lastId);
     },
   };
 }

@@ -11,26 +11,36 @@ export function timesToText(measured: readonly Measured[]): string {
     .flatMap((cluster) => {
       const own = measured.filter(({ trial }) => trial.cluster === cluster);
       if (own.length === 0) return [];
+      const slowed = own.filter(({ trial }) => trial.fault.goalSlowdown !== undefined);
       return [
         toTable('seconds without a success on the healthy nodes', own, 'waitMs'),
         toTable('seconds from the end of the fault until writes work on all nodes', own, 'recoveryMs'),
+        ...(slowed.length === 0
+          ? []
+          : [
+              toTable(
+                'the median write on the healthy nodes, as a multiple of that before the fault',
+                slowed,
+                'slowdown',
+              ),
+            ]),
       ];
     })
     .join('\n\n');
 }
 
-function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 'recoveryMs'): string {
+function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 'recoveryMs' | 'slowdown'): string {
   const names = [...new Set(measured.map(({ workload }) => workload))];
   const hasCopies = measured.some(({ trial }) => trial.cluster === 'copies');
   const faults = new Map(measured.map(({ trial }) => [trial.name, trial.fault]));
-  const rows = Array.from(faults, ([name, { goalSeconds }]) => {
+  const rows = Array.from(faults, ([name, { goalSeconds, goalSlowdown }]) => {
     const own = measured.filter(({ trial }) => trial.name === name);
-    const goal = time === 'waitMs' ? goalSeconds : recoveryGoalSeconds;
+    const goal = { waitMs: goalSeconds, recoveryMs: recoveryGoalSeconds, slowdown: goalSlowdown }[time];
     const cells = names.map((workload) => {
       const times = own.flatMap((one) => (one.workload === workload ? (one[time] ?? []) : []));
       const kind = workloads[workload];
       const isExempt = kind?.isBackground ?? (time === 'waitMs' && kind?.waitsForSession);
-      return toCell(times, isExempt ? undefined : goal);
+      return toCell(time === 'slowdown' ? times : times.map((ms) => ms / 1000), isExempt ? undefined : goal);
     });
     return [name, String(own.length / names.length), String(goal ?? '-'), ...cells];
   });
@@ -38,8 +48,8 @@ function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 
   return `${head}\n${alignRows([['fault', 'seeds', 'goal', ...names], ...rows], 1)}`;
 }
 
-function toCell(timesMs: readonly number[], goalSeconds = Infinity): string {
-  if (timesMs.length === 0) return '-';
-  const seconds = median(timesMs) / 1000;
-  return `${seconds > goalSeconds ? '*' : ''}${seconds.toFixed(1)}`;
+function toCell(figures: readonly number[], goal = Infinity): string {
+  if (figures.length === 0) return '-';
+  const figure = median(figures);
+  return `${figure > goal ? '*' : ''}${figure.toFixed(1)}`;
 }

@@ -4,7 +4,7 @@ import { within } from '../../src/core/time/waiting.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { type Held, History, type Outcome } from './history.js';
 import type { NodeProcess } from './node-process.js';
-import { longestWaitMs, recoveryMs, type Write } from './waits.js';
+import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.js';
 import type { WorkloadKind } from './workloads.js';
 
 /** For each writer of a node, `insists` says whether it does. The writes in a row are enough to reach every stream, key and lock. */
@@ -71,7 +71,7 @@ export class Traffic {
   /** Names the nodes that have not had enough writes confirmed in a row since `mark`. */
   findStalls(): readonly string[] {
     return this.#writers
-      .filter(({ streak }) => streak < this.#pace.writesInARow)
+      .filter(({ node, streak }) => !node.isOffDuty && streak < this.#pace.writesInARow)
       .map(
         ({ node, lane, lastError }) =>
           `${this.name} does not work on ${node.machine.name} in lane ${lane}; its last error: ${lastError}`,
@@ -87,6 +87,12 @@ export class Traffic {
   findWaitMs(sinceMs: number, hit: readonly NodeProcess[]): number | undefined {
     const healthy = this.#writers.filter(({ node }) => !hit.includes(node));
     return healthy.length === 0 ? undefined : Math.max(...healthy.map(({ writes }) => longestWaitMs(writes, sinceMs)));
+  }
+
+  /** See `slowdown`, for the nodes that were not hit. */
+  findSlowdown(sinceMs: number, healedMs: number, hit: readonly NodeProcess[]): number | undefined {
+    const healthy = this.#writers.flatMap(({ node, writes }) => (hit.includes(node) ? [] : writes));
+    return slowdown(healthy, sinceMs, healedMs);
   }
 
   /** The time until it worked on every node. */

@@ -21,12 +21,15 @@ export interface Measured {
   readonly confirmed: number;
   /** The longest time without a success on the healthy nodes; `undefined` if there were none. */
   readonly waitMs: number | undefined;
+  /** The median write on the healthy nodes during the fault, as a multiple of that before. */
+  readonly slowdown: number | undefined;
   /** From the end of the fault until it worked on all nodes. */
   readonly recoveryMs: number;
 }
 
 /** It only ends a trial that would hang. */
 const patienceMs = 90_000;
+const spareNames = ['n4', 'n5'];
 const edgeKey = 'the secret key of the edge';
 const shownCharactersMax = 400;
 let compiled: Promise<string> | undefined;
@@ -37,7 +40,7 @@ export async function runTrial(trial: Trial): Promise<readonly Measured[]> {
   const hasEdge = trial.workloads.some((name) => workloads[name]?.writesAtEdge);
   const program = await (compiled ??= compileNodeProgram());
   const { machines, close } = await createMachines(
-    hasEdge ? [...members, edgeName] : members,
+    [...members, ...(trial.fault.grows ? spareNames : []), ...(hasEdge ? [edgeName] : [])],
     trial.fault.disk ?? 'memory',
   );
   try {
@@ -60,6 +63,7 @@ class TrialRun {
   readonly #traffic: readonly Traffic[];
   readonly #nodes: readonly NodeProcess[];
   readonly #members: readonly NodeProcess[];
+  readonly #spares: readonly NodeProcess[];
   readonly #edges: readonly NodeProcess[];
   /** What has happened so far. */
   readonly #story: string[] = [];
@@ -72,17 +76,19 @@ class TrialRun {
     this.#traffic = Object.entries(workloads).flatMap(([name, kind]) =>
       trial.workloads.includes(name) ? new Traffic(name, kind) : [],
     );
-    const members = machines.filter(({ name }) => name !== edgeName);
+    const spares = machines.filter(({ name }) => trial.fault.grows && spareNames.includes(name));
+    const members = machines.filter((machine) => machine.name !== edgeName && !spares.includes(machine));
     const names = members.map(({ name }) => name);
     const onArrival = ({ name, id }: Arrival): void =>
       this.#traffic.find((one) => one.name === name)?.history.arrive(id);
     this.#nodes = machines.map((machine) => {
       const order = { names, options: optionsOf(machine, members, trial) };
       const logFile = join(this.#folder, `${machine.name}.log`);
-      return new NodeProcess(machine, { program, order, onArrival, logFile });
+      return new NodeProcess(machine, { program, order, onArrival, logFile, isSpare: spares.includes(machine) });
     });
     this.#members = this.#nodes.slice(0, members.length);
-    this.#edges = this.#nodes.slice(members.length);
+    this.#spares = this.#nodes.slice(members.length, members.length + spares.length);
+    this.#edges = this.#nodes.slice(members.length + spares.length);
   }
 
   async run(): Promise<readonly Measured[]> {
@@ -101,16 +107,18 @@ class TrialRun {
 
   async #play(): Promise<readonly Measured[]> {
     this.#note('the nodes start');
-    await Promise.all(this.#nodes.map((node) => node.start()));
+    await Promise.all([...this.#members, ...this.#edges].map((node) => node.start()));
     await this.#allIsKept();
     this.#note('the writers start');
-    for (const one of this.#traffic) one.start(one.kind.writesAtEdge ? this.#edges : this.#members);
+    for (const one of this.#traffic)
+      one.start(one.kind.writesAtEdge ? this.#edges : [...this.#members, ...this.#spares]);
     await this.#allWork();
     const victim = pickRandom(this.#random, this.#members);
     await this.#trial.fault.strike({
       victim,
       others: this.#members.filter((node) => node !== victim),
       edges: this.#edges,
+      spares: this.#spares,
       random: this.#random,
       last: () => pause(this.#drawLengthMs()),
       allWork: () => this.#allWork(),
@@ -130,6 +138,7 @@ class TrialRun {
       workload: one.name,
       confirmed: one.history.confirmed,
       waitMs: one.findWaitMs(this.#begunMs, this.#hit),
+      slowdown: one.findSlowdown(this.#begunMs, healedMs, this.#hit),
       recoveryMs: one.recoveryMs(healedMs),
     }));
   }
@@ -203,7 +212,7 @@ class TrialRun {
 }
 
 function optionsOf({ name, host, data }: Machine, members: readonly Machine[], { cluster }: Trial): NodeOptions {
-  const addresses = members.map((one) => `${one.host}:7700`);
+  const addresses = members.map(({ address }) => address);
   const own = { name, host, data, insecure: true };
   if (name === edgeName) return { ...own, label: name, seeds: [], edge: { hub: addresses, key: edgeKey } };
   const member = { ...own, seeds: addresses, registry: { voters: addresses }, accounts: { [edgeName]: edgeKey } };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { longestWaitMs, recoveryMs, type Write } from './waits.js';
+import { longestWaitMs, recoveryMs, slowdown, type Write } from './waits.js';
 
 const confirmed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: true });
 const failed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: false });
@@ -16,6 +16,11 @@ describe('the times of the fault tests', () => {
   it('count quick refusals as one wait, and nothing from before the fault', () => {
     assert.equal(longestWaitMs(writes, 5500), 2010);
     assert.equal(longestWaitMs(writes, 1000), 4000);
+  });
+
+  it('compare the median write during a fault with that before it', () => {
+    const slowed = [confirmed(0, 10), confirmed(100, 130), confirmed(200, 230), confirmed(300, 900), confirmed(900, 901)];
+    assert.deepEqual([slowdown(slowed, 50, 800), slowdown(slowed, 0, 800)], [3, undefined]);
   });
 
   it('end a recovery with the success after the last failure', () => {

@@ -1,4 +1,5 @@
 /** The times of the fault tests, from the writes of one writer. They are shown, and no test asserts them. */
+import { median } from '../../bench/harness/stats.js';
 
 /** One write of a writer, which begins the next one only after it. */
 export interface Write {
@@ -20,6 +21,14 @@ export function longestWaitMs(writes: readonly Write[], sinceMs: number): number
     if (isConfirmed) firstTryMs = undefined;
   }
   return longestMs;
+}
+
+/** How many times as long as before the fault the median write took that began in it; `undefined` if either time has no write. */
+export function slowdown(writes: readonly Write[], sinceMs: number, healedMs: number): number | undefined {
+  const before = writes.filter(({ untilMs }) => untilMs < sinceMs);
+  const during = writes.filter(({ fromMs }) => fromMs >= sinceMs && fromMs < healedMs);
+  const medianMs = (some: readonly Write[]): number => median(some.map(({ fromMs, untilMs }) => untilMs - fromMs));
+  return before.length === 0 || during.length === 0 ? undefined : medianMs(during) / medianMs(before);
 }
 
 /** The time from `healedMs` until the success after which no write failed or was held up. */

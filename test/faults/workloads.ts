@@ -5,7 +5,7 @@ import type { Held, Promises } from './history.js';
 import { openMqtt } from './mqtt-workload.js';
 import { openCompaction, openReadings } from './readings-workloads.js';
 import { openJobs, openLocks, openRegistry } from './registry-workloads.js';
-import { openReports, type ReportWay } from './report-workload.js';
+import { openLatest, openReports, type ReportWay } from './report-workload.js';
 
 /** One kind of stored data. */
 export interface Workload {
@@ -69,6 +69,7 @@ export const workloads: Readonly<Record<string, WorkloadKind>> = {
   'mqtt5-report': reports('mqtt5'),
   'http-report': reports('http'),
   'coap-report': reports('coap'),
+  latest: { open: openLatest, isAtLeastOnce: true, needsCopies: true, isHeavy: true },
 };
 
 /** A report without an acknowledgement may have reached only some takers, and a device repeats it. */
