@@ -88,8 +88,9 @@ export class History {
 }
 
 function judge(outcome: Outcome, held: Held | undefined): string | undefined {
-  if (outcome.result === 'refused' && held !== undefined && held.isReplaced !== true)
+  if (outcome.result === 'refused' && held !== undefined && held.isReplaced !== true) {
     return `is there, but was refused: ${outcome.error}`;
+  }
   if (outcome.result !== 'confirmed') return undefined;
   if (held === undefined) return 'was confirmed and is lost';
   return held.place === outcome.place ? undefined : `has moved from ${outcome.place} to ${held.place}`;

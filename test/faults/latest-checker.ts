@@ -33,8 +33,9 @@ export function listHeld(meters: readonly SeenMeter[], lastId: number): readonly
       .filter((id) => id <= latest)
       .map((id): Held => {
         const held = { id, isReplaced: id < latest };
-        if (!sent.includes(latest) || properties['temperature'] !== toTemperature(latest))
+        if (!sent.includes(latest) || properties['temperature'] !== toTemperature(latest)) {
           return { ...held, lacks: 'latest values of one report' };
+        }
         const agrees = sent.some((other) => other >= id && (toTemperature(other) === hot) === hasAlarm);
         return agrees ? held : { ...held, lacks: hasAlarm ? 'end of its alarm' : 'alarm' };
       });

@@ -110,8 +110,9 @@ class TrialRun {
     await Promise.all([...this.#members, ...this.#edges].map((node) => node.start()));
     await this.#allIsKept();
     this.#note('the writers start');
-    for (const one of this.#traffic)
+    for (const one of this.#traffic) {
       one.start(one.kind.writesAtEdge ? this.#edges : [...this.#members, ...this.#spares]);
+    }
     await this.#allWork();
     const victim = pickRandom(this.#random, this.#members);
     await this.#trial.fault.strike({
