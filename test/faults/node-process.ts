@@ -79,11 +79,23 @@ export class NodeProcess {
     return this.#ipc?.ask(what, body) ?? Promise.reject(new Error('the process does not run'));
   }
 
-  /** Runs the command `scalebus` on this machine, against its node. Rejects if the command fails. */
+  /** Runs the command `scalebus` on this machine, against its node. Like an operator, it tries again if a busy node is late. */
   async command(...words: readonly string[]): Promise<void> {
     this.note(`scalebus ${words.join(' ')}`);
     const { entry, address } = this.machine;
-    await promisify(execFile)('nsenter', [...entry, process.execPath, builtCommand(), ...words, '--node', address]);
+    const line = [...entry, process.execPath, builtCommand(), ...words, '--node', address];
+    const endMs = performance.now() + processMs;
+    for (let isRepeated = false; ; isRepeated = true) {
+      try {
+        await promisify(execFile)('nsenter', line);
+        return;
+      } catch (error) {
+        // A removal whose answer came too late has left nothing to remove.
+        if (isRepeated && String(error).includes('[not-found]')) return;
+        if (!/\[(?:unavailable|deadline-exceeded)\]/.test(String(error)) || performance.now() > endMs) throw error;
+        this.note(String(error));
+      }
+    }
   }
 
   /** Sends a signal that does not end the process. */
