@@ -34,6 +34,8 @@ export interface Sent {
 /** How many reports were sent, and the numbers of those without an acknowledgement. */
 export interface Given {
   readonly count: number;
+  /** Connections that a node has ended or refused. */
+  readonly broken: number;
   readonly open: readonly number[];
 }
 

@@ -46,8 +46,9 @@ export const roles: Roles = {
         await until('the connections', isSettled, 60_000, pollMs);
       }
     }
-    const end = new AbortController();
+    let end = new AbortController();
     const run = async ({ rate, reconnectsPerSecond }: Pace): Promise<void> => {
+      end = new AbortController();
       for (const startMs = performance.now(); !end.signal.aborted; await pause(1)) {
         const seconds = (performance.now() - startMs) / 1000;
         for (; progress.sent < seconds * rate; progress.sent += 1) {
@@ -66,7 +67,11 @@ export const roles: Roles = {
     /** Makes no more reports, and does not wait for those that are open. */
     const giveUp = (): Given => {
       end.abort();
-      return { count: progress.sent, open: [...devices.values()].flatMap((device) => device.openNumbers) };
+      return {
+        count: progress.sent,
+        broken: progress.broken,
+        open: [...devices.values()].flatMap((device) => device.openNumbers),
+      };
     };
     /** Resolves with the wait for each acknowledgement. */
     const report = async ({ rate, seconds, firstHot = 0 }: Load): Promise<number[]> => {

@@ -6,6 +6,7 @@ import { withSystem } from '../../bench/plant/systems.js';
 
 /** Twice the highest rate of three nodes on two cores, which bench/README.md gives. */
 const rate = 12_000;
+const [devices, warmRate] = [3000, 500];
 const [loadMs, sampleMs] = [60_000, 5000];
 /** After a garbage collection, with buffers. A node of the soak has about 130 MiB. */
 const liveMiBMax = 400;
@@ -17,7 +18,9 @@ describe('three nodes that get twice their highest rate of reports for a minute'
 
   it('stay within a bound of memory, and keep each report that they have acknowledged', async () => {
     await compile();
-    await withSystem('three nodes', { devices: 3000, isSoak: true }, async ({ fleet, keepers }) => {
+    await withSystem('three nodes', { devices, isSoak: true }, async ({ fleet, keepers }) => {
+      // The highest rate is that of nodes which know their devices.
+      await fleet.ask('report', { rate: warmRate, seconds: devices / warmRate }, patienceMs);
       await fleet.ask('start', { rate, reconnectsPerSecond: 0 });
       let mostMiB = 0;
       for (const endMs = performance.now() + loadMs; performance.now() < endMs;) {
@@ -27,11 +30,13 @@ describe('three nodes that get twice their highest rate of reports for a minute'
       }
       const given = await fleet.ask<Given>('giveUp', undefined, patienceMs);
       await fleet.stop();
-      const acknowledged = given.count - given.open.length;
-      process.stdout.write(`      ${acknowledged} of ${given.count} acknowledged, at most ${mostMiB} MiB in a node\n`);
-      assert.ok(acknowledged > 0, 'no report was acknowledged');
+      const acknowledged = given.count - given.open.length - devices;
+      process.stdout.write(
+        `      ${acknowledged} of ${given.count - devices} acknowledged, ${given.broken} connections ended, at most ${mostMiB} MiB in a node\n`,
+      );
       await keepers[0].ask('checkAcknowledged', given, patienceMs);
       assert.ok(mostMiB <= liveMiBMax, `a node has held ${mostMiB} MiB`);
+      assert.ok(acknowledged > 0, 'no report of the overload was acknowledged');
     });
   });
 });
