@@ -1,6 +1,8 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { builtCommand } from '../integration/built-package.js';
 import { Ipc, type IpcMessage } from '../integration/ipc.js';
 import type { Machine } from './machines.js';
 import type { Arrival, NodeOrder } from './node-program.js';
@@ -15,6 +17,8 @@ export interface NodeSetup {
   readonly program: string;
   readonly order: Omit<NodeOrder, 'isFirstStart'>;
   readonly logFile: string;
+  /** It runs only while the fault wants it. */
+  readonly isSpare: boolean;
   readonly onArrival: (arrival: Arrival) => void;
 }
 
@@ -36,6 +40,11 @@ export class NodeProcess {
 
   get isRunning(): boolean {
     return this.#ipc !== undefined;
+  }
+
+  /** Nobody expects work from a spare node that does not run. */
+  get isOffDuty(): boolean {
+    return this.#setup.isSpare && !this.isRunning;
   }
 
   /** Resolves when the process takes questions. Its node may still be starting. */
@@ -66,8 +75,27 @@ export class NodeProcess {
     this.#ipc = ipc;
   }
 
-  ask<Answer>(what: 'write' | 'read', body: unknown): Promise<Answer> {
+  ask<Answer>(what: 'write' | 'read' | 'sicken', body: unknown): Promise<Answer> {
     return this.#ipc?.ask(what, body) ?? Promise.reject(new Error('the process does not run'));
+  }
+
+  /** Runs the command `scalebus` on this machine, against its node. Like an operator, it tries again if a busy node is late. */
+  async command(...words: readonly string[]): Promise<void> {
+    this.note(`scalebus ${words.join(' ')}`);
+    const { entry, address } = this.machine;
+    const line = [...entry, process.execPath, builtCommand(), ...words, '--node', address];
+    const endMs = performance.now() + processMs;
+    for (let isRepeated = false; ; isRepeated = true) {
+      try {
+        await promisify(execFile)('nsenter', line);
+        return;
+      } catch (error) {
+        // A removal whose answer came too late has left nothing to remove.
+        if (isRepeated && String(error).includes('[not-found]')) return;
+        if (!/\[(?:unavailable|deadline-exceeded)\]/.test(String(error)) || performance.now() > endMs) throw error;
+        this.note(String(error));
+      }
+    }
   }
 
   /** Sends a signal that does not end the process. */
