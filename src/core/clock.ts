@@ -14,6 +14,8 @@ export interface Clock {
   wallMs(): WallMs;
   /** @internal The time of the machine, if `wallMs` is that of `machineToWallMs`. */
   machineMs?(): WallMs;
+  /** @internal For how long the event loop has run code, in all. Without it, code takes no time. */
+  busyMs?(): number;
   /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
   /** Optional. Like `setTimer`, for a timer that serves many: `fire` does not inherit the asynchronous context of the caller, such as its deadline. */

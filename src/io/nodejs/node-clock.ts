@@ -80,6 +80,10 @@ export class NodeClock implements Clock {
     return toWallMs(Date.now());
   }
 
+  busyMs(): number {
+    return ownPerformance.eventLoopUtilization().active;
+  }
+
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
     return new Timer(at, fire, false).cancel;
   }

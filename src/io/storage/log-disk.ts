@@ -118,13 +118,14 @@ export class LogDisk implements WriterEffects {
   /** A sync is slow enough to time each one. */
   async #syncTimed(file: OpenFile): Promise<void> {
     const { clock, metrics, disk } = this.#log.shared;
-    const begunAt = clock.now();
+    const [begunAt, busyBeforeMs] = [clock.now(), clock.busyMs?.() ?? 0];
     try {
       await file.sync();
     } finally {
       const durationMs = clock.now() - begunAt;
       metrics.syncLatency.record(durationMs);
-      disk.noteSync(durationMs);
+      // A busy process sees the end of a sync late. That is no fault of its disk, and a handover would only add work.
+      disk.noteSync(durationMs - ((clock.busyMs?.() ?? 0) - busyBeforeMs));
     }
   }
 

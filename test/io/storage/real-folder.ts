@@ -17,10 +17,14 @@ export function makeFolder(): { readonly path: string; readonly remove: () => vo
 }
 
 /** Opens a folder on the disk as a node does. */
-export function openRealFolder(path: string, logger: Logger = silentLogger): Promise<DataFolder> {
+export function openRealFolder(
+  path: string,
+  logger: Logger = silentLogger,
+  clock = new NodeClock(),
+): Promise<DataFolder> {
   return openDataFolder({
     files: new NodeFiles(path),
-    clock: new NodeClock(),
+    clock,
     logger,
     metrics: noMetrics,
     secrets: new NodeSecrets(),

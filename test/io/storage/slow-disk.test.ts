@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
+import { toMonotonicMs } from '../../../src/core/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
 import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
 import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { makeFolder, openRealFolder } from './real-folder.js';
 
 describe('the watch of a disk', () => {
   it('counts slow syncs only while they are most of the last ones', () => {
@@ -16,4 +19,26 @@ describe('the watch of a disk', () => {
     };
     assert.deepEqual([sync(8, 5000), sync(16, 99), sync(8, 100), sync(2, 100), sync(1, 1)], [0, 0, 0, 2, 2]);
   });
+
+  for (const isBusy of [false, true]) {
+    it(isBusy ? 'takes a busy process for no slow disk' : 'notices syncs for which an idle process waits', async () => {
+      const [clock, { path, remove }] = [new NodeClock(), makeFolder()];
+      let addedMs = 0;
+      // Each look at this clock takes 200 ms.
+      clock.now = () => toMonotonicMs(performance.now() + (addedMs += 200));
+      clock.busyMs = () => (isBusy ? performance.now() + addedMs : 0);
+      const folder = await openRealFolder(path, silentLogger, clock);
+      try {
+        const log = await folder.logs.open('log');
+        for (let count = 0; count < 12; count += 1) {
+          log.append({ topic: 't', value: new Uint8Array(1) });
+          await log.stored();
+        }
+        assert.equal(folder.countSlowSyncs() > 0, !isBusy);
+      } finally {
+        await folder.close();
+        remove();
+      }
+    });
+  }
 });
