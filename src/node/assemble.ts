@@ -15,6 +15,7 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.js';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
+import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.js';
 import { clockCapability } from '../host/clock-watch.js';
 import { copiesCapability, folderCapability, objectHeadersCapability } from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
@@ -260,6 +261,7 @@ function createLinks(
         placementCapability,
         relayCapability,
         clockCapability,
+        groupAcksCapability,
         objectHeadersCapability,
         ...(options.data === undefined ? [] : [folderCapability]),
         ...(options.copies === undefined ? [] : [copiesCapability]),

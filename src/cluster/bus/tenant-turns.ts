@@ -17,6 +17,8 @@ interface RemoteDeliveries {
   count: number;
   /** Set while they hold the senders back. Only the end of a turn clears it. */
   cancelWait: CancelTimer | undefined;
+  /** They have held the senders back for `remoteWaitMs`. The end of the turn forgets them, and their late answers change nothing. */
+  isOverdue: boolean;
 }
 
 /**
@@ -41,7 +43,7 @@ export class TenantTurns {
 
   /** Counts deliveries that another node has to do. Returns what MUST be called once, when it has answered or never will. */
   countRemote(tenant: string, deliveries: number): () => void {
-    const remote = this.#remote.get(tenant) ?? { count: 0, cancelWait: undefined };
+    const remote = this.#remote.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
     this.#remote.set(tenant, remote);
     remote.count += deliveries;
     if (remote.count >= turnDeliveriesMax) remote.cancelWait ??= this.#limitWait(tenant, remote);
@@ -62,10 +64,9 @@ export class TenantTurns {
     return () => void senders.delete(proceed);
   }
 
-  /** Late answers change only the count that is replaced here. */
   #limitWait(tenant: string, remote: RemoteDeliveries): CancelTimer {
     return setSharedTimer(this.#clock, after(this.#clock.now(), remoteWaitMs), () => {
-      this.#remote.set(tenant, { ...remote, count: 0 });
+      remote.isOverdue = true;
       this.count(tenant, 0);
     });
   }
@@ -73,10 +74,10 @@ export class TenantTurns {
   readonly #renew = (): void => {
     this.#counts.clear();
     for (const [tenant, remote] of this.#remote) {
-      if (remote.count >= turnDeliveriesMax) continue;
+      if (remote.count >= turnDeliveriesMax && !remote.isOverdue) continue;
       remote.cancelWait?.();
       remote.cancelWait = undefined;
-      if (remote.count === 0) this.#remote.delete(tenant);
+      if (remote.count === 0 || remote.isOverdue) this.#remote.delete(tenant);
     }
     for (const [tenant, senders] of this.#waiting) {
       for (const proceed of senders) {

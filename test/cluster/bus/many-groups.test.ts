@@ -1,43 +1,77 @@
 import assert from 'node:assert/strict';
-import { linkDeliveriesMax } from '../../../src/cluster/bus/lanes/lane-load.js';
+import { groupAcksCapability, linkDeliveriesMax } from '../../../src/cluster/bus/lanes/lane-load.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-const groupCount = 200;
-const sent = Array.from({ length: 250 }, (_, index) => index);
+const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
+const sent = numbers(250);
 
-describe('events of a program for many groups of another node', () => {
+describe('events of a program for groups of another node', () => {
   let cluster: SimCluster;
   let got: unknown[];
 
-  beforeEach(async () => {
+  const links = () => hostOf(cluster.node('a')).clusterParts.links.links();
+
+  async function start(groupCount: number): Promise<void> {
     [cluster, got] = [new SimCluster(1, ['a', 'b']), []];
     for (const name of ['a', 'b']) await cluster.settle(cluster.start(name));
-    for (let at = 0; at < groupCount; at += 1) {
-      cluster
-        .node('b')
-        .bus.subscribe('/x', ({ value }) => void (at === 0 && got.push(value)), {
-          group: { name: `g${at}`, strategy: 'oldest' },
-        });
+    for (const at of numbers(groupCount)) {
+      cluster.node('b').bus.subscribe('/x', ({ value }) => void (at === 0 && got.push(value)), {
+        group: { name: `g${at}`, strategy: 'oldest' },
+      });
     }
     await cluster.pass(2000);
     // Acknowledgements come late.
     cluster.network.faults.setEdge('b', 'a', { delayMinMs: 300, delayMaxMs: 300 });
-    for (const value of sent) cluster.node('a').bus.publish('/x', value);
-    await cluster.pass(200);
-  });
+  }
 
-  it('wait at their publisher, so that calls on the link do not wait behind all of them', async () => {
-    assert.equal(got.length, Math.ceil(linkDeliveriesMax / groupCount));
+  async function publish(values: readonly number[]): Promise<void> {
+    for (const value of values) cluster.node('a').bus.publish('/x', value);
+    await cluster.pass(200);
+  }
+
+  it('wait at their publisher if the groups are many, so that calls on the link do not wait behind all of them', async () => {
+    await start(200);
+    await publish(sent);
+    assert.equal(got.length, Math.ceil(linkDeliveriesMax / 200));
     cluster.network.faults.clearEdges();
     await cluster.pass(2000);
     assert.deepEqual(got, sent);
   });
 
   it('go on after their link was lost', async () => {
-    for (const link of hostOf(cluster.node('a')).clusterParts.links.links()) link.close('protocol');
+    await start(200);
+    await publish(sent);
+    for (const link of links()) link.close('protocol');
     cluster.network.faults.clearEdges();
     await cluster.pass(10_000);
     assert.deepEqual(got, sent);
+  });
+
+  it('all leave a publisher that stops', async () => {
+    await start(200);
+    await publish(numbers(1000));
+    await cluster.settle(cluster.node('a').stop());
+    await cluster.pass(2000);
+    assert.equal(got.length, 1000);
+  });
+
+  it('do not wait for a node of an earlier release, which acknowledges only each 256th at once', async () => {
+    await start(200);
+    for (const { peer } of links()) {
+      assert.ok(peer.capabilities instanceof Set && peer.capabilities.delete(groupAcksCapability));
+    }
+    await publish(sent);
+    assert.equal(got.length, sent.length);
+  });
+
+  it('do not wait if the groups are few, so that a burst may be longer than the window', async () => {
+    await start(4);
+    for (let turn = 0; turn < 5; turn += 1) {
+      for (const value of numbers(4000)) cluster.node('a').bus.publish('/x', value);
+      await cluster.pass(10);
+    }
+    await cluster.pass(3000);
+    assert.equal(got.length, 20_000);
   });
 });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { TenantTurns, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { after } from '../../../src/core/clock.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the turns of tenants', () => {
@@ -18,5 +19,18 @@ describe('the turns of tenants', () => {
     cancel?.();
     await clock.runAsync(100);
     assert.deepEqual([order, turns.isUsedUp('acme')], [['a', 'c'], false]);
+  });
+
+  it('give a turn after the wait for a silent node, also if senders that never wait add deliveries just then', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const turns = new TenantTurns(clock);
+    let hasPassed = false;
+    turns.countRemote('acme', turnDeliveriesMax);
+    turns.wait('acme', () => void (hasPassed = true));
+    clock.setTimer(after(clock.now(), 1000), () => void turns.countRemote('acme', turnDeliveriesMax));
+    await clock.runAsync(900);
+    assert.equal(hasPassed, false);
+    await clock.runAsync(5000);
+    assert.deepEqual([hasPassed, turns.isUsedUp('acme')], [true, false]);
   });
 });

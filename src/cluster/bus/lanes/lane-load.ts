@@ -7,6 +7,12 @@ import type { OutEvent } from './out-event.js';
 /** Most deliveries to groups that a lane has on its link. Calls, the registry and the copies of streams wait behind them. */
 export const linkDeliveriesMax = 8192;
 
+/** Events for fewer groups do not count, because a lane that holds events back drops a long burst sooner. */
+const heldGroupsMin = 16;
+
+/** Says in hello that a node acknowledges by the number of deliveries. Others do it so seldom that the limit would starve their lanes. */
+export const groupAcksCapability = 'group-acks-1';
+
 interface LoadedEvent {
   readonly number: number;
   readonly deliveries: number;
@@ -31,11 +37,12 @@ export class LaneLoad {
   }
 
   add(number: number, { topic, won }: OutEvent): void {
-    const deliveries = won?.length ?? 0;
-    if (deliveries < 2) return;
+    const groups = won?.length ?? 0;
+    if (groups < 2) return;
     const tenant = findBusTenant(topic);
-    const end = tenant === undefined ? undefined : tenantTurnsOf(this.#clock).countRemote(tenant, deliveries);
-    this.#held.push({ number, deliveries, end });
+    if (tenant === undefined && groups < heldGroupsMin) return;
+    const end = tenant === undefined ? undefined : tenantTurnsOf(this.#clock).countRemote(tenant, groups);
+    this.#held.push({ number, deliveries: groups < heldGroupsMin ? 0 : groups, end });
     this.#admit();
   }
 

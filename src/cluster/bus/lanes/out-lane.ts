@@ -7,7 +7,7 @@ import type { Link, StreamFault } from '../../link/api.js';
 import { LaneConfirms } from './lane-confirms.js';
 import { writeHello } from './lane-hello.js';
 import { LaneFrames } from './lane-frames.js';
-import { LaneLoad } from './lane-load.js';
+import { groupAcksCapability, LaneLoad } from './lane-load.js';
 import { LaneStream, type LaneStreamOwner } from './lane-stream.js';
 import type { OutEvent } from './out-event.js';
 import { StuckWatch } from './stuck-watch.js';
@@ -343,7 +343,10 @@ export class OutLane implements LaneStreamOwner {
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
     if (channel === undefined) return;
-    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel, this.#load.firstHeld)) {
+    // A node that stops has no time to wait for acknowledgements.
+    const isLimited = this.#phase === 'open' && channel.link.peer.capabilities.has(groupAcksCapability);
+    const firstHeld = isLimited ? this.#load.firstHeld : Infinity;
+    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel, firstHeld)) {
       // Each call writes one frame.
     }
   }
