@@ -1,4 +1,5 @@
 import { CancelSource } from '../core/cancel.js';
+import { tenantTurnsOf } from '../cluster/bus/tenant-turns.js';
 import { after } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
 import { toObjectBytes } from '../core/heap-bytes.js';
@@ -187,7 +188,7 @@ export class ConsoleApp {
     };
     try {
       hold(findJsonHeapBytes(request.body));
-      const answer = await this.#runInTurn(found, { ...request, hold, countAsTraffic }, caller);
+      const answer = await this.#runInTenantTurn(found, { ...request, hold, countAsTraffic }, caller);
       if (!('run' in answer)) return answer;
       // An operator must be able to watch a node whose heap is full, so only the quota refuses.
       if (counted.isTraffic && caller.principal.quotas.connectionsMax !== undefined) {
@@ -201,6 +202,16 @@ export class ConsoleApp {
     } finally {
       close?.();
     }
+  }
+
+  /** A tenant's event waits like those of its other clients. Its administration does not. */
+  #runInTenantTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
+    const { tenant } = caller;
+    const run = (): Promise<Answer> => this.#runInTurn(found, request, caller);
+    if (tenant === undefined || found.route.operation.http !== 'POST /api/publish') return run();
+    const turns = tenantTurnsOf(this.#parts.clock);
+    if (!turns.isUsedUp(tenant)) return run();
+    return new Promise((resolve) => void turns.wait(tenant, () => resolve(run())));
   }
 
   /** Requests wait here with their connections, so the limits of the port bound them. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { hostOf } from '../../../src/host/host-of.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { publish, subscribe, TenantSite } from './tenant-site.js';
@@ -62,6 +63,19 @@ describe('the work that a client of a tenant causes for the rules of another nod
       assert.deepEqual(out, numbers(sentCount).map(String));
     });
   }
+
+  it('holds back the events that its tenant publishes by HTTP, but not its administration', async () => {
+    await start();
+    const turns = tenantTurnsOf(hostOf(site.node).environment.clock);
+    const out = watch('a', '/out');
+    turns.countRemote('acme', turnDeliveriesMax);
+    await site.read(user, 'tenants/quotas');
+    assert.ok(turns.isUsedUp('acme'));
+    await site.read(user, 'publish', { topic: '/mqtt/in', value: 'x' });
+    assert.ok(!turns.isUsedUp('acme'));
+    await site.plant.pass(100);
+    assert.deepEqual(out, ['x']);
+  });
 
   it('lets a client go on that closes while it waits', async () => {
     await start();
