@@ -112,7 +112,7 @@ function alignCells(cells: readonly (readonly string[])[]): readonly string[] {
 }
 
 function quotaToLine({ quota, unit, limit: most, used, node }: QuotaUse): string {
-  const toText = unit === 'bytes' ? sizeToText : String;
+  const toText = unit === 'bytes' ? (bytes: number): string => sizeToText(bytes).replace(/\d$/, '$& bytes') : String;
   const use = used === undefined ? '' : `${toText(used)} of `;
   return `${quota.padEnd(22)}${use}${toText(most)}${node === undefined ? '' : ` on node ${node}`}`;
 }

@@ -199,3 +199,18 @@ describe('the command tenant usage', () => {
     }
   });
 });
+
+describe('the command tenant quotas', () => {
+  it('gives each size its unit', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    const methods = { searchTenants: { kind: 'call', idempotent: true, raw: false } } as const;
+    const service = { name: 'scalebus.resources', version: '1.0.0', methods, hash: 7 };
+    guest.instances = async () => [{ service, node: 'n1', epoch: 1, id: 'node', tags: {} }];
+    guest.invoke = async () => ({
+      rows: [{ quota: 'fileMax', unit: 'bytes', limit: 2 ** 28, used: 175 }],
+      missing: [],
+    });
+    assert.equal(await run('tenant', 'quotas', 'acme'), 0);
+    assert.deepEqual(terminal.lines, ['fileMax               175 bytes of 256MiB']);
+  });
+});
