@@ -84,6 +84,7 @@ export function listColumns(
     rows.some(({ refused }) => refused !== undefined) && [
       'Refused',
       ({ refused }) => refused && <Text of={`${timeToText(refused.timeMs)}: ${refused.why}`} max={240} />,
+      'wide',
     ],
     ['Labels', ({ labels }) => <Chips of={listOtherLabels(labels)} most={3} />, 'wide'],
   ];
