@@ -10,7 +10,8 @@ describe('the progress of device import', () => {
 
   it('names the line at most every two seconds, and is not among the results', async () => {
     const { terminal, guest, run } = makeCommandLine();
-    guest.invoke = async () => {
+    guest.invoke = async (_service, method) => {
+      if (method === 'products') return [];
       terminal.clock.run(10);
       return 'added';
     };
