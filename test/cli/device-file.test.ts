@@ -104,7 +104,14 @@ describe('a file of devices', () => {
       ['p/a', 4, 5, 6, 7, 8, 'p/d', 10],
     );
     assert.throws(() => readDeviceFile(Buffer.from('p,a\n')), /no header/);
-    assert.throws(() => readDeviceFile(Buffer.from('id\nsüd\n', 'latin1')), /line 2.*CSV UTF-8/);
     assert.throws(() => readDeviceFile(Buffer.from('id,password,token\n')), /mean the same/);
+  });
+
+  it("is read in Windows-1252, as Excel's plain CSV, but not in another script or in two encodings", async () => {
+    const file = 'id;Limit (°C);note\r\np/süd;60;5 €';
+    assert.deepEqual(await read(Buffer.from(file.replace('€', '\x80'), 'latin1')), await read(file));
+    for (const ids of ['a\n\xea\xee\xf2', '\xc3\xa4\n\xe4', '\xe4\n\xc3\xa4']) {
+      assert.throws(() => readDeviceFile(Buffer.from(`id\n${ids}\n`, 'latin1')), /line 3 .*CSV UTF-8/);
+    }
   });
 });

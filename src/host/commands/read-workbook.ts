@@ -1,4 +1,5 @@
 import type { Sheet } from 'read-excel-file/universal';
+import { badCellMark } from '../../config/table-text.js';
 import { isDate } from '../../core/data.js';
 import { timeToText } from '../../core/date-text.js';
 import { ClusterError, errorText } from '../../core/errors.js';
@@ -12,11 +13,18 @@ export interface WorkbookOptions {
   readonly decimalComma?: boolean | undefined;
 }
 
+/** The text of a cell, or a whole number whose format adds zeros. */
+export type SheetCell = string | { readonly digits: string; readonly shown: string };
+
 /** A spreadsheet keeps 15 digits. */
 const exactMax = 1e15;
 /** Strict Open XML has its dates as texts of ISO 8601, in cells of the type `d`. */
 const dateType = /\st=["']d["']/;
-const dateCell = /<(?:\w+:)?c(?=[^>]*\st=["']d["'])\s[^>]*(?<!\/)>.*?<\/(?:\w+:)?c>/gs;
+const filledCell = /<((?:\w+:)?c)(\s[^>]*)(?<!\/)>(.*?)<\/\1>/gs;
+/** Begins the text that takes a number and its shown form through the library. */
+const paddedMark = '\x16';
+/** Such as `00000` or `"SN"000-000`: places for digits, and fixed texts. */
+const formatPart = /"[^"]*"|\\.|[0# ()-]/g;
 const localTime = /(>\d{4}-\d\d-\d\dT[\d:.]+)</;
 
 /** Says whether a file begins like `.xlsx`, which is a ZIP archive. */
@@ -24,8 +32,11 @@ export function isWorkbook(start: Uint8Array): boolean {
   return start[0] === 0x50 && start[1] === 0x4b && start[2] === 3;
 }
 
-/** One sheet as CSV with commas, so that an import has the same rules for both. A date has no zone. Rejects with `invalid-value`. */
-export async function workbookToCsv(bytes: Uint8Array, { sheet, decimalComma }: WorkbookOptions): Promise<Uint8Array> {
+/** The rows of one sheet. A date has no zone. Rejects with `invalid-value`. */
+export async function readSheet(
+  bytes: Uint8Array,
+  { sheet, decimalComma }: WorkbookOptions,
+): Promise<readonly (readonly SheetCell[])[]> {
   const sheets = await readSheets(bytes).catch((error: unknown) => {
     throw invalid(`this archive is no workbook of the type .xlsx, or is damaged: ${errorText(error)}`);
   });
@@ -35,25 +46,101 @@ export async function workbookToCsv(bytes: Uint8Array, { sheet, decimalComma }: 
     const names = filled.map((one) => one.sheet).join(', ');
     throw invalid(names === '' ? 'this workbook is empty' : `give --sheet with one of these sheets: ${names}`);
   }
-  const toCell = (cell: unknown): string => `"${cellToText(cell, decimalComma === true).replaceAll('"', '""')}"`;
-  return textToBytes(chosen.data.map((row) => `${row.map(toCell).join()}\n`).join(''));
+  const toCell = (cell: unknown): SheetCell => {
+    if (typeof cell !== 'string' || !cell.startsWith(paddedMark)) return cellToText(cell, decimalComma === true);
+    const [, digits = '', shown = ''] = cell.split(paddedMark);
+    return { digits, shown };
+  };
+  return chosen.data.map((row) => row.map(toCell));
+}
+
+/** CSV with commas, so that an import has the same rules for both. A number keeps the zeros of its format, except in the columns of `isValue`. */
+export function sheetToCsv(rows: readonly (readonly SheetCell[])[], isValue: readonly boolean[] = []): Uint8Array {
+  const quote = (cell: SheetCell, at: number): string => {
+    const text = typeof cell === 'string' ? cell : cell[isValue[at] === true ? 'digits' : 'shown'];
+    return `"${text.replaceAll('"', '""')}"`;
+  };
+  return textToBytes(rows.map((row) => `${row.map(quote).join()}\n`).join(''));
 }
 
 async function readSheets(bytes: Uint8Array): Promise<readonly Sheet[]> {
   const { unzipSync, zipSync } = await import('fflate');
   const { default: read } = await import('read-excel-file/universal');
   const parts = Object.entries(unzipSync(bytes, { filter: ({ name }) => /\.(?:xml|rels)$/.test(name) }));
-  const archive = zipSync(Object.fromEntries(parts.map(([name, xml]) => [name, fixZones(xml)])), { level: 0 });
-  return read(archive.buffer, { trim: false });
+  const formats = readPaddingFormats(parts.find(([name]) => name.endsWith('/styles.xml'))?.[1]);
+  const fixed = parts.map(([name, xml]) => [name, fixCells(xml, formats)] as const);
+  return read(zipSync(Object.fromEntries(fixed), { level: 0 }).buffer, { trim: false });
+}
+
+/** The parts of the number format of each style, if that format fills whole numbers with zeros. */
+function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (readonly string[] | undefined)[] {
+  const xml = bytesToText(styles);
+  const listTags = (list: string, name: string): readonly string[] =>
+    findElement(xml, list)?.match(new RegExp(`<(?:\\w+:)?${name}\\b[^>]*>`, 'g')) ?? [];
+  const codes = new Map(
+    listTags('numFmts', 'numFmt').map((tag) => [findAttribute(tag, 'numFmtId'), findAttribute(tag, 'formatCode')]),
+  );
+  return listTags('cellXfs', 'xf').map((tag) => {
+    const code = codes.get(findAttribute(tag, 'numFmtId')) ?? '';
+    // The sections after the first are for negative numbers, zero and texts.
+    const first = code.replaceAll(/&(?:quot|#34);/g, '"').replace(/(?<!&#?\w+);.*/s, '');
+    const parts: readonly string[] = first.match(formatPart) ?? [];
+    return parts.join('') === first && parts.filter((part) => part === '0').length > 1 ? parts : undefined;
+  });
+}
+
+/** The library empties errors and formulas without a result, and ignores the zeros of a format. So it gets such cells as marked texts. */
+function fixCells(xml: Uint8Array, formats: readonly (readonly string[] | undefined)[]): Uint8Array {
+  const fix = (cell: string, tag: string, attributes: string, content: string): string => {
+    const type = findAttribute(attributes, 't') ?? 'n';
+    const value = findElement(content, 'v');
+    const toText = (text: string): string => {
+      const escaped = text.replaceAll(badCellMark, '_x0015_').replaceAll(paddedMark, '_x0016_');
+      return `<${tag} r="${findAttribute(attributes, 'r')}" t="str"><v>${escaped}</v></${tag}>`;
+    };
+    const fault = findFault(type, value, content);
+    if (fault !== undefined) return toText(`${badCellMark}cell ${findAttribute(attributes, 'r')} has ${fault}`);
+    if (type === 'd') return fixZone(cell);
+    const format = type === 'n' ? formats[Number(findAttribute(attributes, 's') ?? 0)] : undefined;
+    const digits = format && /^(\d{1,15})(?:\.0*)?$/.exec(value ?? '')?.[1];
+    if (format === undefined || digits === undefined) return cell;
+    return toText(paddedMark + digits + paddedMark + showDigits(digits, format));
+  };
+  const text = bytesToText(xml);
+  return text.includes('sheetData') ? textToBytes(text.replaceAll(filledCell, fix)) : xml;
+}
+
+function findFault(type: string, value: string | undefined, content: string): string | undefined {
+  if (type === 'e') return `the error ${value ?? ''}: correct it, or empty it`;
+  // Only a text can be an empty result.
+  const hasResult = type === 'inlineStr' || (value !== undefined && (value !== '' || type === 'str'));
+  if (hasResult || findElement(content, 'f') === undefined) return undefined;
+  return 'a formula without a result: open the file in a spreadsheet, and save it';
 }
 
 /** The library reads such a date in the zone of this machine, or drops its own zone. So it gets them in UTC like all others, or as texts. */
-function fixZones(xml: Uint8Array): Uint8Array {
-  const text = bytesToText(xml);
-  if (!dateType.test(text)) return xml;
-  const fix = (cell: string): string =>
-    localTime.test(cell) ? cell.replace(localTime, '$1Z<') : cell.replace(dateType, ' t="str"');
-  return textToBytes(text.replaceAll(dateCell, fix));
+function fixZone(cell: string): string {
+  return localTime.test(cell) ? cell.replace(localTime, '$1Z<') : cell.replace(dateType, ' t="str"');
+}
+
+/** The places are filled from the right, and the first one takes all digits that are left. */
+function showDigits(digits: string, format: readonly string[]): string {
+  const left = digits.split('');
+  const first = format.findIndex((part) => part === '0' || part === '#');
+  return format.reduceRight((shown, part, at) => {
+    if (part !== '0' && part !== '#') return part.replace(/^\\|^"(.*)"$/s, '$1') + shown;
+    return (left.splice(at === first ? 0 : -1).join('') || part.replace('#', '')) + shown;
+  }, '');
+}
+
+function findAttribute(tag: string, name: string): string | undefined {
+  return new RegExp(`\\s${name}=(["'])(.*?)\\1`, 's').exec(tag)?.[2];
+}
+
+/** The content of the first element of this name. */
+function findElement(xml: string, name: string): string | undefined {
+  const found = new RegExp(`<((?:\\w+:)?${name})(?:\\s[^>]*?)?(?:/>|>(.*?)</\\1>)`, 's').exec(xml);
+  return found === null ? undefined : (found[2] ?? '');
 }
 
 function cellToText(cell: unknown, hasDecimalComma: boolean): string {

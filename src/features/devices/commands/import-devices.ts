@@ -4,7 +4,7 @@ import { escapeControls } from '../../../core/log-text.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { Work } from '../../../host/commands/command.js';
 import { createProgress } from '../../../host/commands/progress.js';
-import { isWorkbook, workbookToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
+import { isWorkbook, readSheet, sheetToCsv, type WorkbookOptions } from '../../../host/commands/read-workbook.js';
 import type { DeviceEntry, DevicePutTrial } from '../api.js';
 import type { ProductModel } from '../api/product.js';
 import { fullText } from '../directory/registrations.js';
@@ -39,7 +39,7 @@ export function openDeviceFile(path: string, options: DeviceFileOptions & Workbo
   return readFile(path)
     .then(async (bytes) =>
       isWorkbook(bytes)
-        ? readDeviceFile(await workbookToCsv(bytes, options), { ...options, delimiter: ',' })
+        ? readDeviceFile(sheetToCsv(await readSheet(bytes, options)), { ...options, delimiter: ',' })
         : readDeviceFile(bytes, options),
     )
     .catch((error: unknown) => {

@@ -2,7 +2,7 @@ import { CsvError, parse } from 'csv-parse/sync';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { describeGiven, withoutUndefined } from '../../../core/option-checks.js';
-import { decodeTextFile } from '../../../config/text-file.js';
+import { checkCells, createTableDecoder } from '../../../config/table-text.js';
 import { checkEntry } from '../directory/device-entry.js';
 import { toName } from '../directory/device-name.js';
 import type { DeviceEntry } from '../api.js';
@@ -67,11 +67,8 @@ export function readDeviceFile(bytes: Uint8Array, given: DeviceFileOptions = {})
   if (bytes[0] === 0x50 && bytes[1] === 0x4b && bytes[2] === 3) {
     throw invalid('this is a workbook or an archive: save it as CSV');
   }
-  const file = decodeTextFile(bytes);
-  if (file.kind !== 'text') {
-    throw invalid(`line ${file.line}: found ${file.found}; expected ${file.expected} (in Excel: "CSV UTF-8")`);
-  }
-  const text = file.text.replaceAll(/\r\n?/g, '\n');
+  const decode = createTableDecoder();
+  const text = decode(bytes, true).replaceAll(/\r\n?/g, '\n');
   if (/^\s*\[\s*\{/.test(text)) {
     throw invalid("this is a JSON list: put each device on a line of its own, as jq -c '.[]' does");
   }
@@ -217,6 +214,7 @@ function findHeaderIn(
 }
 
 function checkHeader(header: Header): Header {
+  checkCells(header.columns.map(({ title }) => title));
   const titles = new Map<string, string>();
   for (const { field, key, title } of header.columns) {
     const other = titles.get(`${field} ${key}`);
@@ -229,6 +227,7 @@ function checkHeader(header: Header): Header {
 }
 
 function readRow(table: Table, cells: readonly string[]): { device: string; entry: DeviceEntry } {
+  checkCells(cells);
   let { columns } = table;
   const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
   if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);

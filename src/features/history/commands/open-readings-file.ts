@@ -4,8 +4,8 @@ import { buffer } from 'node:stream/consumers';
 import zlib from 'node:zlib';
 import { errorText } from '../../../core/errors.js';
 import { bytesToText } from '../../../core/text.js';
-import { isWorkbook, workbookToCsv } from '../../../host/commands/read-workbook.js';
-import { invalid } from '../files/file-columns.js';
+import { isWorkbook, readSheet, sheetToCsv } from '../../../host/commands/read-workbook.js';
+import { invalid, valueRoles } from '../files/file-columns.js';
 import { readCsv } from '../files/read-csv.js';
 import type { ParquetSource } from '../files/read-parquet.js';
 import type { FileOptions, ReadingsFile } from '../files/row-reader.js';
@@ -17,6 +17,9 @@ export interface OpenedFile extends ReadingsFile {
 }
 
 const chunkBytes = 65_536;
+/** The header is among the first rows. */
+const headRows = 100;
+const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
 /** Opens a CSV file, also with gzip, a workbook or a Parquet file, as its first bytes say. A pipe cannot bring Parquet. Throws `invalid-value`. */
 export async function openReadingsFile(handle: FileHandle, options: FileOptions): Promise<OpenedFile> {
@@ -47,7 +50,14 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
 }
 
 async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<OpenedFile> {
-  const csv = await workbookToCsv(bytes, options);
+  const rows = await readSheet(bytes, options);
+  const { columns } = await openCsv(sheetToCsv(rows.slice(0, headRows)), options);
+  // With its zeros, the reading 00042 of a meter would be a text.
+  const isValue = columns.map(({ role }) => rolesOfValues.has(role));
+  return openCsv(sheetToCsv(rows, isValue), options);
+}
+
+async function openCsv(csv: Uint8Array, options: FileOptions): Promise<OpenedFile> {
   let readBytes = 0;
   async function* readChunks(): AsyncGenerator<Uint8Array> {
     for (; readBytes < csv.length; readBytes += chunkBytes) yield csv.subarray(readBytes, readBytes + chunkBytes);

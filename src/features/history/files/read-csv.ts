@@ -1,8 +1,8 @@
 import { Parser } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
+import { checkCells, createTableDecoder } from '../../../config/table-text.js';
 import { readField } from '../../../core/errors.js';
 import { findWrittenTime } from '../query/time-text.js';
-import { decodeText } from './decode-text.js';
 import { hasTimeColumn, invalid } from './file-columns.js';
 import { type FileOptions, type FileRow, type ReadingsFile, RowReader } from './row-reader.js';
 
@@ -32,6 +32,7 @@ export async function readCsv(chunks: AsyncIterable<Uint8Array>, options: FileOp
       head += next.value;
     }
     const header = findHeader(head.split(lineEnd, titleLinesMax), options);
+    checkCells(header.titles);
     const titles = hasTimeColumn(header.titles) ? header.titles : header.titles.with(0, 'time');
     const reader = new RowReader(titles, options, 'csv', header.delimiter);
     const end = [...head.matchAll(lineEnd)][header.index];
@@ -45,6 +46,12 @@ export async function readCsv(chunks: AsyncIterable<Uint8Array>, options: FileOp
     await texts.return(undefined);
     throw error;
   }
+}
+
+async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, undefined> {
+  const decode = createTableDecoder();
+  for await (const chunk of chunks) yield decode(chunk, false);
+  yield decode(new Uint8Array(), true);
 }
 
 /** The first line that names a column for the time. Its delimiter is the one that gives most columns. */

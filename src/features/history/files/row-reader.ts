@@ -1,3 +1,4 @@
+import { checkCells } from '../../../config/table-text.js';
 import { errorText, withoutCode } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
 import { toName } from '../../devices/api/device-names.js';
@@ -73,6 +74,7 @@ export class RowReader {
   read(line: number, cells: readonly unknown[], toTimeMs?: (cell: unknown) => number): FileRow {
     this.#doubtsPoints &&= !cells.some((cell, at) => this.#showsDecimalPoint(cellToText(cell), at));
     try {
+      if (this.#isCsv) checkCells(cells.map(cellToText));
       const stray = cells.findIndex((cell, at) => this.#isStray(cell, at));
       if (stray >= 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
       const device = this.#readDevice(cells);

@@ -7,6 +7,7 @@ import * as fc from 'fast-check';
 import { strFromU8, strToU8, unzipSync, zipSync } from 'fflate';
 import { timeToText } from '../../../../src/core/date-text.js';
 import { openDeviceFile } from '../../../../src/features/devices/commands/import-devices.js';
+import { checkSettings } from '../../../../src/features/devices/models/check-settings.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { openReadingsFile } from '../../../../src/features/history/commands/open-readings-file.js';
 import { readCsv } from '../../../../src/features/history/files/read-csv.js';
@@ -292,6 +293,70 @@ describe('a workbook', () => {
       await handle.close();
     }
   }
+
+  /** A cell is a text, or what follows its address in XML. The styles from 1 on have the formats. */
+  async function writeSheet(rows: readonly (readonly string[])[], formats: readonly string[] = []): Promise<void> {
+    const toCell = (cell: string): string => (cell.includes('>') ? cell : `t="str"><v>${cell}</v>`);
+    const data = rows.map((cells, row) => {
+      const xml = cells.map((cell, at) => `<c r="${'ABCD'[at]}${row + 1}" ${toCell(cell)}</c>`);
+      return `<row r="${row + 1}">${xml.join('')}</row>`;
+    });
+    const codes = formats.map((code, at) => `<numFmt numFmtId="${164 + at}" formatCode="${code}"/>`).join('');
+    const styles = formats.map((_, at) => `<xf numFmtId="${164 + at}"/>`).join('');
+    const empty = strToU8('<worksheet><sheetData/></worksheet>');
+    const parts = {
+      'xl/worksheets/sheet1.xml': strToU8(`<worksheet><sheetData>${data.join('')}</sheetData></worksheet>`),
+      'xl/worksheets/sheet2.xml': empty,
+      'xl/styles.xml': strToU8(
+        `<styleSheet><numFmts>${codes}</numFmts><cellXfs><xf numFmtId="0"/>${styles}</cellXfs></styleSheet>`,
+      ),
+    };
+    await writeFile(path, zipSync({ ...unzipSync(openpyxlFile), ...parts }));
+  }
+
+  async function readDevices(): Promise<unknown[]> {
+    const model = { name: 'p', settings: { limit: { type: 'number' } } } as const;
+    const found: unknown[] = [];
+    for await (const row of (await openDeviceFile(path, { product: 'p', products: [model] })).rows) {
+      if ('fault' in row) found.push(`${row.line}: ${row.fault}`);
+      else found.push([row.device, checkSettings(model, row.entry.settings ?? {})['limit']]);
+    }
+    return found;
+  }
+
+  it('names each cell with an error or with a formula without a result, for readings and for devices', async () => {
+    const bad = ['t="e"><v>#N/A</v>', 't="e"><f>1/0</f><v>#DIV/0!</v>', '><f>1+2</f><v />', 't="str"><f>A1</f>'];
+    const cells = [...bad, '><f>1+2</f><v>3</v>', 't="str"><f>""</f><v></v>'];
+    const rows = cells.map((cell, at) => [`d${at}`, '2026-01-31T08:00Z', cell]);
+    await writeSheet([['device', 'time', 'limit'], ...rows]);
+    const faults = [
+      '2: cell C2 has the error #N/A: correct it, or empty it',
+      '3: cell C3 has the error #DIV/0!: correct it, or empty it',
+      '4: cell C4 has a formula without a result: open the file in a spreadsheet, and save it',
+      '5: cell C5 has a formula without a result: open the file in a spreadsheet, and save it',
+    ];
+    assert.deepEqual(await readDevices(), [...faults, ['p/d4', 3], ['p/d5', undefined]]);
+    assert.deepEqual(await read({ product: 'p' }), [...faults, { ...point({ limit: 3 }), device: 'p/d4' }, undefined]);
+    await writeSheet([['device', 'time', 't="e"><v>#REF!</v>'], ...rows]);
+    await assert.rejects(readDevices(), /cell C1 has the error #REF!/);
+    await assert.rejects(read({ product: 'p' }), /cell C1 has the error #REF!/);
+  });
+
+  it('keeps the zeros that a format shows in an id, and leaves such a value a number', async () => {
+    const formats = ['00000', '&quot;SN&quot;00\\-00;@', '0.00', '00'];
+    const ids = ['s="1"><v>42</v>', 's="2"><v>42</v>', 's="3"><v>42</v>', 's="4"><v>123</v>'];
+    const rows = ids.map((id) => [id, '2026-01-31T08:00Z', 's="1"><v>7</v>']);
+    await writeSheet([['device', 'time', 'limit'], ...rows], formats);
+    const devices = ['p/00042', 'p/SN00-42', 'p/42', 'p/123'];
+    assert.deepEqual(
+      await readDevices(),
+      devices.map((device) => [device, 7]),
+    );
+    assert.deepEqual(
+      await read({ product: 'p' }),
+      devices.map((device) => Object.assign(point({ limit: 7 }), { device })),
+    );
+  });
 
   it('gives readings with exact times in the given zone, and names the rows of bad ones', async () => {
     for (const decimalComma of [false, true]) {

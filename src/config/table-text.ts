@@ -1,14 +1,26 @@
-import { findEncoding } from '../../../config/text-file.js';
-import { invalid } from './file-columns.js';
+import { ClusterError } from '../core/errors.js';
+import { findEncoding } from './text-file.js';
 
 type Decoder = InstanceType<typeof TextDecoder>;
+
+/** Begins a cell that has no value in its workbook; the reason follows. No export begins a cell with a control character. */
+export const badCellMark = '\x15';
 
 const characterBytesMax = 4;
 /** What another script or a part in UTF-8 looks like in Windows-1252. Western words have at most two such letters in a row. */
 const foreign = /[^\0-\x7f]{3}|[ÂÃ][^\0-\x7f]/;
 
-/** The text of a file. It is in Windows-1252, as Excel's plain CSV, if its first character beyond ASCII is not UTF-8. Throws `invalid-value`. */
-export async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, undefined> {
+/** Throws `invalid-value` for the first cell of a row that has `badCellMark`. */
+export function checkCells(cells: readonly string[]): void {
+  const bad = cells.find((cell) => cell.startsWith(badCellMark));
+  if (bad !== undefined) throw invalid(bad.slice(badCellMark.length));
+}
+
+/**
+ * Decodes the pieces of one CSV file. It is in Windows-1252, as Excel's plain CSV, if its first character beyond ASCII is not UTF-8.
+ * The function throws `invalid-value`.
+ */
+export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => string {
   let decoder: Decoder | undefined;
   let [lines, isFirst, tail] = [1, true, ''];
   /** The first bytes beyond ASCII wait until they can be a whole character. */
@@ -25,8 +37,13 @@ export async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGener
       // Without `stream`, some versions of Node.js take Windows-1252 for Latin-1.
       text = used.decode(bytes, { stream: true }) + (isLast ? used.decode() : '');
     } catch {
-      // The error of the decoder does not say where it is.
-      return refuse(new TextDecoder().decode(bytes).slice(3).split('\uFFFD')[0] ?? '');
+      // The error of the decoder does not say where it is. A piece may begin within a character.
+      return refuse(
+        new TextDecoder()
+          .decode(bytes)
+          .replace(/^\uFFFD{1,3}/, '')
+          .split('\uFFFD')[0] ?? '',
+      );
     }
     const at = decoder?.encoding === 'windows-1252' ? (tail + text).search(foreign) : -1;
     if (at >= 0) refuse((tail + text).slice(tail.length, at));
@@ -34,16 +51,15 @@ export async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGener
     lines += text.split('\n').length - 1;
     return text;
   };
-  for await (const chunk of chunks) {
+  return (chunk, isLast) => {
     if (isFirst) decoder = readStart(chunk);
     isFirst = false;
     const bytes = held.length === 0 ? chunk : Uint8Array.from([...held, ...chunk]);
     const at = decoder === undefined ? bytes.findIndex((byte) => byte > 0x7f) : -1;
-    const end = at >= 0 && at + characterBytesMax > bytes.length ? at : bytes.length;
+    const end = !isLast && at >= 0 && at + characterBytesMax > bytes.length ? at : bytes.length;
     held = bytes.subarray(end);
-    yield toText(bytes.subarray(0, end), false);
-  }
-  yield toText(held, true);
+    return toText(bytes.subarray(0, end), isLast);
+  };
 }
 
 /** `undefined` unless the first bytes show the encoding. */
@@ -61,4 +77,8 @@ function findDecoder(bytes: Uint8Array): Decoder | undefined {
   const first = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes.subarray(at, at + characterBytesMax));
   const isUtf8 = !first.startsWith('\uFFFD') || (bytes[at] === 0xef && bytes[at + 1] === 0xbf);
   return new TextDecoder(isUtf8 ? 'utf-8' : 'windows-1252', { fatal: true, ignoreBOM: true });
+}
+
+function invalid(message: string): ClusterError {
+  return new ClusterError('invalid-value', message);
 }
