@@ -67,8 +67,9 @@ describe('strict keys with a slow disk among their holders', () => {
       const slow = ranked()[rank] ?? '';
       await slowDown(slow);
       assert.ok((await measure('a')) < 30);
-      assert.ok(nodes.info(ranked()[0]).incomplete > 0);
+      assert.equal(await copiesOfWrite(ranked().find((name) => name !== slow) ?? ''), 2);
       nodes.cluster.disk(slow).faults.delayMaxMs = 2;
+      await nodes.cluster.pass(30_000);
       await nodes.calm();
       assert.equal(await copiesOfWrite(ranked()[0]), 3);
     });
