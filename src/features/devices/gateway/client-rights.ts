@@ -3,6 +3,7 @@ import { Principal } from '../../../cluster/access/principal.js';
 import { neverRevoked, type Revocations } from '../../../cluster/access/revocations.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { DeviceClient, DeviceRef } from '../api/device.js';
+import { findName, nameToRef } from '../directory/device-name.js';
 import { orderKeyOf } from './online-devices.js';
 
 /** The principal of a gateway's client, from its connection and its login to their end. */
@@ -58,4 +59,10 @@ export class ClientRights {
     // A pool stays, and checks its credentials again with the next request.
     if (this.#client.isPooled === true) this.#principal = this.#follow(name, this.#revocations.count);
   }
+}
+
+/** The device that the user name of a client stands for. */
+export function findUserDevice({ user }: DeviceClient): DeviceRef | undefined {
+  const name = findName(user);
+  return name === undefined ? undefined : nameToRef(name);
 }

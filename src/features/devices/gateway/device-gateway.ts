@@ -246,7 +246,9 @@ export class DeviceGateway implements Startable {
 
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
-    if (device === undefined && this.#grants(client, inbox, filter)) {
+    // A filter for the client's own commands can also have those of its children.
+    const isGranted = this.#grants(client, inbox, filter);
+    if (device === undefined && isGranted) {
       this.#sendHostState(client, filter);
       return 'granted';
     }

@@ -18,7 +18,7 @@ import { orderKeyOf } from './online-devices.js';
 import { askFor } from './directory-questions.js';
 import type { InboxDeps } from './inbox-deps.js';
 import { RetainedDevices } from './retained-devices.js';
-import { ClientRights } from './client-rights.js';
+import { ClientRights, findUserDevice } from './client-rights.js';
 import type { Whereabouts } from '../directory/device-visits.js';
 import { type Claim, ClientClaims, isTakenBy } from './client-claims.js';
 import { addToResponse, combineLater, isSkippedAfter, type Outcome } from './message-outcomes.js';
@@ -203,13 +203,17 @@ export class DeviceInbox {
       : this.#waiting.hold(outcome);
   }
 
-  /** The gateway logs the refusals of a client that has one device. For other clients only the protocol knows the device. */
-  #logUnreadable({ sender: device, why }: DeviceFault): void {
+  /** The gateway logs the refusals of a client that has one device. For other clients the protocol knows the device, or else the login does. */
+  #logUnreadable({ sender, fault, why }: DeviceFault): void {
     const { sessions, host } = this.#deps;
     const client = this.#client;
-    if (device === undefined || !this.allows({ device })) return;
     const isAnonymous = client.isPooled === true && client.user === undefined;
-    if (isAnonymous || sessions.of(client).length !== 1) host.log(device, 'unreadable', why);
+    if (!isAnonymous && sessions.of(client).length === 1) return;
+    if (sender !== undefined && this.allows({ device: sender })) return host.log(sender, 'unreadable', why);
+    const device =
+      fault === 'payload-invalid' ? (this.#identity ?? (client.pass && findUserDevice(client))) : undefined;
+    if (device === undefined || !this.allows({ device })) return;
+    host.log(device, 'unreadable', sender === undefined ? why : `for ${orderKeyOf(sender)}: ${why}`);
   }
 
   /** One refused item does not cost the others. The frame has the outcome of the first refusal, unless an item must be sent again. */

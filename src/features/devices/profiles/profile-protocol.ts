@@ -19,9 +19,10 @@ import type {
   RetainedWish,
   TransportMessage,
 } from '../api/device.js';
+import { findUserDevice } from '../gateway/client-rights.js';
 import { findTime } from '../models/own-time.js';
 import { ClientMemory } from '../protocols/client-memory.js';
-import { findJson, isName, nameLengthMax, payloadFault, valueToPayload } from '../protocols/payloads.js';
+import { findJson, isName, nameLengthMax, payloadFault, valueToPayload, withFaults } from '../protocols/payloads.js';
 import { type Expression, isMissingKey, type Scope } from './profile-expressions.js';
 import { profileToOwners } from './profile-owners.js';
 import type { Profile, TopicEntry } from './read-profile.js';
@@ -64,13 +65,13 @@ export class ProfileProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     let content: Scope | undefined;
-    let naming: Readonly<Record<string, string>> | undefined;
+    let matched: TopicEntry | undefined;
     try {
       for (const entry of this.#profile.topics) {
         const names = entry.topic.match(message.topic);
         if (names === undefined) continue;
         if (entry.isSkipped && entry.where === undefined) return [];
-        naming = entry.device === undefined ? names : undefined;
+        matched = entry;
         content ??= readContent(message, client);
         const scope = { ...content };
         for (const name of entry.topic.names) scope[name] = names[name];
@@ -81,12 +82,28 @@ export class ProfileProtocol implements DeviceProtocol {
       // An empty message only removes a retained one.
       return message.payload.length === 0 && error instanceof ClusterError
         ? []
-        : { ...toFault(error), ...this.#findSender(naming) };
+        : { ...toFault(error), ...(matched && this.#findSender(matched, message.topic)) };
     }
   }
 
-  /** A filter names no device: group topics look the same, and other programs listen to commands too. */
-  findCommandTarget(): undefined {
+  /** A filter alone names no device: group topics look the same, and other programs listen to commands too. So the user or the client id must agree. */
+  findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
+    const { commands, onlineForMs, remembered } = this.#profile;
+    // The state of such a device follows its messages, and must not end with a connection.
+    if (onlineForMs !== undefined) return undefined;
+    const login = findUserDevice(client);
+    for (const { topic } of commands) {
+      const names = topic.names.includes('via') ? undefined : topic.matchFilter(filter);
+      if (names === undefined) continue;
+      const { product = this.#profile.product, device: id = login?.id } = names;
+      if (!isName(product) || !isName(id)) continue;
+      const name = `${product}/${id}`;
+      const isItself = login === undefined ? [id, name].includes(client.clientId) : client.user === name;
+      const canWrite = topic.names.every((one) => one in names || !remembered.includes(one));
+      if (!isItself || !canWrite || !client.allows({ product, id })) continue;
+      if (remembered.length > 0) this.#remember(client, name, names);
+      return { product, id };
+    }
     return undefined;
   }
 
@@ -143,22 +160,35 @@ export class ProfileProtocol implements DeviceProtocol {
     if (!Array.isArray(items) || items.length > itemsMax) {
       throw wrong('each', `a list of up to ${itemsMax} items`, items);
     }
-    const read = items.flatMap((item: unknown) => {
+    const faults: string[] = [];
+    const read = items.flatMap((item: unknown, index) => {
       scope['item'] = item;
-      return this.#readOne(entry, scope, client, message);
+      try {
+        return this.#readOne(entry, scope, client, message);
+      } catch (error) {
+        faults.push(`item ${index + 1} of ${items.length}: ${toFault(error).why}`);
+        return [];
+      }
     });
     const isList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
-    return isList ? [...read, ...this.#findRemoved(read, client, message.topic)] : read;
+    if (isList) read.push(...this.#findRemoved(read, client, message.topic, faults.length === 0));
+    return faults.length === 0 ? read : withFaults(read, faults, this.#findSender(entry, message.topic));
   }
 
-  /** A retained list replaces the one before it, so a device that it no longer names is gone. */
-  #findRemoved(items: readonly DecodedItem[], client: DeviceClient, topic: string): readonly DecodedItem[] {
-    const named = new Map<string, DeviceOrigin>();
+  /** A retained list replaces the one before it, so a device that it no longer names is gone. An unreadable item may name any of them. */
+  #findRemoved(
+    items: readonly DecodedItem[],
+    client: DeviceClient,
+    topic: string,
+    isWhole: boolean,
+  ): readonly DecodedItem[] {
+    const before = [...(this.#listed.find(client, topic) ?? [])];
+    const named = new Map<string, DeviceOrigin>(isWhole ? [] : before.slice(-itemsMax));
     for (const item of items) {
       if ((item.kind !== 'online' && item.kind !== 'offline') || item.retainedAs === undefined) continue;
       named.set(`${item.device.product}/${item.device.id}`, { device: item.device, via: item.via });
     }
-    const removed = [...(this.#listed.find(client, topic) ?? [])].filter(([name]) => !named.has(name));
+    const removed = isWhole ? before.filter(([name]) => !named.has(name)) : [];
     this.#listed.set(client, topic, named);
     return removed.map(([, { device, via }]) => ({ kind: 'offline', device, via, retainedAs: topic, isRemoved: true }));
   }
@@ -198,11 +228,14 @@ export class ProfileProtocol implements DeviceProtocol {
     this.#remembered.set(client, device, known);
   }
 
-  #findSender({ product = this.#profile.product, device: id }: Readonly<Record<string, string>> = {}): Pick<
-    DeviceFault,
-    'sender'
-  > {
-    return isName(product) && isName(id) ? { sender: { product, id } } : {};
+  /** The device that the topic names, or else the parent that it names. */
+  #findSender({ topic: template, deviceId, viaId }: TopicEntry, topic: string): Pick<DeviceFault, 'sender'> {
+    const names = template.match(topic) ?? {};
+    const own = names['product'] ?? this.#profile.product;
+    const isNamed = deviceId !== '*';
+    const [product, form = '*'] = isNamed ? [own, deviceId] : [this.#profile.viaProduct ?? own, viaId];
+    const id = form.replaceAll(/\{(\w+)\}/g, (_all, name: string) => names[name] ?? '');
+    return form !== '*' && isName(product) && isName(id) ? { sender: { product, id } } : {};
   }
 
   #originOf(entry: TopicEntry, scope: Scope, client: DeviceClient, missing: ClusterError[]): DeviceOrigin {

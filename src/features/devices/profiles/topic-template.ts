@@ -31,6 +31,19 @@ export class TopicTemplate {
     return found === null ? undefined : (found.groups ?? {});
   }
 
+  /** The values that an MQTT filter fixes, if it has some of these topics. */
+  matchFilter(filter: string): Readonly<Record<string, string>> | undefined {
+    const given = filter.split('/');
+    const levels = this.text.split('/');
+    // A wildcard takes the text of the template, so a name that it leaves open keeps its braces.
+    const filled = given.flatMap((level, at) => {
+      if (level === '#') return levels.slice(at);
+      return level === '+' ? (levels[at] ?? '{}') : level;
+    });
+    const names = this.match(filled.join('/'));
+    return names && Object.fromEntries(Object.entries(names).filter(([, value]) => !value.includes('{')));
+  }
+
   /** The topic for these values. Throws for a value that would change the levels of the topic. */
   write(values: Readonly<Record<string, unknown>>): string {
     return this.text.replaceAll(/\{(\w+)(\.{3})?\}/g, (_all, name: string, open: string | undefined) => {

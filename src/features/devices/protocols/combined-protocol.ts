@@ -62,10 +62,16 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
+    let isClaimed = false;
     for (const protocol of this.#inOrder(filter)) {
+      // Several profiles can share the first levels of their topics.
+      const claims = protocol.claimsFilter?.(filter) === true;
+      if (isClaimed && !claims) continue;
+      isClaimed = claims;
       const device = protocol.findCommandTarget(filter, client);
-      if (device !== undefined) this.#remember(client, device, protocol);
-      if (device !== undefined || protocol.claimsFilter?.(filter) === true) return device;
+      if (device === undefined) continue;
+      this.#remember(client, device, protocol);
+      return device;
     }
     return undefined;
   }

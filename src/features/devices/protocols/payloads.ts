@@ -2,7 +2,7 @@ import { isBytes, isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
 import { parseJson } from '../../../core/parse-json.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import type { DeviceFault } from '../api/device.js';
+import type { Decoded, DecodedItem, DeviceFault } from '../api/device.js';
 import { isJsonTooDense } from '../../../core/json-size.js';
 
 /** Longest product, device or event name. Bus topics are limited in length. */
@@ -43,4 +43,19 @@ export function valueToPayload(value: unknown): Uint8Array | DeviceFault {
   return fault === undefined
     ? textToBytes(JSON.stringify(value))
     : payloadFault(`${fault.path || 'input'}: ${fault.why}`);
+}
+
+/** The readable items of a list, and one fault for the others. The fault comes last, so that it hides no refusal of a device. */
+export function withFaults(
+  items: readonly DecodedItem[],
+  faults: readonly string[],
+  from: Pick<DeviceFault, 'sender'>,
+): Decoded {
+  const [first] = faults;
+  if (first === undefined) return items;
+  const fault = {
+    ...payloadFault(faults.length === 1 ? first : `${faults.length} items are unreadable; ${first}`),
+    ...from,
+  };
+  return items.length === 0 ? fault : [...items, { kind: 'more', read: () => fault }];
 }

@@ -14,6 +14,7 @@ topics:
   - { topic: 'plant/{device}/data', report: value }
   - { topic: 'plant/{device}/report', report: value }
   - { topic: 'gw/{via}/{device}', report: value }
+  - { topic: 'lora/{via}/up', each: value, device: item.id, report: { v: item.v } }
   - { topic: 'all/data', device: value.id, report: value }
 commands:
   - { topic: 'plant/{device}/do/{name}', reply: none, qos: 0 }`;
@@ -128,6 +129,59 @@ describe('devices with topics of their own', function suite() {
     await gateway.turn(100);
     assert.match(gateway.take().join(), /plant\/c2\/do\/relay/);
     assert.equal(await send(other, 'plant/c2/data'), 'puback 1 0x87');
+  });
+
+  const enrol = async (name: string, clientId = name): Promise<RawClient> => {
+    await site.loading(site.node.devices.put(name, { secrets: { password: key } }));
+    return connect(name, clientId);
+  };
+
+  it('lose only the item of a list that has no id, and the gateway shows it', async () => {
+    const gateway = await enrol('gateway/g3', 'gw-g3');
+    await send(gateway, 'lora/g3/up', '[{"id":"l1","v":1},{"v":2},{"id":"l2","v":3}]');
+    assert.deepEqual(reports, ['device/meter/l1 by gw-g3', 'device/meter/l2 by gw-g3']);
+    assert.match(await listed('gateway/g3'), /refused .*item 2 of 3.*No such key: id/);
+  });
+
+  it('lose only the unreadable children in a message of a gateway of ThingsBoard', async () => {
+    await site.plant.apply('{ kind: product, name: box, registersChildren: thingsboard }');
+    await send(await enrol('box/t1'), 'v1/gateway/attributes', '{"":{"v":1},"bad":5,"good":{"v":1}}');
+    assert.deepEqual(reports, ['device/thingsboard/good by box/t1']);
+    assert.match(await listed('box/t1'), /refused .*2 items are unreadable/);
+  });
+
+  for (const [id, topic] of Object.entries({ g4: 'lora/g4/up', g5: 'gw/g5/k5', g6: 'plant/k6/data' })) {
+    it(`show an unreadable message on ${topic} at the gateway`, async () => {
+      const gateway = await enrol(`gateway/${id}`, `gw-${id}`);
+      assert.equal(await send(gateway, `gw/${id}/first-${id}`), 'puback 1 0x0');
+      await send(gateway, topic, '{"a":');
+      assert.match(await listed(`gateway/${id}`), /refused .*must give/);
+    });
+  }
+
+  it('show an unreadable message at the gateway that its topic names, whoever has sent it', async () => {
+    await site.loading(site.node.devices.put('gateway/g7', {}));
+    await send(await connect('root'), 'lora/g7/up', '{"a":');
+    assert.match(await listed('gateway/g7'), /refused .*each must give/);
+  });
+
+  for (const [id, filter] of Object.entries({ s1: 'plant/s1/do/#', s2: 'plant/s2/do/relay', s3: 'plant/+/do/+' })) {
+    it(`are online and get commands after they have only subscribed to ${filter}`, async () => {
+      const meter = await enrol(`meter/${id}`, `any-${id}`);
+      await subscribe(meter, filter);
+      assert.match(await listed(`meter/${id}`), /online/);
+      await site.plant.settle(site.node.devices.command(`meter/${id}`, 'relay', true));
+      await meter.turn(100);
+      assert.match(meter.take().join(), new RegExp(`plant/${id}/do/relay`));
+    });
+  }
+
+  it('are not online because another program listens to their commands', async () => {
+    await site.loading(site.node.devices.put('meter/s4', {}));
+    await subscribe(await connect('root', 'watcher'), 'plant/s4/do/#');
+    assert.match(await listed('meter/s4'), /unknown/);
+    await subscribe(await connect('root', 's4'), 'plant/s4/do/#');
+    assert.match(await listed('meter/s4'), /online/);
   });
 
   it('are open to their account, also where a topic looks like one of JSON', async () => {

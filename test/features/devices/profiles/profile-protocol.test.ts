@@ -183,6 +183,52 @@ describe('a profile', () => {
   });
 });
 
+describe('an unreadable item of a list', () => {
+  it('costs no other item, whatever is wrong with it', async () => {
+    const { hear } = await speak(
+      profile(' [{ topic: a, each: value, device: item.id, time: item.?at, report: item.v }]'),
+    );
+    const good = { id: 'd', v: { t: 1 } };
+    for (const bad of [{}, null, 5, { ...good, id: '' }, { ...good, at: 'noon' }, { ...good, v: 1 }]) {
+      const [report, fault] = hear('a', [bad, good]);
+      deepEqual(report, ['report', 'p/d', { t: 1 }]);
+      match(String(fault), /^payload-invalid,item 1 of 2/);
+    }
+  });
+
+  it('removes no device from a retained list', async () => {
+    const { hear } = await speak(
+      profile(' [{ topic: a, each: value, device: item.id, online: true, retained: true }]'),
+    );
+    const gone = (list: unknown): unknown[] =>
+      hear('a', list).flatMap(([kind, name]) => (kind === 'offline' ? [name] : []));
+    deepEqual([[{ id: 'a' }], [{}, { id: 'b' }], []].map(gone), [[], [], ['p/a', 'p/b']]);
+  });
+});
+
+describe('a subscription to the commands of a profile', () => {
+  const topics =
+    " [{ topic: 'up/{site}/{device}', report: value }]\ncommands: [{ topic: 'do/{site}/{device}/{name}' }]";
+
+  it('names the device of the client, with the other names of its topic', async () => {
+    const other = {
+      file: 'q.yaml',
+      text: "product: q\ntopics: [{ topic: 'do/q/#' }, { topic: 'do/{device}/d1/up', report: value }]",
+    };
+    const { protocol, client, command } = await speak([other, profile(topics)]);
+    for (const filter of ['do/+/d1/#', 'do/north/+/#', 'do/north/d2/#', 'up/north/d1']) {
+      deepEqual(protocol.findCommandTarget(filter, client), undefined, filter);
+    }
+    deepEqual(protocol.findCommandTarget('do/north/d1/#', client), { product: 'p', id: 'd1' });
+    deepEqual(command('p/d1', 'go')[0], 'do/north/d1/go');
+  });
+
+  it('leaves a device with onlineFor to its messages', async () => {
+    const { protocol, client } = await speak(profile(`${topics}\nonlineFor: 1h`));
+    deepEqual(protocol.findCommandTarget('do/north/d1/#', client), undefined);
+  });
+});
+
 describe('a field that a payload lacks', () => {
   const topics = `
   - { topic: 'up/{device}', time: value.ts, report: { t: value.t, power: { battery: value.bat } } }

@@ -2,7 +2,7 @@ import { isRecord } from '../../../../config/faults.js';
 import { textToBytes } from '../../../../core/text.js';
 import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
 import { ChildProducts } from '../child-products.js';
-import { isName, payloadFault } from '../payloads.js';
+import { isName, payloadFault, withFaults } from '../payloads.js';
 import { toSharedAttributes } from './firmware-messages.js';
 import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.js';
 
@@ -18,6 +18,7 @@ export function answerWith(topic: string, value: unknown): DecodedItem {
 }
 
 const childrenMax = 1000;
+const namesRule = `a message of a gateway names up to ${childrenMax} devices, with 1 to 128 characters each`;
 
 /** The gateway API of ThingsBoard. Its payloads name the children. */
 export class GatewayMessages {
@@ -32,12 +33,12 @@ export class GatewayMessages {
     const [readOne, readEach] = [ofOneChild.get(what), ofEachChild.get(what)];
     if (readOne === undefined && readEach === undefined) return payloadFault(`the gateway API has no topic ${what}`);
     if (!isRecord(body)) return payloadFault('a message of a gateway is a JSON object');
-    const ids = readOne === undefined ? Object.keys(body) : [body['device']];
-    if (ids.length > childrenMax || !ids.every(isName)) {
-      return payloadFault(`a message of a gateway names up to ${childrenMax} devices, with 1 to 128 characters each`);
-    }
+    const named = readOne === undefined ? Object.keys(body) : [body['device']];
+    if (named.length > childrenMax) return payloadFault(namesRule);
+    const ids = named.filter(isName);
     return this.#children.resolve(client, via, ids, (findProduct) => {
       const items: DecodedItem[] = [];
+      const faults = ids.length < named.length ? [namesRule] : [];
       for (const id of ids) {
         // As in ThingsBoard, the type counts only for a device that is not known yet.
         const type =
@@ -45,10 +46,10 @@ export class GatewayMessages {
         const device = { product: findProduct(id) ?? type ?? usualProduct, id };
         if (type !== undefined) this.#children.set(client, via, device);
         const read = readOne?.({ device, via }, body) ?? readEach?.({ device, via }, body[id]);
-        if (read === undefined) return payloadFault(`${gatewayBase}${what} has a wrong form for ${id}`);
-        if (items.push(...read) > reportsMax) return payloadFault(`a message has at most ${reportsMax} reports`);
+        if (read === undefined) faults.push(`${gatewayBase}${what} has a wrong form for ${id}`);
+        else if (items.push(...read) > reportsMax) return payloadFault(`a message has at most ${reportsMax} reports`);
       }
-      return items;
+      return withFaults(items, faults, { sender: via });
     });
   }
 }
