@@ -141,7 +141,7 @@ export function createRuleKind(
       room.onRunning(first, ruleOf(first).heapBytes);
       const fit = await watchFit(node, first);
       const trouble = (): string | undefined => fit.trouble() ?? started.runner.findTenantTrouble();
-      served.troubles.set(started.runner, trouble);
+      served.troubles.set(started.runner, () => trouble() ?? started.runner.findTenantHint());
       return {
         trouble,
         update: async (document) => {

@@ -84,6 +84,7 @@ export class RuleMonitor {
   #forgottenLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
   #lostLog: LimitedLog | undefined;
+  #mayHaveLostLog: LimitedLog | undefined;
   #refusedCount = 0;
   /** Unlike the counters, this keeps the outputs whose actions have failed. */
   #outputCount = 0;
@@ -147,6 +148,17 @@ export class RuleMonitor {
     this.#lostLog.warn('a rule has lost events', { rule: this.#rule, count, reason });
   }
 
+  /** Nobody knows whether a node that has gone still had events for the rule. That counts as one, so that the counter misses no loss. */
+  mayHaveLost(peer: string): void {
+    const { clock, logger } = this.#deps;
+    this.counters.lost += 1;
+    this.#mayHaveLostLog ??= new LimitedLog(logger, clock, 1);
+    this.#mayHaveLostLog.warn(
+      'a rule may have lost events: a node has gone, and may have had some to send; a strict rule in a cluster with copies misses no acknowledged report',
+      { rule: this.#rule, peer },
+    );
+  }
+
   /** Says that the rule lacks the present state, until the result is called. */
   lacksPresent(error: unknown): () => void {
     const { logger, host } = this.#deps;
@@ -173,8 +185,15 @@ export class RuleMonitor {
 
   /** A tenant sees no concerns, so its rule tells as a resource that it keeps failing. */
   findTenantTrouble(): string | undefined {
-    const failing = findTenant(this.#rule) === undefined ? [] : this.#findFailing();
+    const failing =
+      findTenant(this.#rule) === undefined ? [] : this.#findFailing().filter((what) => what !== ofSomeText);
     return failing.length === 0 ? undefined : `${failing.join(' and ')} keep failing; see its last error`;
+  }
+
+  /** Names the devices for which the rule of a tenant fails. It works for the others, so this is no trouble of the resource. */
+  findTenantHint(): string | undefined {
+    if (findTenant(this.#rule) === undefined || !this.#findFailing().includes(ofSomeText)) return undefined;
+    return `it cannot judge the last events of ${this.#nameFailing(toOwnName)}, so their alarms may be wrong; see its last error`;
   }
 
   fired(message: RuleMessage): void {
@@ -346,9 +365,9 @@ export class RuleMonitor {
     });
   }
 
-  #nameFailing(): string {
+  #nameFailing(toName = (name: string): string => name): string {
     const topics = this.#failures?.topics.list(this.#deps.clock.now()) ?? [];
-    const names = [...new Set(topics.map((topic) => findTopicDevice(this.#rule, topic) ?? topic))].toSorted();
+    const names = [...new Set(topics.map((topic) => toName(findTopicDevice(this.#rule, topic) ?? topic)))].toSorted();
     const more = names.length > namedMax ? ` and ${names.length - namedMax} more` : '';
     return names.slice(0, namedMax).join(', ') + more;
   }

@@ -61,6 +61,11 @@ export class RuleRunner implements Startable {
     return rule.monitor.findTenantTrouble() ?? rule.messages.findTrouble();
   }
 
+  /** See `RuleMonitor.findTenantHint`. */
+  findTenantHint(): string | undefined {
+    return this.#rules[0]?.monitor.findTenantHint();
+  }
+
   /** The versions that run. */
   compiled(): readonly CompiledRule[] {
     return this.#rules.map(({ rule }) => rule);

@@ -380,9 +380,10 @@ export class RunningRule {
       queueMax: this.#options.queueMax,
       overflow: 'drop-oldest',
       onDropped: (count) => monitor.lost(count, 'its queue was full'),
-      // A gap without an end counts as one event, because its size is unknown.
-      onGap: (gap) =>
-        monitor.lost(gap.to === undefined ? 1 : gap.to - gap.from + 1, 'another node could not deliver them'),
+      onGap: ({ node, from: first, to: last }) =>
+        last === undefined
+          ? monitor.mayHaveLost(node)
+          : monitor.lost(last - first + 1, 'another node could not deliver them'),
     };
     const group = { name: groupOf(name), strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
     const latest = joins.filter(({ kind }) => kind === 'latest').map(({ source }) => source);

@@ -51,9 +51,9 @@ function findOwnAlarm(alarm: Alarm, tenant: string): Alarm | undefined {
 function findOwnRule<Row extends RuleRow>(row: Row, tenant: string): Row | undefined {
   const name = findOwnName(tenant, row.name);
   if (name === undefined) return undefined;
-  const { file, lastError } = row;
+  const { file, lastError, hint } = row;
   const failure = lastError && { lastError: { ...lastError, message: toOwnText(tenant, lastError.message) } };
-  return { ...row, ...failure, name, file: toOwnText(tenant, file) };
+  return { ...row, ...failure, ...(hint && { hint: toOwnText(tenant, hint) }), name, file: toOwnText(tenant, file) };
 }
 
 function findOwnNext(next: string | undefined, tenant: string): { readonly next?: string } {

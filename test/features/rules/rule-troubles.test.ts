@@ -8,6 +8,8 @@ import { Simulator } from '../../../src/testing/simulator.js';
 import { TenantSite } from '../../cluster/access/tenant-site.js';
 import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';
+import { startFleet } from '../devices/directory/fleet-fixture.js';
+import { runRuleText } from './cluster-rules.js';
 
 const topicOf = (id: string): string => `/device/boiler/${id}/message/property/report`;
 const product = (property: string): string => `{ kind: product, name: boiler, properties: { ${property}: number } }`;
@@ -97,6 +99,38 @@ describe('a rule that cannot do its job', () => {
     assert.deepEqual([fail('a', 'a'), fail('b', 'c', 'd')], [1, 3]);
     clock.run(61_000);
     assert.equal(fail('a', 'd'), 4);
+  });
+
+  it('names the one bad device of a tenant, and has not failed as a whole @slow', async () => {
+    const site = await TenantSite.start();
+    await site.read('admin@acme', 'resources/apply', { text: rule('80') });
+    await site.plant.pass(2000);
+    for (const id of ['good', 'bad', 'bad', 'bad']) {
+      site.node.bus.publish(`/$tenant/acme${topicOf(id)}`, { properties: { t: id === 'bad' ? 'warm' : 1 } });
+      await site.plant.pass(200);
+    }
+    const [rules, status] = [await site.read('admin@acme', 'rules'), await site.read('admin@acme', 'resources/status')];
+    assert.doesNotMatch(status, /failed/);
+    assert.match(rules, /"hint":"it cannot judge the last events of boiler\/bad,/);
+    assert.doesNotMatch(rules + status, /tenant--|\$tenant/);
+  });
+
+  it('says only that it may have lost events when a node dies', async () => {
+    const { fleet, cluster } = await startFleet();
+    const text = `name: r\nfrom: /device/p/{device}/message/property/report\neach: device\nalarm: { raise: value.properties.t > 80 }`;
+    const lines: string[] = [];
+    for (const name of cluster.running) {
+      const node = cluster.node(name);
+      node.parts.logger.warn = (line) => void lines.push(line);
+      await cluster.settle(runRuleText(node, text));
+    }
+    await cluster.pass(3000);
+    for (let id = 0; id < 12; id += 1) fleet.connect('n3', `p/d${id}`).say('report', { t: 1 });
+    await cluster.pass(20_000);
+    cluster.kill('n3', 'reset');
+    await cluster.pass(60_000);
+    const said = new Set(lines.filter((line) => line.includes('lost events')).map((line) => line.split(':')[0]));
+    assert.deepEqual([...said], ['a rule may have lost events']);
   });
 
   it('tells its tenant, and no other one @slow', async () => {

@@ -1,3 +1,4 @@
+import type { ASTNode } from '@marcbachmann/cel-js';
 import { type PartialCondition, testsPresence } from '../../../expression/missing-fields.js';
 import { alarmSeverities } from '../api/rule-state.js';
 import type { RuleValue } from '../api.js';
@@ -40,7 +41,9 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
     lacksField: (message) => lacks.some((one) => one(message)),
-    testsPresence: () => texts.some((text) => testsPresence(expressions.parse(text))),
+    readsAbsence: () =>
+      [raiseText, clearText].some((text) => text !== '' && readsAbsence(expressions.parse(text), false)) ||
+      (where !== '' && readsAbsence(expressions.parse(where), true)),
     forMs,
     clearForMs: clearFor,
     times: times === undefined || within === undefined ? undefined : { count: times, withinMs: within },
@@ -54,4 +57,20 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
       return levels.find(({ name, holds }) => holds(message) ?? name === present)?.name ?? 'warning';
     },
   };
+}
+
+/** False if each test of presence is a guard, as in `has(t) && t > 80`: a field that is left out cannot make such a condition true. */
+function readsAbsence(node: ASTNode, mayGuard: boolean): boolean {
+  const { op, args } = node;
+  if (op === '&&' || op === '||') return args.some((side) => readsAbsence(side, mayGuard || op === '&&'));
+  if (op === '<' || op === '<=' || op === '>' || op === '>=') {
+    return args.some((side) => !isCall(side, 'valueAt') && testsPresence(side));
+  }
+  if (!mayGuard) return testsPresence(node);
+  if (op === 'in' || (op === '!=' && args[1].op === 'value' && args[1].args === null)) return args.some(testsPresence);
+  return !isCall(node, 'has') && testsPresence(node);
+}
+
+function isCall({ op, args }: ASTNode, name: string): boolean {
+  return op === 'call' && args[0] === name;
 }

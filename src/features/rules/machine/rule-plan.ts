@@ -72,8 +72,8 @@ export interface AlarmPlan {
   readonly clear: RuleValue<boolean | undefined> | undefined;
   /** True if the value of an event lacks a field that `raise`, `clear` or `where` reads. */
   readonly lacksField: RuleValue<boolean>;
-  /** True if `raise`, `clear` or `where` asks whether the value has a field. */
-  readonly testsPresence: () => boolean;
+  /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does not. */
+  readonly readsAbsence: () => boolean;
   readonly forMs: AlarmWait | undefined;
   readonly clearForMs: AlarmWait | undefined;
   readonly times: { readonly count: number; readonly withinMs: number } | undefined;

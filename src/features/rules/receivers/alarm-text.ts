@@ -1,5 +1,6 @@
 import { findValueDevice } from '../../../cluster/access/alarm-device.js';
 import { timeToText } from '../../../core/date-text.js';
+import { readField } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { utf8Length } from '../../../core/text.js';
@@ -26,6 +27,7 @@ const news: Readonly<Record<Alarm['change'], string>> = {
 /** How many alarms each section names, from which the first that fits is taken. */
 const namedCounts = [Infinity, 300, 100, 50, 20, 10, 5, 2, 1, 0];
 const valueLengthMax = 120;
+const gatewaysMax = 3;
 
 /** One line about all these alarms, for the subject of a mail. */
 export function alarmsToTitle(alarms: readonly NamedAlarm[]): string {
@@ -62,7 +64,12 @@ export function cutText(text: string, bytesMax: number): string {
 
 function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   const sections = new Map<string, Section>();
-  for (const alarm of alarms.toSorted((left, right) => rankOf(left) - rankOf(right))) {
+  const gateways = new Set(alarms.flatMap((alarm) => findLostGateway(alarm) ?? []));
+  // A gateway is the cause, so it comes first, and is named also in a text that only counts its children.
+  const placeOf = ({ device, key }: Alarm): number => (gateways.has(device ?? key) ? 0 : 1);
+  for (const alarm of alarms.toSorted(
+    (left, right) => rankOf(left) - rankOf(right) || placeOf(left) - placeOf(right),
+  )) {
     const head = `${alarm.rule} ${news[alarm.change]}${alarm.active ? ` (${alarm.severity})` : ''}`;
     const section = sections.get(head) ?? { head, alarms: [] };
     sections.set(head, section);
@@ -75,8 +82,24 @@ function rankOf({ active, severity }: Alarm): number {
   return active ? alarmSeverities.indexOf(severity) : alarmSeverities.length;
 }
 
-function toHead({ head, alarms: [first, ...others] }: Section): string {
-  return `${head}: ${first !== undefined && others.length === 0 ? nameOf(first) : `${others.length + 1} alarms`}`;
+function toHead({ head, alarms }: Section): string {
+  const [first] = alarms;
+  if (first !== undefined && alarms.length === 1) return `${head}: ${nameOf(first)}`;
+  const counts = new Map<string, number>();
+  for (const gateway of alarms.flatMap((alarm) => findLostGateway(alarm) ?? [])) {
+    counts.set(gateway, (counts.get(gateway) ?? 0) + 1);
+  }
+  const behind = [...counts]
+    .toSorted(([, left], [, right]) => right - left)
+    .slice(0, gatewaysMax)
+    .map(([gateway, count]) => `${count} behind gateway ${escapeControls(gateway)}`);
+  return [`${head}: ${alarms.length} alarms`, ...behind].join(', ');
+}
+
+/** The gateway with which the device of an alarm has gone offline. */
+function findLostGateway({ value }: Alarm): string | undefined {
+  const via = readField(value, 'via');
+  return readField(value, 'reason') === 'parent-offline' && typeof via === 'string' ? via : undefined;
 }
 
 function toLines(section: Section, count: number): readonly string[] {
@@ -89,7 +112,8 @@ function toLines(section: Section, count: number): readonly string[] {
 /** A device chooses its values, so they must not begin a line of their own. */
 function toLine(alarm: NamedAlarm): string {
   const { raisedMs, value, by, note } = alarm;
-  const shown = value === null ? undefined : cutText(toJson(findReported(value)), valueLengthMax);
+  const shown =
+    value === null ? undefined : cutText(findStateText(value) ?? toJson(findReported(value)), valueLengthMax);
   const parts = [nameOf(alarm), shown, `raised ${timeToText(raisedMs)}`, by && `by ${by}`, note];
   return escapeControls(parts.filter(Boolean).join(', '));
 }
@@ -97,6 +121,15 @@ function toLine(alarm: NamedAlarm): string {
 function nameOf({ value, device, key, displayName }: NamedAlarm): string {
   const name = findValueDevice(value) ?? device ?? key;
   return escapeControls(displayName === undefined ? name : `${cutText(displayName, valueLengthMax)} (${name})`);
+}
+
+/** An event of `/device-state` in words. Its other fields are of no use to the reader. */
+function findStateText(value: unknown): string | undefined {
+  const [device, state, sinceMs, reason] = ['device', 'state', 'sinceMs', 'reason'].map((name) =>
+    readField(value, name),
+  );
+  if (typeof device !== 'string' || typeof state !== 'string' || typeof sinceMs !== 'number') return undefined;
+  return typeof reason === 'string' ? `${state} (${reason})` : state;
 }
 
 /** The other fields of a report only repeat the device and the time. */

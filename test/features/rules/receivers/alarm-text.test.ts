@@ -31,6 +31,21 @@ describe('the text about alarms', () => {
     assert.equal(alarmsToTitle(alarms), 'leak raised (major): 300 alarms; leak cleared: dry');
   });
 
+  it('names a gateway before its children, and the state of a device in words', () => {
+    const gone = (device: string, more: object): Alarm =>
+      alarmOf(device, { rule: 'gone', device, value: { device, state: 'offline', sinceMs: 0, node: 'n1', ...more } });
+    const children = ['kid/a', 'kid/b'].map((id) => gone(id, { reason: 'parent-offline', via: 'hub/g1' }));
+    const alarms = [...children, gone('hub/g1', { reason: 'left' })];
+    assert.equal(alarmsToTitle(alarms), 'gone raised (major): 3 alarms, 2 behind gateway hub/g1');
+    assert.deepEqual(alarmsToText(alarms, 2048).split('\n').slice(1, 3), [
+      '- hub/g1, offline (left), raised 1970-01-01T00:00:00.000Z',
+      '- kid/a, offline (parent-offline), raised 1970-01-01T00:00:00.000Z',
+    ]);
+    assert.equal(alarmsToTitle(children), 'gone raised (major): 2 alarms, 2 behind gateway hub/g1');
+    const silent = ['kid/a', 'kid/b'].map((id) => gone(id, { reason: 'silent', via: 'hub/g1' }));
+    assert.equal(alarmsToTitle(silent), 'gone raised (major): 2 alarms');
+  });
+
   it('lets no key begin a line, and cuts no character', () => {
     assert.equal(alarmsToText([alarmOf('a\nleak cleared: b')], 2048).split('\n').length, 2);
     assert.equal(cutText('😀😀😀', 10), '😀…');

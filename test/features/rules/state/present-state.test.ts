@@ -122,6 +122,45 @@ describe('a rule that begins', () => {
     assert.deepEqual(got, [95]);
   });
 
+  for (const [settings, expected] of [
+    ['alarm: { raise: has(P.t) && P.t > 80 }', ['p/hot']],
+    ['alarm: { raise: P.t != null && P.t > 80, clear: has(P.t) && P.t < 70 }', ['p/hot']],
+    [`alarm: { raise: 'valueAt(P, "t") > 80' }`, ['p/hot']],
+    ['where: has(P.t)\nalarm: { raise: P.t > 80 }', ['p/hot']],
+    ['alarm: { raise: has(P.t) && P.t > 80 || has(P.p) && P.p > 5 }', []],
+    ['alarm: { raise: has(P.fault) && P.t > 80 }', []],
+    ['alarm: { raise: P.t > 80, clear: has(P.p) }', []],
+  ] as const) {
+    it(`agrees with a running rule about fields that come in separate reports: ${settings.replace('\n', ', ')}`, async () => {
+      const { fleet, cluster } = await startFleet();
+      const text = reports + settings.replaceAll('P', 'value.properties');
+      const running = await startOnAll(cluster, text.replace('r\n', 'running\n'));
+      await cluster.pass(3000);
+      const [hot, cooled] = [fleet.connect('n2', 'p/hot'), fleet.connect('n3', 'p/cooled')];
+      for (const device of [hot, cooled]) device.say('report', { t: 95, fault: 1 });
+      await cluster.pass(1000);
+      cooled.say('report', { t: 20 });
+      await cluster.pass(1000);
+      for (const device of [hot, cooled]) device.say('report', { p: 1 });
+      assert.deepEqual(await alarmsAfter(cluster, 3000), expected);
+      await cluster.settle(Promise.all(running.map((one) => one.stop('deleted'))));
+      assert.deepEqual(await alarmsAfter(cluster, 0), []);
+      await startOnAll(cluster, text);
+      assert.deepEqual(await alarmsAfter(cluster, 5000), expected);
+    });
+  }
+
+  it('has nothing to judge if null has replaced the latest value', async () => {
+    const { fleet, cluster } = await startFleet();
+    const [hot, broken] = [fleet.connect('n2', 'p/hot'), fleet.connect('n2', 'p/broken')];
+    for (const device of [hot, broken]) device.say('report', { t: 95 });
+    await cluster.pass(1000);
+    broken.say('report', { t: null });
+    await cluster.pass(3000);
+    await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > 80 }`);
+    assert.deepEqual(await alarmsAfter(cluster, 5000), ['p/hot']);
+  });
+
   it('raises nothing for a field that later reports leave out, or for a key that devices share', async () => {
     const { fleet, cluster } = await startFleet();
     const [first, second] = [fleet.connect('n2', 'p/a'), fleet.connect('n3', 'p/b')];
@@ -132,7 +171,7 @@ describe('a rule that begins', () => {
     second.say('report', { u: 1 });
     await cluster.pass(3000);
     const rules = [
-      `${reports}alarm: { raise: has(value.properties.fault) && value.properties.fault != 0 }`,
+      `${reports}alarm: { raise: value.properties.?fault.orValue(0) != 0 }`,
       `${reports.replace('r\n', 'real\n')}where: '!has(value.properties.test)'\nalarm: { raise: value.properties.fault != 0 }`,
       `${reports.replace('r\n', 'all\n').replace('each: device\n', '')}alarm: { raise: value.properties.u > 80 }`,
     ];
