@@ -7,7 +7,7 @@ export function findReasonText(code: number): string | undefined {
 }
 
 const texts: ReadonlyMap<number, string> = new Map([
-  [codes.notAuthorized, 'the client has no permission for this topic'],
+  [codes.notAuthorized, 'the client has no permission for this topic, or for a device that the message names'],
   [codes.filterInvalid, 'a topic filter is not valid'],
   [
     codes.topicInvalid,
