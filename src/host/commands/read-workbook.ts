@@ -58,6 +58,8 @@ export async function readSheet(
 export function sheetToCsv(rows: readonly (readonly SheetCell[])[], isValue: readonly boolean[] = []): Uint8Array {
   const quote = (cell: SheetCell, at: number): string => {
     const text = typeof cell === 'string' ? cell : cell[isValue[at] === true ? 'digits' : 'shown'];
+    // As in a CSV file, this is how a sheet marks a missing reading.
+    if (isValue[at] === true && text.startsWith(badCellMark) && text.includes('the error #N/A')) return '""';
     return `"${text.replaceAll('"', '""')}"`;
   };
   return textToBytes(rows.map((row) => `${row.map(quote).join()}\n`).join(''));

@@ -91,6 +91,8 @@ export class ProfileProtocol implements DeviceProtocol {
     const { commands, onlineForMs, remembered } = this.#profile;
     // The state of such a device follows its messages, and must not end with a connection.
     if (onlineForMs !== undefined) return undefined;
+    // Whoever also hears the messages of devices only watches, and must not disconnect them.
+    if (this.filters.some((own) => filtersOverlap(own, filter))) return undefined;
     const login = findUserDevice(client);
     for (const { topic } of commands) {
       const names = topic.names.includes('via') ? undefined : topic.matchFilter(filter);

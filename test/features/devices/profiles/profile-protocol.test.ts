@@ -223,6 +223,13 @@ describe('a subscription to the commands of a profile', () => {
     deepEqual(command('p/d1', 'go')[0], 'do/north/d1/go');
   });
 
+  it('names no device if it also gets the reports', async () => {
+    const both = " [{ topic: 'p/{device}/up', report: value }]\ncommands: [{ topic: 'p/{device}/do/{name}' }]";
+    const { protocol, client } = await speak(profile(both));
+    const targets = ['p/d1/#', 'p/d1/do/#'].map((filter) => protocol.findCommandTarget(filter, client));
+    deepEqual(targets, [undefined, { product: 'p', id: 'd1' }]);
+  });
+
   it('leaves a device with onlineFor to its messages', async () => {
     const { protocol, client } = await speak(profile(`${topics}\nonlineFor: 1h`));
     deepEqual(protocol.findCommandTarget('do/north/d1/#', client), undefined);

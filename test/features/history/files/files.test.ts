@@ -336,7 +336,8 @@ describe('a workbook', () => {
       '5: cell C5 has a formula without a result: open the file in a spreadsheet, and save it',
     ];
     assert.deepEqual(await readDevices(), [...faults, ['p/d4', 3], ['p/d5', undefined]]);
-    assert.deepEqual(await read({ product: 'p' }), [...faults, { ...point({ limit: 3 }), device: 'p/d4' }, undefined]);
+    const readings = [undefined, ...faults.slice(1), { ...point({ limit: 3 }), device: 'p/d4' }, undefined];
+    assert.deepEqual(await read({ product: 'p' }), readings);
     await writeSheet([['device', 'time', 't="e"><v>#REF!</v>'], ...rows]);
     await assert.rejects(readDevices(), /cell C1 has the error #REF!/);
     await assert.rejects(read({ product: 'p' }), /cell C1 has the error #REF!/);
