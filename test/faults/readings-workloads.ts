@@ -66,7 +66,11 @@ export async function readPoints({ node }: WorkloadContext, product: string): Pr
   const points: HistoryPoint[] = [];
   let after: string | undefined;
   do {
-    const page = await node.history.points({ product, ...findRange(wrongClockDays), ...(after !== undefined && { after }) });
+    const page = await node.history.points({
+      product,
+      ...findRange(wrongClockDays),
+      ...(after !== undefined && { after }),
+    });
     if (page.completeUntilMs < askedMs) throw new Error(`the history is behind: ${page.notes?.join()}`);
     points.push(...page.items);
     after = page.next;

@@ -19,7 +19,13 @@ describe('the times of the fault tests', () => {
   });
 
   it('compare the median write during a fault with that before it', () => {
-    const slowed = [confirmed(0, 10), confirmed(100, 130), confirmed(200, 230), confirmed(300, 900), confirmed(900, 901)];
+    const slowed = [
+      confirmed(0, 10),
+      confirmed(100, 130),
+      confirmed(200, 230),
+      confirmed(300, 900),
+      confirmed(900, 901),
+    ];
     assert.deepEqual([slowdown(slowed, 50, 800), slowdown(slowed, 0, 800)], [3, undefined]);
   });
 
