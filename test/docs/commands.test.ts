@@ -60,7 +60,6 @@ const foreign: ReadonlySet<string> = new Set([
   'echo',
   'sha256sum',
   'mv',
-  'rm',
   'cp',
 ]);
 

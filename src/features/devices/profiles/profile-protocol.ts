@@ -88,11 +88,14 @@ export class ProfileProtocol implements DeviceProtocol {
 
   /** A filter alone names no device: group topics look the same, and other programs listen to commands too. So the user or the client id must agree. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    const { commands, onlineForMs, remembered } = this.#profile;
     // The state of such a device follows its messages, and must not end with a connection.
-    if (onlineForMs !== undefined) return undefined;
+    if (this.#profile.onlineForMs !== undefined) return undefined;
     // Whoever also hears the messages of devices only watches, and must not disconnect them.
-    if (this.filters.some((own) => filtersOverlap(own, filter))) return undefined;
+    return this.filters.some((own) => filtersOverlap(own, filter)) ? undefined : this.#findSubscriber(filter, client);
+  }
+
+  #findSubscriber(filter: string, client: DeviceClient): DeviceRef | undefined {
+    const { commands, remembered } = this.#profile;
     const login = findUserDevice(client);
     for (const { topic } of commands) {
       const names = topic.names.includes('via') ? undefined : topic.matchFilter(filter);
