@@ -135,7 +135,11 @@ export class Plant {
     const { exitCode, errors } = await product.run('drain', name, '--node', node.address);
     if (exitCode !== 0) throw new Error(`drain ${name}: ${errors}`);
     await node.stop();
-    await this.#runProgram(await this.#startNode(product, name));
+    const started = await this.#startNode(product, name);
+    // The nodes share one process, which stands still while it compiles the sources of the new one. That can cost the registry its leader.
+    for (const one of this.#nodes.values())
+      await eventually('the registry has a leader', () => hasLeader(one), 120_000);
+    await this.#runProgram(started);
   }
 
   /** Applies a resource of every kind, waits until they run, and returns what has changed. */
