@@ -263,6 +263,7 @@ describe('the page of the console in Chromium', function inChromium() {
     await tab.logIn('ben', password);
     assert.deepEqual(await page.locator('nav a').allInnerTexts(), [
       'Overview',
+      'Sites',
       'Devices',
       'Products',
       'History',
