@@ -137,8 +137,9 @@ export class Plant {
     await node.stop();
     const started = await this.#startNode(product, name);
     // The nodes share one process, which stands still while it compiles the sources of the new one. That can cost the registry its leader.
-    for (const one of this.#nodes.values())
+    for (const one of this.#nodes.values()) {
       await eventually('the registry has a leader', () => hasLeader(one), 120_000);
+    }
     await this.#runProgram(started);
   }
 
