@@ -1,7 +1,11 @@
 import { Optional } from '@marcbachmann/cel-js';
+import type { Clock } from '../core/clock.js';
 import { isBytes, isMap, isPlainObject, isSet } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 import type { WallClock } from './api.js';
+
+/** A clock without turns belongs to a caller that limits its own time. */
+type BudgetClock = WallClock & Partial<Pick<Clock, 'afterTurn'>>;
 
 /** The steps of one evaluation. A step is the work for one operator, or for `charactersPerStep` characters or bytes. */
 const evaluationStepsMax = 100_000;
@@ -33,23 +37,27 @@ const refusalMs = 50;
  */
 export class Budget {
   static readonly #byClock = new WeakMap<WallClock, Map<string, Budget>>();
-  readonly #clock: WallClock;
+  readonly tenant: string;
+  readonly #clock: BudgetClock;
   readonly #refusedAtMs = { event: -Infinity, work: -Infinity };
   #share = shareStepsMax;
   #filledAtMs = 0;
   #used = 0;
+  /** The steps that have come back since `isLowFor` was first asked in this turn of the event loop. */
+  #earnedInTurn: number | undefined;
   #refusal: ClusterError | undefined;
   /** Made once, because its stack would be most of the work of a refusal. */
   #busy: ClusterError | undefined;
 
-  private constructor(clock: WallClock) {
+  private constructor(clock: BudgetClock, tenant: string) {
+    this.tenant = tenant;
     this.#clock = clock;
   }
 
   /** The budget of a tenant on the node that has this clock. A new version of a rule goes on with it. */
-  static of(clock: WallClock, tenant: string): Budget {
+  static of(clock: BudgetClock, tenant: string): Budget {
     const budgets = this.#byClock.get(clock) ?? new Map<string, Budget>();
-    const budget = budgets.get(tenant) ?? new Budget(clock);
+    const budget = budgets.get(tenant) ?? new Budget(clock, tenant);
     this.#byClock.set(clock, budgets.set(tenant, budget));
     return budget;
   }
@@ -63,7 +71,9 @@ export class Budget {
   begin(): void {
     const nowMs = this.#clock.wallMs();
     const earned = (Math.max(0, nowMs - this.#filledAtMs) * shareStepsPerSecond) / 1000;
-    this.#share = Math.min(shareStepsMax, this.#share - this.#used + earned);
+    const left = this.#share - this.#used;
+    this.#share = Math.min(shareStepsMax, left + earned);
+    if (this.#earnedInTurn !== undefined) this.#earnedInTurn += this.#share - left;
     this.#filledAtMs = nowMs;
     this.#used = 0;
     this.#refusal = undefined;
@@ -73,13 +83,23 @@ export class Budget {
   refill(): void {
     this.#share = shareStepsMax;
     this.#used = 0;
+    this.#earnedInTurn = undefined;
   }
 
   /** True if work that can wait should not begin now, because it might fail halfway. Not for use during an evaluation. */
   isLowFor(what: keyof typeof stepsToBegin): boolean {
     this.begin();
-    return this.#share < stepsToBegin[what];
+    if (this.#earnedInTurn === undefined && this.#clock.afterTurn !== undefined) {
+      this.#earnedInTurn = 0;
+      this.#clock.afterTurn(this.#endTurn);
+    }
+    // On a slow machine the steps come back as fast as they are used, and the turn would never end.
+    return this.#share - (this.#earnedInTurn ?? 0) < stepsToBegin[what];
   }
+
+  readonly #endTurn = (): void => {
+    this.#earnedInTurn = undefined;
+  };
 
   /** Throws `overloaded` if the share is low, so that the sender of an event tries again. */
   checkRoom(what: keyof typeof stepsToBegin): void {

@@ -24,6 +24,22 @@ function createSite(hasBudget = true) {
   return { faults, clock, run, templates: new TemplateCompiler(compiler, report) };
 }
 
+describe('the share of a tenant', () => {
+  it('ends a turn also on a machine so slow that the steps come back as fast as they are used', () => {
+    const ends: (() => void)[] = [];
+    let nowMs = 0;
+    const clock = { wallMs: () => nowMs, afterTurn: (run: () => void) => void ends.push(run) };
+    const budget = Budget.of(clock, 'acme');
+    let count = 0;
+    for (; count < 100 && !budget.isLowFor('event'); count += 1) {
+      budget.take(10_000);
+      nowMs += 20;
+    }
+    for (const end of ends) end();
+    assert.deepEqual([count, budget.isLowFor('event')], [7, false]);
+  });
+});
+
 describe('an expression with a budget', () => {
   for (const text of ['value.substring(0, 20)', 'value.trim()', 'value.split("x ")[0]']) {
     it(`keeps no large text alive through the result of ${text} @slow`, () => {

@@ -3,8 +3,11 @@ import type { Unlisten } from '../../core/listeners.js';
 import { perClock } from '../../core/time/per-clock.js';
 import { endTurnWith } from '../../core/time/slices.js';
 
-/** The deliveries that the messages of one tenant may cause in a turn of the event loop. Each takes some microseconds. */
-export const turnDeliveriesMax = 2000;
+/** The deliveries of one tenant in a turn of the event loop. Each takes up to 20 µs, and one commit of the registry waits for several turns. */
+export const turnDeliveriesMax = 250;
+
+/** The deliveries of one tenant that other nodes have not answered. They must cover a round trip. */
+export const remoteDeliveriesMax = 2000;
 
 /** A delivery that waits for its acknowledgement counts as this many, because it has promises and an id. */
 export const keptDeliveryWeight = 10;
@@ -23,7 +26,7 @@ interface RemoteDeliveries {
 
 /**
  * Counts the deliveries of each tenant in the present turn of the event loop. A tenant chooses how many rules a message meets, and the bus cannot pause
- * between them, so the senders wait. They also wait while other nodes have a whole turn of their deliveries unanswered. See docs/decisions/0071-share-of-rules.md.
+ * between them, so the senders wait. They also wait while other nodes have many of their deliveries unanswered. See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantTurns {
   readonly #clock: Clock;
@@ -31,6 +34,10 @@ export class TenantTurns {
   readonly #counts = new Map<string, number>();
   /** Senders wait only while the turn of their tenant is used up, so a new one cannot overtake them. */
   readonly #waiting = new Map<string, Set<() => void>>();
+  /** Work that the node has accepted already. No set is empty. */
+  readonly #works = new Map<string, Set<() => void>>();
+  /** Works and senders are first in turns, so that neither starves the other. */
+  #areWorksFirst = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -41,20 +48,26 @@ export class TenantTurns {
     this.#counts.set(tenant, (this.#counts.get(tenant) ?? 0) + deliveries);
   }
 
-  /** Counts deliveries that another node has to do. Returns what MUST be called once, when it has answered or never will. */
+  /** Counts deliveries that another node or a taker has to answer. Returns what MUST be called once, when it has answered or never will. */
   countRemote(tenant: string, deliveries: number): () => void {
     const remote = this.#remote.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
     this.#remote.set(tenant, remote);
     remote.count += deliveries;
-    if (remote.count >= turnDeliveriesMax) remote.cancelWait ??= this.#limitWait(tenant, remote);
+    if (remote.count >= remoteDeliveriesMax) remote.cancelWait ??= this.#limitWait(tenant, remote);
     return () => {
       remote.count -= deliveries;
       if (remote.count === 0 || remote.cancelWait !== undefined) this.count(tenant, 0);
     };
   }
 
+  /** This turn has no room left. */
+  isFull(tenant: string): boolean {
+    return (this.#counts.get(tenant) ?? 0) >= turnDeliveriesMax;
+  }
+
+  /** The senders must wait. */
   isUsedUp(tenant: string): boolean {
-    return (this.#counts.get(tenant) ?? 0) >= turnDeliveriesMax || this.#remote.get(tenant)?.cancelWait !== undefined;
+    return this.isFull(tenant) || this.#remote.get(tenant)?.cancelWait !== undefined;
   }
 
   /** Calls `proceed` in a later turn that has room, after those that have waited longer. Call it only while `isUsedUp`. */
@@ -62,6 +75,17 @@ export class TenantTurns {
     const senders = this.#waiting.get(tenant) ?? new Set();
     this.#waiting.set(tenant, senders.add(proceed));
     return () => void senders.delete(proceed);
+  }
+
+  /**
+   * Runs work now or in a later turn that has room, in the order of these calls. It MUST count itself and MUST NOT throw, and its callers limit how much
+   * waits. It does not wait for other nodes, or two nodes could wait for each other.
+   */
+  run(tenant: string, work: () => void): void {
+    const works = this.#works.get(tenant);
+    if (works !== undefined) works.add(work);
+    else if (this.isFull(tenant)) this.#works.set(tenant, new Set([work]));
+    else work();
   }
 
   #limitWait(tenant: string, remote: RemoteDeliveries): CancelTimer {
@@ -74,20 +98,27 @@ export class TenantTurns {
   readonly #renew = (): void => {
     this.#counts.clear();
     for (const [tenant, remote] of this.#remote) {
-      if (remote.count >= turnDeliveriesMax && !remote.isOverdue) continue;
+      if (remote.count >= remoteDeliveriesMax && !remote.isOverdue) continue;
       remote.cancelWait?.();
       remote.cancelWait = undefined;
       if (remote.count === 0 || remote.isOverdue) this.#remote.delete(tenant);
     }
-    for (const [tenant, senders] of this.#waiting) {
-      for (const proceed of senders) {
-        if (this.isUsedUp(tenant)) break;
-        senders.delete(proceed);
-        proceed();
-      }
-      if (senders.size === 0) this.#waiting.delete(tenant);
-    }
+    this.#areWorksFirst = !this.#areWorksFirst;
+    if (this.#areWorksFirst) runWaiting(this.#works, (tenant) => this.isFull(tenant));
+    runWaiting(this.#waiting, (tenant) => this.isUsedUp(tenant));
+    runWaiting(this.#works, (tenant) => this.isFull(tenant));
   };
+}
+
+function runWaiting(byTenant: Map<string, Set<() => void>>, mustWait: (tenant: string) => boolean): void {
+  for (const [tenant, waiting] of byTenant) {
+    for (const proceed of waiting) {
+      if (mustWait(tenant)) break;
+      waiting.delete(proceed);
+      proceed();
+    }
+    if (waiting.size === 0) byTenant.delete(tenant);
+  }
 }
 
 /** Those of the node that has this clock. */

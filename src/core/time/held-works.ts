@@ -24,13 +24,13 @@ export class HeldWorks {
     return this.#held.size === 0;
   }
 
-  /** Begins the work now if none waits. When too many bytes wait, all is done at once, which makes the sender wait. */
+  /** Begins the work now if none waits. When too many bytes wait, the oldest work is done at once, which makes the sender wait. */
   add(work: Sliced<void>, bytes: number): void {
     const wasEmpty = this.isEmpty;
     this.#held.add({ work, bytes });
     this.#bytes += bytes;
     if (wasEmpty && this.#runSlice()) this.#leave = this.#queue.add(this.#runRest());
-    else if (this.#bytes > payloadBytesMax) this.finish();
+    else if (this.#bytes > payloadBytesMax) this.#makeRoom();
   }
 
   /** Does all that waits now. It does nothing when a held work has led to this call. */
@@ -38,6 +38,11 @@ export class HeldWorks {
     if (this.#isRunning) return;
     this.#leave?.();
     finishNow(this.#runRest());
+  }
+
+  #makeRoom(): void {
+    if (this.#isRunning) return;
+    while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
   }
 
   *#runRest(): Sliced<void> {

@@ -362,8 +362,15 @@ export class NodeTakers implements Takers, TakerDirectory {
     if (taker.group === undefined) return this.#streams?.append(taker.name, event, isOnBeat);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
-    if (node !== undefined) return this.#takeThere(node, id, event, isFirst);
-    return own === undefined ? undefined : this.#takeHere(id, event, isFirst && this.#eventIds.isOwn(event.id));
+    if (node === undefined && own === undefined) return undefined;
+    const taken =
+      node === undefined
+        ? this.#takeHere(id, event, isFirst && this.#eventIds.isOwn(event.id))
+        : this.#takeThere(node, id, event);
+    // The senders do not wait for the answers to repetitions, or a taker that is stuck would stop its whole tenant.
+    const tenant = isFirst ? findBusTenant(event.topic) : undefined;
+    if (tenant === undefined) return taken;
+    return taken?.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
   }
 
   /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the taker has no other. */
@@ -387,21 +394,35 @@ export class NodeTakers implements Takers, TakerDirectory {
     );
   }
 
-  /** Repetitions do not count, or a taker that is stuck would hold back all senders of its tenant. The line limits them. */
-  #takeThere(node: string, id: string, event: KeptEvent, isFirst: boolean): Promise<unknown> | undefined {
-    const taken = this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
-    const tenant = isFirst ? findBusTenant(event.topic) : undefined;
-    if (taken === undefined || tenant === undefined) return taken;
-    return taken.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
+  #takeThere(node: string, id: string, event: KeptEvent): Promise<unknown> | undefined {
+    const client = this.#client;
+    const tenant = findBusTenant(event.topic);
+    if (client === undefined) return undefined;
+    if (tenant === undefined) return client.take({ taker: id, event }, { node, timeoutMs: takeMs });
+    return this.#awaitTurn(tenant).then(() =>
+      beginOutsideCalls(() => client.take({ taker: id, event }, { node, timeoutMs: takeMs })),
+    );
+  }
+
+  /** Each attempt uses up the turn of its tenant on both nodes, also if it is a repetition or is refused. */
+  #awaitTurn(tenant: string): Promise<void> {
+    const turns = tenantTurnsOf(this.#host.environment.clock);
+    return new Promise((resolve) => {
+      turns.run(tenant, () => {
+        turns.count(tenant, keptDeliveryWeight);
+        resolve();
+      });
+    });
   }
 
   #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<unknown> {
-    const take = this.#own.find(id)?.take;
-    if (take === undefined) {
-      return Promise.reject(new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`));
-    }
-    // What the taker begins must not end with the call that brought the event. `outsideCalls` would make three more promises.
-    return resolved.then(() => beginOutsideCalls(() => take(event, isOwn)));
+    const tenant = findBusTenant(event.topic);
+    return (tenant === undefined ? resolved : this.#awaitTurn(tenant)).then(() => {
+      const take = this.#own.find(id)?.take;
+      if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
+      // What the taker begins must not end with the call that brought the event. `outsideCalls` would make three more promises.
+      return beginOutsideCalls(() => take(event, isOwn));
+    });
   }
 
   #remember(): void {

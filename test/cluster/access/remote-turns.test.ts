@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.js';
+import { remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
+import { Budget } from '../../../src/expression/budget.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
@@ -10,7 +12,8 @@ const numbers = (length: number): number[] => Array.from({ length }, (_, index) 
 const ruleCount = 50;
 const sentCount = 150;
 /** The message that uses up a turn passes whole. */
-const messagesMax = turnDeliveriesMax / ruleCount + 1;
+const messagesMax = remoteDeliveriesMax / ruleCount + 1;
+const laneMessagesMax = remoteDeliveriesMax / laneDeliveryWeight / ruleCount + 1;
 
 const user = 'admin@acme';
 
@@ -64,11 +67,49 @@ describe('the work that a client of a tenant causes for the rules of another nod
     });
   }
 
+  /** The most events that the rules on `a` have run or refused in one turn, and their sum. */
+  function countWork(): { turnMax: number; sum: number } {
+    const { clock } = site.node.parts;
+    const budget = Budget.of(clock, 'acme');
+    const [checkRoom, isLowFor] = [budget.checkRoom.bind(budget), budget.isLowFor.bind(budget)];
+    const work = { turnMax: 0, sum: 0 };
+    let count = 0;
+    const counting =
+      <Result>(ask: (what: 'event' | 'work') => Result) =>
+      (what: 'event' | 'work'): Result => {
+        if (count === 0) clock.afterTurn(() => (count = 0));
+        work.turnMax = Math.max(work.turnMax, (count += 1));
+        work.sum += 1;
+        return ask(what);
+      };
+    Object.assign(budget, { checkRoom: counting(checkRoom), isLowFor: counting(isLowFor) });
+    return work;
+  }
+
+  for (const [qos, at] of [
+    [0, 'a'],
+    [0, 'c'],
+    [1, 'a'],
+    [1, 'c'],
+  ] as const) {
+    it(`is small in each turn of that node, also if it waits or is refused, at QoS ${qos} from ${at} @slow`, async () => {
+      await start(qos === 0 ? {} : { copies: 3 });
+      const [client, out] = [await site.connect(user, 'one', {}, `${at}:1883`), watch('a', '/out')];
+      const work = countWork();
+      // The rules have no steps at first, so events wait in their backlogs, or are refused and repeated.
+      Budget.of(site.node.parts.clock, 'acme').take(250_000);
+      flood(client, qos, 0, 60);
+      await site.plant.pass(5000);
+      assert.deepEqual(out, numbers(60).map(String));
+      assert.ok(work.sum > 60 * ruleCount && work.turnMax <= (qos === 0 ? 600 : 60), JSON.stringify(work));
+    });
+  }
+
   it('holds back the events that its tenant publishes by HTTP, but not its administration', async () => {
     await start();
     const turns = tenantTurnsOf(hostOf(site.node).environment.clock);
     const out = watch('a', '/out');
-    turns.countRemote('acme', turnDeliveriesMax);
+    turns.countRemote('acme', remoteDeliveriesMax);
     await site.read(user, 'tenants/quotas');
     assert.ok(turns.isUsedUp('acme'));
     await site.read(user, 'publish', { topic: '/mqtt/in', value: 'x' });
@@ -93,6 +134,6 @@ describe('the work that a client of a tenant causes for the rules of another nod
     site.plant.network.faults.cutStreams('a');
     flood(client, 0);
     await site.plant.pass(1500);
-    assert.ok(taken.length > messagesMax && taken.length <= 2 * messagesMax, `${taken.length} messages`);
+    assert.ok(taken.length > laneMessagesMax && taken.length <= 2 * laneMessagesMax, `${taken.length} messages`);
   });
 });

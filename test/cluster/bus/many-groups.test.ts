@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { groupAcksCapability, linkDeliveriesMax } from '../../../src/cluster/bus/lanes/lane-load.js';
+import { laneTurnDeliveriesMax } from '../../../src/cluster/bus/lanes/in-lane.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -30,13 +30,17 @@ describe('events of a program for groups of another node', () => {
     await cluster.pass(200);
   }
 
-  it('wait at their publisher if the groups are many, so that calls on the link do not wait behind all of them', async () => {
+  it('are delivered over many turns if the groups are many, so that the node reads its links in between', async () => {
     await start(200);
+    const { bus, parts } = cluster.node('b');
+    let [count, turnMax] = [0, 0];
+    bus.subscribe('/x', () => {
+      if (count === 0) parts.clock.afterTurn(() => (count = 0));
+      turnMax = Math.max(turnMax, (count += 1));
+    });
+    await cluster.pass(1000);
     await publish(sent);
-    assert.equal(got.length, Math.ceil(linkDeliveriesMax / 200));
-    cluster.network.faults.clearEdges();
-    await cluster.pass(2000);
-    assert.deepEqual(got, sent);
+    assert.deepEqual([got, turnMax], [sent, laneTurnDeliveriesMax / 200]);
   });
 
   it('go on after their link was lost', async () => {
@@ -56,22 +60,15 @@ describe('events of a program for groups of another node', () => {
     assert.equal(got.length, 1000);
   });
 
-  it('do not wait for a node of an earlier release, which acknowledges only each 256th at once', async () => {
-    await start(200);
-    for (const { peer } of links()) {
-      assert.ok(peer.capabilities instanceof Set && peer.capabilities.delete(groupAcksCapability));
-    }
-    await publish(sent);
-    assert.equal(got.length, sent.length);
-  });
-
-  it('do not wait if the groups are few, so that a burst may be longer than the window', async () => {
-    await start(4);
-    for (let turn = 0; turn < 5; turn += 1) {
-      for (const value of numbers(4000)) cluster.node('a').bus.publish('/x', value);
-      await cluster.pass(10);
-    }
-    await cluster.pass(3000);
-    assert.equal(got.length, 20_000);
-  });
+  for (const groupCount of [4, 16]) {
+    it(`arrive in a burst that is longer than the window, for ${groupCount} groups`, async () => {
+      await start(groupCount);
+      for (let turn = 0; turn < 5; turn += 1) {
+        for (const value of numbers(4000)) cluster.node('a').bus.publish('/x', value);
+        await cluster.pass(10);
+      }
+      await cluster.pass(3000);
+      assert.equal(got.length, 20_000);
+    });
+  }
 });

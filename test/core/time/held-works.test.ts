@@ -28,14 +28,14 @@ describe('the held frames of a lane', () => {
     assert.deepEqual([done, held.isEmpty], [['a', 'b', 'c', 'd'], true]);
   });
 
-  it('are all done at once when too many bytes wait', () => {
+  it('are done at once, from the oldest on, while too many bytes wait', () => {
     const { sim, held, done, work } = open();
     held.add(work('a', 5), payloadBytesMax);
     assert.equal(done.length, 0);
     held.add(work('b', 5), 1);
-    assert.deepEqual(done, ['a', 'b']);
+    assert.deepEqual(done, ['a']);
     held.add(work('c', 5), 1);
-    assert.equal(done.length, 2);
+    assert.equal(done.length, 1);
     sim.run(0);
     assert.deepEqual(done, ['a', 'b', 'c']);
   });

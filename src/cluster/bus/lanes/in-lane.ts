@@ -1,8 +1,9 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import { groupsWonMax, topicLengthMax } from '../../../core/limits.js';
+import { findBusTenant } from '../../../core/tenant-names.js';
 import { HeldWorks } from '../../../core/time/held-works.js';
-import type { Sliced, SliceQueue } from '../../../core/time/slices.js';
+import { endTurnWith, type Sliced, type SliceQueue } from '../../../core/time/slices.js';
 import { findTopicFault } from '../../../core/topic.js';
 import {
   beginFrame,
@@ -25,6 +26,7 @@ import { createEmptyContext } from '../../../io/nodejs/async-context.js';
 import type { Stream, StreamSink } from '../../link/api.js';
 import { Barrier } from '../barrier.js';
 import type { HandledReports } from './handled-reports.js';
+import { laneDeliveryWeight } from './lane-load.js';
 
 /** What all lanes of a peer have in common on the receiving side: the codec's definitions and the numbered topics. */
 export interface PeerVocabulary {
@@ -86,8 +88,10 @@ export class InLane {
   #ackDueAt: MonotonicMs | undefined;
   #ackNow = false;
   #unackedBytes = 0;
-  /** The sender counts an event once for each of its groups, and waits when they are many. */
-  #unackedGroups = 0;
+  /** See `laneTurnDeliveriesMax`. */
+  #turnDeliveries = 0;
+  /** Where the body of the record begins at which `#records` has stopped, because the turn was full. */
+  #pausedAt: number | undefined;
   #isAckWaiting = false;
   readonly #waiting: Uint8Array[] = [];
   /** Results of handlers that are sent together. */
@@ -106,7 +110,11 @@ export class InLane {
     this.#reports = setup.reports;
     this.#records = {
       wireVersion: setup.stream.link.peer.wireVersion,
-      record: (kind, bytes, start, end) => this.#record(kind, bytes, start, end),
+      record: (kind, bytes, start, end) => {
+        if (!this.#mustPause(kind)) return this.#record(kind, bytes, start, end);
+        this.#pausedAt = start;
+        return false;
+      },
       unknown: () => host.onUnknownRecord(),
     };
   }
@@ -136,14 +144,20 @@ export class InLane {
       onNext: (payload) => {
         if (!this.#isOpen) return;
         this.#unackedBytes += payload.dataLength;
+        let from = 0;
         if (payload.dataLength < longValueBytes && this.#held.isEmpty) {
-          this.#endFrame(readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records));
-          onFrame();
-          return;
+          const isSound = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#records);
+          if (this.#pausedAt === undefined) {
+            this.#endFrame(isSound);
+            onFrame();
+            return;
+          }
+          from = this.#pausedAt - payload.dataStart;
+          this.#pausedAt = undefined;
         }
         // `slice` of a Buffer would not copy.
         const bytes = payload.isOwned ? payload.data() : Uint8Array.prototype.slice.call(payload.data());
-        this.#held.add(this.#readInSlices(bytes, onFrame), bytes.length);
+        this.#held.add(this.#readInSlices(bytes, from, onFrame), bytes.length);
       },
       onComplete: () => {
         // The sender is stopping, and waits only a short time.
@@ -177,22 +191,24 @@ export class InLane {
     this.#ackDueAt = undefined;
   }
 
-  *#readInSlices(bytes: Uint8Array, onFrame: () => void): Sliced<void> {
+  *#readInSlices(bytes: Uint8Array, from: number, onFrame: () => void): Sliced<void> {
     if (!this.#isOpen) return;
     try {
-      this.#endFrame(yield* this.#readRecords(bytes));
+      this.#endFrame(yield* this.#readRecords(bytes, from));
     } catch (error) {
       this.#host.onError(error);
     }
     onFrame();
   }
 
-  /** Returns false at the first malformed record. */
-  *#readRecords(bytes: Uint8Array): Sliced<boolean> {
+  /** Leaves out the records whose body begins before `from`. Returns false at the first malformed record. */
+  *#readRecords(bytes: Uint8Array, from: number): Sliced<boolean> {
     const records: (readonly [kind: number, start: number, end: number])[] = [];
     const record: RecordEffects['record'] = (kind, _bytes, start, end) => records.push([kind, start, end]) > 0;
     const isSound = readFrame(bytes, 0, bytes.length, { ...this.#records, record });
     for (const [kind, start, end] of records) {
+      if (start < from) continue;
+      if (this.#mustPause(kind)) yield;
       if (end - start >= longValueBytes && (kind === recordKind.event || kind === recordKind.won)) {
         const event = this.#readEvent(kind, bytes, start, end);
         // The window does not count the event yet, so it is not acknowledged before it is delivered.
@@ -202,13 +218,29 @@ export class InLane {
     return isSound;
   }
 
+  #mustPause(kind: number): boolean {
+    return kind === recordKind.won && this.#turnDeliveries >= laneTurnDeliveriesMax;
+  }
+
+  #countGroups({ topic, won }: ArrivedEvent): void {
+    const isOfTenant = findBusTenant(topic) !== undefined;
+    // The senders of a tenant wait for this acknowledgement.
+    if (isOfTenant) this.#ackNow = true;
+    else if (won.length < countedGroupsMin) return;
+    if (this.#turnDeliveries === 0) endTurnWith(this.#host.clock, this.#renewTurn);
+    this.#turnDeliveries += won.length * (isOfTenant ? laneDeliveryWeight : 1);
+  }
+
+  readonly #renewTurn = (): void => {
+    this.#turnDeliveries = 0;
+  };
+
   #endFrame(isSound: boolean): void {
     if (!isSound) {
       this.#host.onMalformed(this);
       return;
     }
-    const isMuch =
-      Math.max(this.window.unacknowledged, this.#unackedGroups) >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
+    const isMuch = this.window.unacknowledged >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
     if (isMuch || this.#ackNow) this.#sendAck();
     else if (this.window.unacknowledged > 0) this.#ackLater();
   }
@@ -287,7 +319,7 @@ export class InLane {
       this.#skip(number);
       return;
     }
-    this.#unackedGroups += event.won.length;
+    if (event.won.length > 1) this.#countGroups(event);
     const { confirm } = event.head;
     if (confirm > 0) this.#ackNow = true;
     // A connection keeps the stores of the request that has opened it, and `enterWith` in a handler must not reach the next event.
@@ -364,7 +396,6 @@ export class InLane {
     this.#cancelAck = undefined;
     this.#ackNow = false;
     this.#unackedBytes = 0;
-    this.#unackedGroups = 0;
     this.#isAckWaiting = this.#stream.credit === 0;
     if (!this.#isOpen || this.#isAckWaiting) return;
     const number = this.window.takeAck();
@@ -409,6 +440,12 @@ export interface InLaneSetup {
   readonly stream: Stream;
   readonly vocabulary: PeerVocabulary;
 }
+
+/** Deliveries to groups in one turn. Further events wait here and not in the link, so calls, the registry and the copies of streams pass them. */
+export const laneTurnDeliveriesMax = 1000;
+
+/** Without a tenant, events for fewer groups do not count, because the limits of the link keep their turns short. */
+const countedGroupsMin = 16;
 
 /** A shorter value is decoded in one step, by the fastest way. */
 const longValueBytes = 262_144;

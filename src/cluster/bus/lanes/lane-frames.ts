@@ -33,9 +33,9 @@ export class LaneFrames {
     this.#topicsSent = [];
   }
 
-  /** Sends one frame with waiting events below the number `firstHeld`; false when there is nothing to send. */
-  writeEvents(stream: Stream, firstHeld: number): boolean {
-    if (!this.#fill(firstHeld)) return false;
+  /** Sends one frame with waiting events; false when there is nothing to send. */
+  writeEvents(stream: Stream): boolean {
+    if (!this.#fill()) return false;
     if (frameRun.length > keptBytesMax && stream.nextJoined !== undefined) {
       // A copy for each peer would hold the event loop.
       stream.nextJoined(frameWriter.take(), frameRun.take());
@@ -59,15 +59,15 @@ export class LaneFrames {
   }
 
   /** The last records stay in the run. */
-  #fill(firstHeld: number): boolean {
+  #fill(): boolean {
     const window = this.#window;
     let event = window.peek();
-    if (event === undefined ? this.toldTo >= window.last : window.nextNumber >= firstHeld) return false;
+    if (event === undefined && this.toldTo >= window.last) return false;
     beginFrame(frameWriter, this.wireVersion);
     let bytes = 0;
     for (let events = 0; event !== undefined && events < this.#batchMax; events += 1) {
       bytes += event.end - event.start + (event.rest?.length ?? 0);
-      if (events > 0 && (bytes > frameBytesTarget || window.nextNumber >= firstHeld)) break;
+      if (events > 0 && bytes > frameBytesTarget) break;
       this.#writeEvent(event, window.nextNumber, events === 0);
       window.advance();
       event = window.peek();

@@ -1,67 +1,42 @@
 import type { Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { findBusTenant } from '../../../core/tenant-names.js';
+import type { Link } from '../../link/api.js';
 import { tenantTurnsOf } from '../tenant-turns.js';
-import type { OutEvent } from './out-event.js';
 
-/** Most deliveries to groups that a lane has on its link. Calls, the registry and the copies of streams wait behind them. */
-export const linkDeliveriesMax = 8192;
-
-/** Events for fewer groups do not count, because a lane that holds events back drops a long burst sooner. */
-const heldGroupsMin = 16;
-
-/** Says in hello that a node acknowledges by the number of deliveries. Others do it so seldom that the limit would starve their lanes. */
+/** Says in hello that a node acknowledges a tenant's event for several groups at once. Others take up to 100 ms, so they need a longer backlog. */
 export const groupAcksCapability = 'group-acks-1';
+
+/** A tenant's delivery on a lane counts as this many, because the events of other tenants wait behind it. */
+export const laneDeliveryWeight = 4;
 
 interface LoadedEvent {
   readonly number: number;
-  readonly deliveries: number;
-  readonly end: (() => void) | undefined;
+  readonly end: () => void;
 }
 
-/** The unacknowledged events of a lane that go to several groups. Their number and their bytes say little about the work of the peer. */
+/** Counts the unacknowledged events of a lane for their tenants. It holds no event back, because a full window would then drop a burst sooner. */
 export class LaneLoad {
   readonly #clock: Clock;
-  /** The window of the lane limits both. */
-  readonly #admitted = new BoundedQueue<LoadedEvent>(2 ** 30);
-  readonly #held = new BoundedQueue<LoadedEvent>(2 ** 30);
-  #admittedDeliveries = 0;
+  /** The window of the lane limits it. */
+  readonly #events = new BoundedQueue<LoadedEvent>(2 ** 30);
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** The events from this number on MUST wait. */
-  get firstHeld(): number {
-    return this.#held.peek()?.number ?? Infinity;
-  }
-
-  add(number: number, { topic, won }: OutEvent): void {
-    const groups = won?.length ?? 0;
-    if (groups < 2) return;
-    const tenant = findBusTenant(topic);
-    if (tenant === undefined && groups < heldGroupsMin) return;
-    const end = tenant === undefined ? undefined : tenantTurnsOf(this.#clock).countRemote(tenant, groups);
-    this.#held.push({ number, deliveries: groups < heldGroupsMin ? 0 : groups, end });
-    this.#admit();
+  add(number: number, topic: string, groups: number, link: Link | undefined): void {
+    const tenant = groups < 2 ? undefined : findBusTenant(topic);
+    if (tenant === undefined) return;
+    const weight = link?.peer.capabilities.has(groupAcksCapability) === true ? laneDeliveryWeight : 1;
+    this.#events.push({ number, end: tenantTurnsOf(this.#clock).countRemote(tenant, groups * weight) });
   }
 
   /** The events up to this number are acknowledged, or were on a connection that has ended. */
   settle(number: number): void {
-    for (let first = this.#admitted.peek(); first && first.number <= number; first = this.#admitted.peek()) {
-      this.#admitted.shift();
-      this.#admittedDeliveries -= first.deliveries;
-      first.end?.();
-      this.#admit();
-    }
-  }
-
-  #admit(): void {
-    while (this.#admittedDeliveries < linkDeliveriesMax) {
-      const next = this.#held.shift();
-      if (next === undefined) return;
-      this.#admitted.push(next);
-      this.#admittedDeliveries += next.deliveries;
+    for (let first = this.#events.peek(); first && first.number <= number; first = this.#events.peek()) {
+      this.#events.shift();
+      first.end();
     }
   }
 }

@@ -7,7 +7,7 @@ import type { Link, StreamFault } from '../../link/api.js';
 import { LaneConfirms } from './lane-confirms.js';
 import { writeHello } from './lane-hello.js';
 import { LaneFrames } from './lane-frames.js';
-import { groupAcksCapability, LaneLoad } from './lane-load.js';
+import { LaneLoad } from './lane-load.js';
 import { LaneStream, type LaneStreamOwner } from './lane-stream.js';
 import type { OutEvent } from './out-event.js';
 import { StuckWatch } from './stuck-watch.js';
@@ -134,7 +134,7 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += 1;
-    this.#load.add(number, event);
+    if (event.won !== undefined) this.#load.add(number, event.topic, event.won.length, this.#link);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // In a long turn, the link can send and the peer can read while this side continues.
@@ -343,10 +343,7 @@ export class OutLane implements LaneStreamOwner {
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
     if (channel === undefined) return;
-    // A node that stops has no time to wait for acknowledgements.
-    const isLimited = this.#phase === 'open' && channel.link.peer.capabilities.has(groupAcksCapability);
-    const firstHeld = isLimited ? this.#load.firstHeld : Infinity;
-    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel, firstHeld)) {
+    while (channel.credit > 0 && this.#mayBeHeld() && this.#frames.writeEvents(channel)) {
       // Each call writes one frame.
     }
   }

@@ -1,3 +1,4 @@
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { WindowLimit } from '../../../core/time/rate-limit.js';
@@ -24,8 +25,8 @@ interface Line {
 /** In this time fewer steps come back than a share can hold, so none are wasted. */
 const retryMs = 20;
 
-/** Items in one turn of the event loop. An event can be too cheap for the budget to end the turn. */
-const turnItemsMax = 5000;
+/** An item counts as this part of a delivery in the turn of its tenant, so that a backlog shrinks faster than the senders can fill it. */
+const itemWeight = 0.5;
 
 /** The backlogs of each tenant that have items, in the order of their turns. */
 const waitingLines = new WeakMap<TenantShare, Set<Line>>();
@@ -92,20 +93,27 @@ export class Backlog<Item> implements Line {
 }
 
 function runLater(clock: Clock, share: TenantShare): void {
-  clock.setTimer(after(clock.now(), retryMs), () => {
+  clock.setTimer(after(clock.now(), retryMs), () => runInTurn(clock, share));
+}
+
+function runInTurn(clock: Clock, share: TenantShare): void {
+  const turns = tenantTurnsOf(clock);
+  const { tenant } = share.budget;
+  turns.run(tenant, () => {
     const lines = waitingLines.get(share) ?? new Set();
     const blocked: Line[] = [];
-    let left = turnItemsMax;
     // A line that has run goes to the end of the set, so this loop meets it again.
     for (const line of lines) {
-      if ((left -= 1) < 0) break;
+      if (turns.isFull(tenant)) break;
       lines.delete(line);
-      if (line.runOne()) lines.add(line);
-      else if (line.size > 0) blocked.push(line);
+      if (line.runOne()) {
+        turns.count(tenant, itemWeight);
+        lines.add(line);
+      } else if (line.size > 0) blocked.push(line);
     }
     const next = new Set([...blocked, ...lines]);
     if (next.size === 0) return void waitingLines.delete(share);
     waitingLines.set(share, next);
-    return runLater(clock, share);
+    return lines.size > 0 ? runInTurn(clock, share) : runLater(clock, share);
   });
 }
