@@ -1,14 +1,18 @@
-/** The delay of one tenant's MQTT messages while another tenant floods the broker, with and without a quota for its rate. */
+/**
+ * The delay of one tenant's MQTT messages while another tenant floods the broker, with and without a quota for its rate. Then the longest turn while
+ * a tenant feeds 150 rules within its quota, from their node and from another one. `--rules` runs only that part.
+ */
 import assert from 'node:assert/strict';
-import { fork } from 'node:child_process';
+import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
-import { createMqttBroker, createNode } from '../../src/index.js';
+import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
 import type { ProgramGoal } from '../harness/program-lines.js';
 
 const isSmoke = process.argv.includes('--smoke');
@@ -16,11 +20,15 @@ const [phaseMs, rounds] = isSmoke ? [500, 1] : [5000, 5];
 const key = 'the key of both tenants';
 const quota = 1000;
 const timesUsualMax = 2;
+const turnMsMax = 100;
+const ruleCount = 150;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
 
 const [role, url = ''] = process.argv.slice(2);
 if (role === 'flood') await flood();
+else if (role === 'feed') await feed();
 else if (role === 'probe') await probe();
+else if (role === 'neighbour') await neighbour();
 else await compare();
 
 /** The broker, the flood and the probe are three processes, so that only the broker can delay the probe. */
@@ -28,19 +36,44 @@ async function compare(): Promise<void> {
   const data = mkdtempSync(join(tmpdir(), 'bench-tenants-'));
   const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, data, logger: false });
   await node.start();
+  const at = await startBroker(node);
+  const parts = [
+    ...(process.argv.includes('--rules') ? [] : [await measureFloods(node, at)]),
+    await measureRules(node, at),
+  ];
+  show(
+    parts.flatMap(({ rows }) => rows),
+    isSmoke ? [] : parts.flatMap(({ goals }) => goals),
+  );
+  await node.stop();
+  rmSync(data, { recursive: true });
+}
+
+interface Figures {
+  readonly rows: readonly object[];
+  readonly goals: readonly ProgramGoal[];
+}
+
+function start(name: string, address: string): ChildProcess {
+  return fork(import.meta.filename, [name, address, ...(isSmoke ? ['--smoke'] : [])]);
+}
+
+async function startBroker(node: ClusterNode): Promise<string> {
   const broker = createMqttBroker(node, { listen: '127.0.0.1:0', logins: [{ kind: 'accounts' }] });
   await broker.start();
+  return broker.urls[0] ?? '';
+}
+
+async function measureFloods(node: ClusterNode, at: string): Promise<Figures> {
   let flooded = 0;
-  node.bus.subscribe('/$tenant/loud/mqtt/**', () => void (flooded += 1));
-  const start = (name: string) =>
-    fork(import.meta.filename, [name, broker.urls[0] ?? '', ...(isSmoke ? ['--smoke'] : [])]);
+  const counting = node.bus.subscribe('/$tenant/loud/mqtt/**', () => void (flooded += 1));
   const samples: { name: string; p99Ms: number; floodPerSecond: number }[] = [];
   for (const name of Array.from({ length: rounds }, () => cases).flat()) {
     const text = toDocuments(name === 'flood with a quota' ? { messagesPerSecondMax: quota } : {});
     await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
-    const loud = name === 'alone' ? undefined : start('flood');
+    const loud = name === 'alone' ? undefined : start('flood', at);
     if (loud !== undefined) await once(loud, 'message');
-    const quiet = start('probe');
+    const quiet = start('probe', at);
     await once(quiet, 'message');
     flooded = 0;
     const [p99Ms] = await once(quiet, 'message');
@@ -61,9 +94,77 @@ async function compare(): Promise<void> {
     timesUsual: Number((median(name, 'p99Ms') / median('alone', 'p99Ms')).toFixed(2)),
   }));
   const value = median('flood with a quota', 'p99Ms') / median('alone', 'p99Ms');
-  show(rows, isSmoke ? [] : [{ name: 'flood with a quota', metric: 'timesUsual', value, atMost: timesUsualMax }]);
-  await node.stop();
-  rmSync(data, { recursive: true });
+  counting.stop();
+  return { rows, goals: [{ name: 'flood with a quota', metric: 'timesUsual', value, atMost: timesUsualMax }] };
+}
+
+/** The rules run on this node, which is the older one. The probe is always its client. */
+async function measureRules(node: ClusterNode, at: string): Promise<Figures> {
+  const rules = Array.from({ length: ruleCount }, (_, index) => {
+    const action = {
+      where: 'json(value).temperature > 10',
+      select: { t: 'json(value).temperature' },
+      to: `/out/${index}`,
+    };
+    return JSON.stringify({ kind: 'rule', name: `r${index}`, tenant: 'loud', from: '/mqtt/in', ...action });
+  });
+  const text = [toDocuments({ messagesPerSecondMax: 2 * quota }), ...rules].join('\n---\n');
+  await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
+  const other = start('neighbour', node.address);
+  const [there] = await once(other, 'message');
+  let outputs = 0;
+  node.bus.subscribe('/$tenant/loud/out/0', () => void (outputs += 1));
+  const delays = monitorEventLoopDelay({ resolution: 1 });
+  delays.enable();
+  const rows = [];
+  for (const [name, sendsAt] of [
+    [`${ruleCount} rules without messages`, undefined],
+    [`${ruleCount} rules on another node`, String(there)],
+    [`${ruleCount} rules on the same node`, at],
+  ] as const) {
+    const [loud, quiet] = [sendsAt === undefined ? undefined : start('feed', sendsAt), start('probe', at)];
+    await askTurnMs(other);
+    delays.reset();
+    outputs = 0;
+    await once(quiet, 'message');
+    const [p99Ms] = await once(quiet, 'message');
+    const turnMs = Math.max(delays.max / 1e6, await askTurnMs(other));
+    assert.equal(outputs > 0, loud !== undefined);
+    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), turnMs: Number(turnMs.toFixed(1)) });
+    loud?.kill();
+    await node.rpc.invoke('scalebus.mqtt', 'kick', 'tenant--loud.c0');
+  }
+  other.kill();
+  const goals = rows.slice(1).map(({ name, turnMs }) => ({ name, metric: 'turnMs', value: turnMs, atMost: turnMsMax }));
+  return { rows, goals };
+}
+
+async function askTurnMs(child: ChildProcess): Promise<number> {
+  child.send('turn');
+  return Number((await once(child, 'message'))[0]);
+}
+
+/** A second node with a broker. It answers each message with its longest turn since the one before. */
+async function neighbour(): Promise<void> {
+  const node = createNode({ name: 'neighbour', port: 0, seeds: [url], logger: false });
+  await node.start();
+  const at = await startBroker(node);
+  await pause(phaseMs);
+  const delays = monitorEventLoopDelay({ resolution: 1 });
+  delays.enable();
+  process.on('message', () => {
+    process.send?.(delays.max / 1e6);
+    delays.reset();
+  });
+  process.send?.(at);
+}
+
+/** Sends at half of the quota, in ten bursts each second. */
+async function feed(): Promise<void> {
+  const client = await connect('loud', 'c0');
+  setInterval(() => {
+    for (let left = quota / 10; left > 0; left -= 1) client.publish('in', '{"temperature":20}');
+  }, 100);
 }
 
 function show(rows: readonly object[], goals: readonly ProgramGoal[]): void {
