@@ -11,6 +11,8 @@ export interface TopicOwner {
   readonly senders?: readonly string[] | undefined;
   /** @internal The product whose devices may send there for a child, if the directory names them as its parent. */
   readonly parentProduct?: string | undefined;
+  /** @internal A device has announced this topic, which is no template. It limits the right `devices`, and gives nobody a right. */
+  readonly isAnnounced?: boolean | undefined;
 }
 
 /** An entry with its patterns. */
@@ -35,11 +37,17 @@ interface Found {
 /** The topics of one protocol. The first entry that matches a topic decides. */
 export class TopicOwners {
   readonly #entries: readonly Entry[];
+  /** The device of each announced topic. They can be many thousands, so they have no patterns. */
+  readonly #announced = new Map<string, string>();
   /** A message for many subscribers asks about its topic for each of them. */
   #last: Found | undefined;
 
   constructor(owners: readonly TopicOwner[]) {
-    this.#entries = owners.map((owner) => {
+    for (const { topic, device, isAnnounced } of owners) {
+      if (isAnnounced === true) this.#announced.set(topic, device.replace(/^([^/]*\/)\*$/, '$1'));
+    }
+    const declared = owners.filter(({ isAnnounced }) => isAnnounced !== true);
+    this.#entries = declared.map((owner) => {
       const device = new DeviceTemplate(owner.device);
       const senders = owner.senders?.map((one) => new DeviceTemplate(one)) ?? (device.isOne ? [device] : []);
       return { owner, device, senders, filter: templateToFilter(owner.topic), pattern: templateToPattern(owner.topic) };
@@ -48,7 +56,7 @@ export class TopicOwners {
 
   /** `product/id`. The id, or both parts, are empty if the topic does not name them. `undefined` if it is no topic of this protocol. */
   findDevice(topic: string): string | undefined {
-    return this.#find(topic).device;
+    return this.#find(topic).device ?? this.#announced.get(topic);
   }
 
   /** Whether the entry of a topic names one device, and begins with a fixed level. A wider entry may match the topics of others by chance. */
@@ -77,6 +85,7 @@ export class TopicOwners {
   /** Like `findDevice`, for all topics of a filter. */
   listDevices(filter: string): readonly string[] {
     const devices: string[] = [];
+    for (const [topic, device] of this.#announced) if (matchesFilter(filter, topic)) devices.push(device);
     for (const entry of this.#entries) {
       if (!filtersOverlap(entry.filter, filter)) continue;
       const found = entry.pattern.exec(filter);

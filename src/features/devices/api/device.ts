@@ -416,6 +416,8 @@ export interface DeviceProtocol {
   readonly filters?: readonly string[] | undefined;
   /** Which device each of its MQTT topics belongs to; the first entry that matches counts. */
   readonly topics?: readonly TopicOwner[] | undefined;
+  /** @internal The topics that its devices have announced so far. It returns the same list until they change. */
+  readonly listAnnounced?: (() => readonly TopicOwner[]) | undefined;
   /** How TCP bytes are cut, if the listener does not say it. */
   readonly frame?: Framing | undefined;
   /** The first item of each connection must be a `login`. */

@@ -1,3 +1,4 @@
+import { deviceLevels } from '../../../cluster/access/device-topics.js';
 import { type TopicOwner, TopicOwners } from '../../../cluster/access/topic-owners.js';
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import { hashText } from '../../../core/hash.js';
@@ -15,12 +16,35 @@ export function listBrokerTopics(protocol: DeviceProtocol | undefined): readonly
 /** Tells all nodes the topics of a broker, until the returned function is called. Its messages reach the accounts at each node. */
 export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined): Unlisten {
   const owners = listBrokerTopics(protocol);
-  return owners.length === 0 ? () => undefined : followTopics(node).offer(owners);
+  if (owners.length === 0) return () => undefined;
+  const offer = followTopics(node).offer(owners);
+  const listAnnounced = protocol?.listAnnounced;
+  if (listAnnounced === undefined) return offer.end;
+  const declared = new TopicOwners(owners);
+  // Otherwise a device could hide the topics of another protocol from the accounts of their devices.
+  const isFree = ({ topic }: TopicOwner): boolean =>
+    declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
+  let offered: readonly TopicOwner[] | undefined;
+  const stopLooking = every(node.parts.clock, announcedMs, () => {
+    if (offered === listAnnounced()) return;
+    offered = listAnnounced();
+    offer.replace([...owners, ...offered.filter(isFree)]);
+  });
+  return () => {
+    stopLooking();
+    offer.end();
+  };
 }
 
 /** Keeps the topics of all brokers of the cluster on this node, because the check of a message cannot wait. */
 export function followTopics(node: HostNode): TopicFollower {
   return hostOf(node).keep('topics of protocols', () => new TopicFollower(node));
+}
+
+/** The topics of one broker, as long as it runs. */
+interface Offer {
+  readonly replace: (owners: readonly TopicOwner[]) => void;
+  readonly end: Unlisten;
 }
 
 /** The topics of each broker of a node. */
@@ -35,12 +59,14 @@ const contract = defineService('scalebus.device-topics', {
 /** While a node fails to answer, each topic may belong to any device. */
 const unread = [new TopicOwners([{ topic: '#', device: '*' }])];
 const retryMs = 2000;
+/** Each change sends all topics of a broker to each node, so the announcements of this time travel together. */
+const announcedMs = 500;
 
 class TopicFollower {
   /** Resolves when the brokers that ran before this node have answered or failed to. */
   readonly firstRound: Promise<unknown>;
   readonly #node: HostNode;
-  readonly #own = new Set<{ readonly owners: readonly TopicOwner[] }>();
+  readonly #own = new Set<{ owners: readonly TopicOwner[] }>();
   /** By hash. An entry stays until the next broker starts, because messages of its broker may still be on their way. */
   readonly #known = new Map<string, readonly TopicOwners[]>();
   /** The hashes whose node has failed to answer. */
@@ -60,20 +86,28 @@ class TopicFollower {
     this.firstRound = this.#follow();
   }
 
-  offer(owners: readonly TopicOwner[]): Unlisten {
+  offer(owners: readonly TopicOwner[]): Offer {
     const offered = { owners };
     this.#own.add(offered);
     this.#register();
-    return () => {
-      this.#own.delete(offered);
-      // A node that stops can register nothing, and its services end with it.
-      if (this.#node.state === 'running') this.#register();
+    // A node that stops can register nothing, and its services end with it.
+    const register = (): void => (this.#node.state === 'running' ? this.#register() : undefined);
+    return {
+      replace: (next) => {
+        offered.owners = next;
+        register();
+      },
+      end: () => {
+        this.#own.delete(offered);
+        register();
+      },
     };
   }
 
   #register(): void {
     const topics = Array.from(this.#own, ({ owners }) => owners);
     const [id, earlier] = [toHash(topics), this.#registration];
+    if (id === earlier?.id) return;
     this.#registration = undefined;
     if (topics.length > 0) {
       this.#known.set(id, compile(topics));
@@ -89,10 +123,11 @@ class TopicFollower {
     const { rpc } = hostOf(this.#node).clusterParts;
     const instances = rpc.instances(contract);
     const ids = new Set([...instances.map(({ id }) => id), this.#registration?.id]);
-    for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
+    const missing = instances.filter(({ id }) => !this.#known.has(id));
+    // Topics that a broker has replaced hold until their successors are here.
+    if (missing.length === 0) for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
     for (const id of this.#failed) if (!ids.has(id)) this.#failed.delete(id);
     this.#apply();
-    const missing = instances.filter(({ id }) => !this.#known.has(id));
     const { clock, logger } = this.#node.parts;
     this.#stopRetries?.();
     this.#stopRetries = missing.length > 0 ? every(clock, retryMs, () => void this.#follow()) : undefined;

@@ -25,6 +25,7 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly needsAllMessages: boolean;
   readonly isJson: boolean;
   readonly hostState: HostState | undefined;
+  readonly listAnnounced: DeviceProtocol['listAnnounced'];
   readonly #protocols: readonly DeviceProtocol[];
   /** The same, with those last that give way for some topics. */
   readonly #yielded: readonly DeviceProtocol[];
@@ -48,6 +49,7 @@ export class CombinedProtocol implements DeviceProtocol {
     this.#first = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
     this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
     this.topics = this.#yielded.flatMap(({ topics = [] }) => topics);
+    this.listAnnounced = protocols.find(({ listAnnounced }) => listAnnounced !== undefined)?.listAnnounced;
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
   }
 

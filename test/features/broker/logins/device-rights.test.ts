@@ -245,6 +245,34 @@ describe('devices with topics of their own', function suite() {
     assert.match(reader.take().join(), /plant\/m1\/data.*chat\/room/);
   });
 
+  it('are hidden on the topics that they announce to Home Assistant, which takes no topic from another device', async () => {
+    await site.plant.apply(`{ kind: account, name: hall, ${allRights}, devices: [homeassistant/lamp] }`);
+    const devices = { protocol: await loadDeviceProtocol(['json', 'homeassistant']) };
+    const node = await site.plant.add('e', { data: 'data' });
+    const options = { listen: '0.0.0.0:1900', logins: [{ kind: 'accounts' }], devices, slots: 4 } as const;
+    await site.loading(createMqttBroker(node, options).start());
+    await site.plant.pass(6000);
+    const sender = await site.connect('root', 'announcer', {}, 'e:1900');
+    const announce = async (id: string, fields: object): Promise<void> => {
+      const config = { name: 'on', availability_topic: 'all/status', device: { identifiers: [id] }, ...fields };
+      await publish(sender, `homeassistant/switch/${id}/on/config`, JSON.stringify(config));
+      await site.plant.pass(2000);
+    };
+    const { access } = hostOf(site.node).parts;
+    const topics = ['lamp/state', 'lamp/set', 'door/set', 'all/status', 'meter/m1/report', 'chat/room'];
+    const readBy = (user: string): string[] =>
+      topics.filter((one) => access.principalOf(user).allows('mqtt-read', one));
+    await announce('lamp', { state_topic: 'lamp/state', command_topic: 'lamp/set' });
+    const meanwhile = new Set<boolean>();
+    access.topics.changed.add(() => void meanwhile.add(readBy('north').includes('lamp/state')));
+    await announce('door', { state_topic: 'meter/m1/report', command_topic: 'door/set' });
+    assert.deepEqual(readBy('hall'), ['lamp/state', 'lamp/set', 'chat/room']);
+    assert.deepEqual([readBy('north'), [...meanwhile]], [['meter/m1/report', 'chat/room'], [false]]);
+    assert.equal((await site.ask('hall', 'publish', { topic: '/mqtt/door/set', value: 'ON' })).status, 403);
+    const member = await site.connect('hall', 'member');
+    assert.deepEqual(await subscribe(member, '$share/g/lamp/set', '$share/g/door/+'), ['suback 1,135']);
+  });
+
   it('close no other topic while a node reads the topics of a new broker', async () => {
     const { access } = hostOf(site.node).parts;
     const [north, answers] = [access.principalOf('north'), new Set<boolean>()];

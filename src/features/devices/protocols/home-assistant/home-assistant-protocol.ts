@@ -48,6 +48,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   /** Clients that have announced something, or whose retained announcements were asked for. */
   readonly #introduced = new WeakSet<DeviceClient>();
   #bytes = 0;
+  #owners: readonly TopicOwner[] | undefined;
 
   constructor(clock: { wallMs(): number }, prefix = 'homeassistant') {
     this.#clock = clock;
@@ -63,6 +64,13 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     const filters = [`${prefix}/+/+/config`, `${prefix}/+/+/+/config`];
     this.#announcements = { topics: filters.map((filter) => ({ filter, match: () => true })) };
   }
+
+  readonly listAnnounced = (): readonly TopicOwner[] =>
+    (this.#owners ??= Array.from(this.#byTopic, ([topic, bindings]) => {
+      const ids = new Set(Array.from(bindings, ({ device }) => device));
+      const [id] = ids.size === 1 ? ids : ['*'];
+      return { topic, device: `${product}/${id}`, isAnnounced: true };
+    }));
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, isRetained = false } = message;
@@ -151,6 +159,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     }
     this.#toAsk.delete(client);
     this.#introduced.add(client);
+    this.#owners = undefined;
     this.#remove(place);
     if (next === undefined) {
       const isLast = before !== undefined && !this.#devices.has(before.device);
