@@ -82,6 +82,12 @@ export class NodeRollouts {
     this.#term?.leader.syncSoon();
   }
 
+  /** Why a rollout cannot go on without a person. Only the leader knows it. */
+  findTrouble(name: string): string | undefined {
+    const machines = this.term?.leader.rollouts.map(({ machine }) => machine);
+    return machines?.find(({ head }) => head.settings.name === name)?.trouble;
+  }
+
   async stop(): Promise<void> {
     this.#stopped.abort();
     this.#term?.leader.stop();

@@ -45,6 +45,11 @@ describe('the operations of rollouts', function operations() {
     );
   });
 
+  it('show a missing file in the status of the tenant', async () => {
+    assert.match(await site.read('admin@zeta', 'resources/status'), /rollout\/two","state":"failed".*no file lamp.bin/);
+    assert.doesNotMatch(await site.read('admin@acme', 'resources/status'), /failed/);
+  });
+
   it('show a tenant only its own rollouts, with its own names', async () => {
     const texts = [
       await site.read('admin@acme', 'rollouts'),

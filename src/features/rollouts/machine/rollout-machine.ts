@@ -44,7 +44,7 @@ const unledMaxMs = 600_000;
 export class RolloutMachine {
   readonly rows = new DeviceRows();
   /** Why the file cannot be used. The driver sets it. */
-  fileFault: string | undefined = 'it checks the file';
+  fileFault: string | undefined = uncheckedFile;
   readonly #world: RolloutWorld;
   readonly #orders: DeviceRow[] = [];
   #head: RolloutHead;
@@ -238,6 +238,13 @@ export class RolloutMachine {
     return isOpen(row) && (isWorking || this.obstacle === undefined);
   }
 
+  /** Why it cannot go on without a person. */
+  get trouble(): string | undefined {
+    const { state, haltReason } = this.#head;
+    if (state !== 'running') return haltReason;
+    return this.fileFault === uncheckedFile ? undefined : this.fileFault;
+  }
+
   /** The first content stays that of the rollout. */
   onFile(sha256: string): void {
     if (this.#head.sha256 === undefined) this.#set({ sha256 });
@@ -418,3 +425,5 @@ export class RolloutMachine {
 function isUnfinished(row: DeviceRow): boolean {
   return isOpen(row) || row.state === 'waiting' || row.state === 'failed';
 }
+
+const uncheckedFile = 'it checks the file';
