@@ -34,6 +34,15 @@ describe('a declared operation', () => {
     assert.equal(findSubject({ action: 'backup', subject: ['at'] }, 'an id', undefined, 'n1'), 'n1');
   });
 
+  it('shows the audit log the files of a commit that was refused', () => {
+    const rule = { action: 'resources/apply', subject: [], isCommit: true } as const;
+    assert.equal(
+      findSubject(rule, [{ file: 'a.yaml', text: 'hidden' }, { file: 'b.yaml' }], undefined),
+      'a.yaml b.yaml',
+    );
+    assert.equal(findSubject(rule, { text: 'hidden' }, undefined), 'resources');
+  });
+
   it('shows the audit log no text that stands in place of an object', () => {
     const rule = { action: 'lamps/put', subject: ['lamp'] } as const;
     for (const input of ['{"lamp":"l1","password":"hidden"', ['hidden']]) {

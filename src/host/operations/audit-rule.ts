@@ -39,10 +39,15 @@ export function findSubject(rule: AuditRule, input: unknown, answer: unknown, at
   if (isCommit === true && isRecord(answer)) return commitToSubject(realCommits.get(answer) ?? answer);
   const isSubject = isBare === true && (typeof input !== 'object' || Array.isArray(input));
   const values = isSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
-  return values
-    .flat()
-    .filter((value) => typeof value === 'string' && value !== '')
-    .join(' ');
+  const text = joinTexts(values.flat());
+  if (text !== '' || isCommit !== true) return text;
+  // Refused documents may be unreadable or hold passwords, so only their files are named.
+  const files = joinTexts([input].flat().map((source) => readField(source, 'file')));
+  return files.slice(0, subjectPartMax) || 'resources';
+}
+
+function joinTexts(values: readonly unknown[]): string {
+  return values.filter((value) => typeof value === 'string' && value !== '').join(' ');
 }
 
 /** The action with the values of the input in place of its braces. */
