@@ -8,7 +8,7 @@ import {
   createNodeSettingTable,
 } from './command-tables.js';
 import { createErrorTable } from './error-table.js';
-import { fillLimitNumbers, limitsPage } from './limit-numbers.js';
+import { budgetsPage, fillLimitNumbers, limitsPage } from './limit-numbers.js';
 import { createLimitOptionTable } from './limit-options.js';
 import { metricTables } from './metric-tables.js';
 
@@ -21,6 +21,7 @@ const parts: Readonly<Record<string, Readonly<Record<string, () => string | Prom
   },
   'docs/reference/errors.md': { codes: createErrorTable },
   [limitsPage]: { options: createLimitOptionTable },
+  [budgetsPage]: {},
   'docs/reference/metrics.md': metricTables,
 };
 
@@ -36,5 +37,5 @@ export async function fillParts(path: string): Promise<string> {
     const part = await create();
     text = text.replace(marked, () => `${part}\n`);
   }
-  return path === limitsPage ? fillLimitNumbers(text) : text;
+  return path === limitsPage || path === budgetsPage ? fillLimitNumbers(text) : text;
 }

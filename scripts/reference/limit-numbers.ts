@@ -8,6 +8,8 @@ import { listSourceFiles } from './source-files.js';
 
 /** The path of the page. */
 export const limitsPage = 'docs/reference/limits.md';
+/** The inner limits, whose numbers have the same marks. */
+export const budgetsPage = 'docs/internals/budgets.md';
 
 const units: Readonly<Record<string, number>> = {
   KiB: 2 ** 10,

@@ -65,7 +65,7 @@ describe('the commands of the guide to the registry', function guide() {
 
 describe('the commands of the guide to failures', function guide() {
   this.timeout(buildTimeoutMs);
-  const reader = new GuideReader('what-is-kept');
+  const reader = new GuideReader('docs/guarantees.md');
 
   it('name what waits for a node, and give it up only with --yes', async () => {
     const [ask, confirm] = reader.lines('lose', 2);

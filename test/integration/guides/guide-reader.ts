@@ -44,8 +44,9 @@ export class GuideReader {
   readonly #ends: (() => unknown)[] = [];
   readonly #ports = new Map<string, number>();
 
+  /** Takes the name of a guide, or the path of another page. */
   constructor(page: string) {
-    this.#page = `docs/guide/${page}.md`;
+    this.#page = page.endsWith('.md') ? page : `docs/guide/${page}.md`;
     const before = process.cwd();
     let folder = '';
     beforeEach(() => {

@@ -253,7 +253,7 @@ describe('the nodes of the guide to production', function guide() {
 
 describe('the commands of the guide to failures', function guide() {
   this.timeout(buildTimeoutMs);
-  const reader = new GuideReader('what-is-kept');
+  const reader = new GuideReader('docs/guarantees.md');
 
   it('say what waits for a node, and give it up only with --yes', async () => {
     const [ask, confirm] = reader.lines('lose', 2);
