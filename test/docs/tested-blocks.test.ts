@@ -24,7 +24,9 @@ function isTested(page: string, { info, name }: Omit<Block, 'place' | 'text'>): 
 
 describe('each block of the guides, the tutorials, the concepts and the README', () => {
   it('is marked with run, or has a name by which a test picks it', () => {
-    const pages = findDocuments().filter((path) => /^(?:README|docs\/(?:guide|tutorials|concepts|guarantees))\b/.test(path));
+    const pages = findDocuments().filter((path) =>
+      /^(?:README|docs\/(?:guide|tutorials|concepts|guarantees))\b/.test(path),
+    );
     assert.ok(pages.length > 40);
     assert.deepEqual(
       pages.flatMap((page) => findAllBlocks(page).flatMap((block) => (isTested(page, block) ? [] : block.place))),
