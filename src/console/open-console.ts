@@ -150,7 +150,6 @@ async function createServer(tls: ConsoleSettings['tls'], files: WatchedFiles): P
     IncomingMessage: WebSocketOnlyMessage as typeof IncomingMessage,
     requestTimeout: requestMs,
     headersTimeout: requestMs,
-    keepAliveTimeout: 5000,
   };
   if (tls === undefined) return createHttpServer(limits);
   const { mutual = false, ca, crl: _crl, ...own } = tls;

@@ -6,6 +6,10 @@ import { type MovableStranger, StrangerLimit, type StrangerParts } from '../../i
 
 /** Time of a client to send a whole request. */
 export const requestMs = 30_000;
+/** A load balancer keeps an idle connection for a minute. If the server closes it first, a request that crosses the close fails with 502. */
+const keepAliveMs = 75_000;
+/** Idle connections must not keep new ones out. */
+const crowdedKeepAliveMs = 5000;
 /** Connections without a login. Node.js reads all that send at the same moment in one turn of the event loop. */
 const strangersMax = 1000;
 
@@ -17,19 +21,23 @@ export class ConsolePort {
 
   /** `proxies` may name the client in `X-Forwarded-For`. */
   constructor(parts: StrangerParts, proxies: readonly IpRange[]) {
-    this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax, timeoutMs: requestMs });
+    this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#proxies = proxies;
   }
 
   /** Limits the connections of the console's own server. */
   watch(server: Server, connectionsMax: number): void {
     let open = 0;
+    const count = (change: number): void => {
+      open += change;
+      server.keepAliveTimeout = 2 * open > connectionsMax ? crowdedKeepAliveMs : keepAliveMs;
+    };
     server.on('connection', (socket: Socket) => {
       if (open >= connectionsMax && !this.#strangers.makeRoom(hostOf(socket))) return void socket.destroy();
-      open += 1;
-      this.#enter(socket, hostOf(socket));
+      count(1);
+      this.#enter(socket, hostOf(socket), requestMs);
       socket.once('close', () => {
-        open -= 1;
+        count(-1);
         this.onLogin(socket);
       });
       return undefined;
@@ -42,7 +50,7 @@ export class ConsolePort {
       place.moveTo(client);
       // Probes and proxies ask without a login on one connection for hours, so each answered request begins a new time.
       response.once('finish', () => {
-        if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket, client);
+        if (this.#places.has(socket) && !socket.destroyed) this.#enter(socket, client, keepAliveMs);
       });
     });
     // WebSocket clients log in later, and have a limit of their own.
@@ -60,11 +68,11 @@ export class ConsolePort {
     return findForwardedHost(hostOf(socket), headers['x-forwarded-for'], this.#proxies);
   }
 
-  #enter(socket: Socket, remote: string): void {
+  #enter(socket: Socket, remote: string, timeoutMs: number): void {
     const before = socket.bytesRead;
     this.#places.get(socket)?.leave();
     const countBytes = (): number => socket.bytesRead - before;
-    const place = this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes });
+    const place = this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes }, timeoutMs);
     if (place === undefined) socket.destroy();
     else this.#places.set(socket, place);
   }

@@ -97,9 +97,9 @@ export class StrangerLimit {
   }
 
   /** Gives a connection a place. Without one it returns `undefined`, and the caller closes the connection. */
-  enter(newcomer: Newcomer): MovableStranger | undefined {
+  enter(newcomer: Newcomer, timeoutMs: number | undefined = this.#options.timeoutMs): MovableStranger | undefined {
     const { clock } = this.#parts;
-    const { connectionsMax = Infinity, timeoutMs } = this.#options;
+    const { connectionsMax = Infinity } = this.#options;
     if (this.#size >= connectionsMax && !this.makeRoom(newcomer.remote)) return undefined;
     const source = this.#toSource(newcomer.remote);
     const entry: Entry = { newcomer, source, bytes: 0, cancelTimer: undefined };

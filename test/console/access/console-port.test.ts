@@ -63,6 +63,33 @@ describe('the connections of a console without a login', () => {
   });
 });
 
+describe('an idle connection of a console', () => {
+  it('outlasts the minute for which a load balancer keeps it, and then ends', () => {
+    const simulator = new Simulator({ seed: 1 });
+    const { server, connect } = open([], simulator);
+    const socket = connect('192.0.2.1', 1);
+    const response = new EventEmitter();
+    server.emit('request', { socket, headers: {} }, response);
+    response.emit('finish');
+    simulator.run(61_000);
+    assert.deepEqual([socket.destroyed, server.keepAliveTimeout > 61_000], [false, true]);
+    simulator.run(requestMs);
+    assert.equal(socket.destroyed, true);
+  });
+
+  it('ends soon while more than half of the connections are in use', () => {
+    const { port, server, connect } = open();
+    const sockets = Array.from({ length: 5501 }, () => {
+      const socket = connect('192.0.2.1', 1);
+      port.onLogin(socket);
+      return socket;
+    });
+    assert.equal(server.keepAliveTimeout, 5000);
+    sockets[0]?.emit('close');
+    assert.ok(server.keepAliveTimeout > 61_000);
+  });
+});
+
 describe('the connections of a named proxy without a login', () => {
   const proxies = [must(findIpRange('192.0.2.1'), 'a range')];
   const headers = { 'x-forwarded-for': '198.51.100.7' };
