@@ -11,7 +11,7 @@ import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../core/process-facts.js';
 import type { Cipher, Scrypt, Secrets } from '../core/secrets.js';
-import type { DiskRoom } from '../io/storage/disk-watch.js';
+import type { DiskRoom, DiskSpeed } from '../io/storage/disk-watch.js';
 import type { FolderPause } from '../io/storage/snapshot-files.js';
 import type { NodeStorage } from '../io/storage/api.js';
 import type { HeapReading } from '../cluster/access/heap-guard.js';
@@ -73,8 +73,8 @@ export interface OpenStorage extends NodeStorage {
   readonly pause?: () => FolderPause;
   /** Only a data folder has it. */
   readonly readRoom?: () => Promise<DiskRoom>;
-  /** Grows while the disk is slow. Only a data folder has it. */
-  readonly countSlowSyncs?: () => number;
+  /** Only a data folder has it. */
+  readonly readSpeed?: () => DiskSpeed;
   /** What the opening has found to be missing in the state. */
   readonly loss?: string | undefined;
   close(): Promise<void>;

@@ -18,12 +18,18 @@ export interface DiskRoom {
   readonly untilFullBytes: number;
 }
 
+/** How fast the disk syncs. */
+export interface DiskSpeed {
+  /** Grows with each slow sync while most of the last syncs were slow. So one hiccup does not count. */
+  readonly slowSyncs: number;
+  /** The mean time of the last syncs. */
+  readonly syncMs: number;
+}
+
 /** Watches the free space of the disk, so that a full one is a stated behaviour and not a surprise in the middle of a write, and its speed. */
 export class DiskWatch {
-  /** Grows with each slow sync while most of the last syncs were slow. So one hiccup does not count. */
-  slowSyncs = 0;
-  /** For each of the last syncs, whether it was slow. */
-  readonly #syncs: boolean[] = [];
+  #slowSyncs = 0;
+  readonly #lastSyncsMs: number[] = [];
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #metrics: StorageMetrics;
@@ -47,15 +53,19 @@ export class DiskWatch {
     return this.#level === 'full';
   }
 
+  get speed(): DiskSpeed {
+    return { slowSyncs: this.#slowSyncs, syncMs: this.#lastSyncsMs.reduce((sum, ms) => sum + ms, 0) / syncsJudged };
+  }
+
   fullError(): ClusterError {
     const { freeBytes, totalBytes } = this.#space;
     return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of ${this.#disk} are free`);
   }
 
   noteSync(durationMs: number): void {
-    const isSlow = durationMs >= slowSyncMs;
-    if (this.#syncs.push(isSlow) > syncsJudged) this.#syncs.shift();
-    if (isSlow && 2 * this.#syncs.filter(Boolean).length > syncsJudged) this.slowSyncs += 1;
+    const last = this.#lastSyncsMs;
+    if (last.push(durationMs) > syncsJudged) last.shift();
+    if (isSlow(durationMs) && 2 * last.filter(isSlow).length > syncsJudged) this.#slowSyncs += 1;
   }
 
   /** Looks at the disk. Without an answer the level stays as it is. */
@@ -87,6 +97,10 @@ function roomOf({ freeBytes, totalBytes }: DiskSpace): DiskRoom {
     untilShortBytes: freeBytes - Math.min(totalBytes * 0.05, 1024 * mebibyte),
     untilFullBytes: freeBytes - Math.min(totalBytes * 0.02, 256 * mebibyte),
   };
+}
+
+function isSlow(syncMs: number): boolean {
+  return syncMs >= slowSyncMs;
 }
 
 function levelOf(space: DiskSpace): DiskLevel {

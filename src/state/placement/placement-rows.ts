@@ -3,6 +3,7 @@
  *
  *     node                      u8 version, u8 1 if it takes part in placement
  *     degraded                  empty; the row is there while the node is degraded. Earlier releases neither write nor read it
+ *     sync                      varint milliseconds that its syncs take, if that is long. Earlier releases neither write nor read it
  *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails],
  *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies, 8 it is settled, 16 its store is full), u8 standing]
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
@@ -19,6 +20,8 @@ export const placementCapability = 'placement';
 export const nodeRow = 'node';
 /** See `DegradedNodes`. */
 export const degradedRow = 'degraded';
+/** See `DegradedNodes`. */
+export const syncRow = 'sync';
 /** Slots in one row of owned slots. */
 export const slotsPerRow = 256;
 /** Most slots of a role. */

@@ -15,7 +15,7 @@ describe('the watch of a disk', () => {
     const watch = new DiskWatch(files, silentLogger, new StorageMetrics(noMetrics));
     const sync = (count: number, durationMs: number): number => {
       for (let left = count; left > 0; left -= 1) watch.noteSync(durationMs);
-      return watch.slowSyncs;
+      return watch.speed.slowSyncs;
     };
     assert.deepEqual([sync(8, 5000), sync(16, 99), sync(8, 100), sync(2, 100), sync(1, 1)], [0, 0, 0, 2, 2]);
   });
@@ -34,7 +34,7 @@ describe('the watch of a disk', () => {
           log.append({ topic: 't', value: new Uint8Array(1) });
           await log.stored();
         }
-        assert.equal(folder.countSlowSyncs() > 0, !isBusy);
+        assert.equal(folder.readSpeed().slowSyncs > 0, !isBusy);
       } finally {
         await folder.close();
         remove();

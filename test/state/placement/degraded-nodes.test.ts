@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { operate } from '../../../src/features/operations/operations-contract.js';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { hostOf } from '../../../src/host/host-of.js';
+import { degradedNodesOf } from '../../../src/state/placement/api/degraded-nodes.js';
 import { withCopies } from '../../../src/testing/sim-cluster.js';
 import { PlacedNodes } from './placed-nodes.js';
 
@@ -67,6 +69,21 @@ describe('a cluster with slow disks @slow', () => {
     await begin(three);
     await slowDown(...three);
     assert.deepEqual(findDegraded(), []);
+  });
+
+  it('moves nothing while all disks are about equally slow, but leaves out one that is far slower', async () => {
+    await begin(three);
+    const { cluster } = nodes;
+    const seen = new Set<string>();
+    for (const name of three) cluster.disk(name).faults.delayMaxMs = 220;
+    for (let round = 0; round < 100; round += 1) {
+      await write(1);
+      for (const name of degradedNodesOf(hostOf(cluster.node('a'))).list()) seen.add(name);
+    }
+    assert.deepEqual([...seen], []);
+    cluster.disk('c').faults.delayMaxMs = 1500;
+    await write(40);
+    assert.deepEqual(findDegraded(), ['c']);
   });
 
   it('survives two failures among five nodes, also for a role that only three of them have', async () => {

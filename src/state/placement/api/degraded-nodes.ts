@@ -1,13 +1,19 @@
 import { findAddress } from '../../../core/address.js';
-import { emptyBytes } from '../../../core/bytes.js';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { atGrid } from '../../../core/time/grid.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { findStoringMembers } from '../../../host/member-traits.js';
-import { askPeersMs, chooseAvoided, Degradation, type DegradationCause } from '../machine/degradation.js';
-import { degradedRow } from '../placement-rows.js';
+import {
+  askPeersMs,
+  chooseAnnouncedMs,
+  chooseAvoided,
+  Degradation,
+  type DegradationCause,
+} from '../machine/degradation.js';
+import { degradedRow, syncRow } from '../placement-rows.js';
 
 /** From this number of nodes with a data folder on, a cluster must survive two failures at once. */
 export const largeClusterNodes = 5;
@@ -29,6 +35,7 @@ export class DegradedNodes {
   #lookedAt = Number.NEGATIVE_INFINITY;
   #clearConcern: (() => void) | undefined;
   #isLookPlanned = false;
+  #announcedSyncMs = 0;
 
   constructor(host: FeatureHost) {
     this.#host = host;
@@ -83,9 +90,30 @@ export class DegradedNodes {
     const { cause } = this.#own;
     const silencesMs = clusterParts.links.measureSilence(askPeersMs);
     this.#lookedAt = now;
-    this.#own.update({ slowSyncs: storage?.countSlowSyncs?.() ?? 0, silencesMs }, now);
+    const speed = storage?.readSpeed?.() ?? { slowSyncs: 0, syncMs: 0 };
+    this.#own.update({ ...speed, listPeerSyncsMs: () => this.#listPeerSyncsMs(), silencesMs }, now);
+    this.#announceSpeed(chooseAnnouncedMs(speed.syncMs, this.#announcedSyncMs));
     if (this.#own.cause !== cause) this.#announce(this.#own.cause);
     this.#updateConcern();
+  }
+
+  #listPeerSyncsMs(): readonly number[] {
+    const { clusterParts } = this.#host;
+    return findStoringMembers(clusterParts).map((name) => {
+      const member = clusterParts.membership.findMember(name);
+      const row = member && clusterParts.placementTable.rowsOf(member).get(syncRow);
+      return row === undefined ? 0 : new ByteReader(row).varint();
+    });
+  }
+
+  #announceSpeed(syncMs: number): void {
+    if (syncMs === this.#announcedSyncMs) return;
+    this.#announcedSyncMs = syncMs;
+    const { placementTable } = this.#host.clusterParts;
+    if (syncMs === 0) return placementTable.remove(syncRow);
+    const writer = new ByteWriter(8);
+    writer.varint(syncMs);
+    placementTable.set(syncRow, writer.take());
   }
 
   #announce(cause: DegradationCause | undefined): void {

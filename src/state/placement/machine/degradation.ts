@@ -6,8 +6,11 @@ export type DegradationCause = 'slow-disk' | 'cut-off';
 
 /** What a node sees of itself. */
 export interface Symptoms {
-  /** See `DiskWatch.slowSyncs`. */
+  /** See `DiskSpeed`. */
   readonly slowSyncs: number;
+  readonly syncMs: number;
+  /** What the other nodes with a disk say about their syncs: see `chooseAnnouncedMs`. */
+  readonly listPeerSyncsMs: () => readonly number[];
   /** For each peer with a link, the time since its last bytes. */
   readonly silencesMs: readonly number[];
 }
@@ -18,6 +21,10 @@ export const askPeersMs = 1000;
 const cutOffMs = 2000;
 /** A longer time between two updates is a pause of this process, in which it could hear nobody. */
 const pauseMs = 1000;
+/** A handover pauses writes, so it must gain much. Disks that share a busy storage system slow down together. */
+const slowFactor = 3;
+/** A faster sync cannot excuse a slow one. */
+const announcedMsMin = 25;
 /** The first time outlasts the good seconds of a network that flaps. */
 const recovery: Backoff = { backoffMs: 10_000, backoffMaxMs: 600_000 };
 
@@ -45,12 +52,23 @@ export class Degradation {
     } else if (wellMs >= retryDelayMs(recovery, this.#relapses)) this.cause = undefined;
   }
 
-  #findFault({ slowSyncs, silencesMs }: Symptoms, now: MonotonicMs): DegradationCause | undefined {
+  #findFault(
+    { slowSyncs, syncMs, listPeerSyncsMs, silencesMs }: Symptoms,
+    now: MonotonicMs,
+  ): DegradationCause | undefined {
     // The silence of one peer may be its own fault. But a long cut ends the links, and lasts until a peer is heard.
     const isTelling = silencesMs.length >= 2 || this.cause === 'cut-off';
     if (isTelling && Math.min(now - this.#runningSince, ...silencesMs) >= cutOffMs) return 'cut-off';
-    return slowSyncs > this.#slowSyncs ? 'slow-disk' : undefined;
+    if (slowSyncs === this.#slowSyncs) return undefined;
+    const peersMs = listPeerSyncsMs().toSorted((left, right) => left - right);
+    return syncMs >= slowFactor * (peersMs[peersMs.length >> 1] ?? 0) ? 'slow-disk' : undefined;
   }
+}
+
+/** The time of its syncs that a node tells the others, or 0 for a fast disk. It ignores small changes, because each one is sent to all nodes. */
+export function chooseAnnouncedMs(syncMs: number, announcedMs: number): number {
+  if (syncMs < 1.5 * announcedMs && announcedMs < 1.5 * syncMs) return announcedMs;
+  return syncMs < announcedMsMin ? 0 : Math.round(syncMs);
 }
 
 /**

@@ -6,9 +6,11 @@ describe('the judgment of a node about itself', () => {
   let own: Degradation;
   let now = 0;
   let slowSyncs = 0;
+  let peersMs: readonly number[];
 
   function pass(ms: number, silencesMs: readonly number[] = [0, 0]): Degradation['cause'] {
-    for (const end = now + ms; now < end;) own.update({ slowSyncs, silencesMs }, toMonotonicMs((now += 250)));
+    for (const end = now + ms; now < end;)
+      own.update({ slowSyncs, syncMs: 300, listPeerSyncsMs: () => peersMs, silencesMs }, toMonotonicMs((now += 250)));
     return own.cause;
   }
 
@@ -23,6 +25,7 @@ describe('the judgment of a node about itself', () => {
   beforeEach(() => {
     own = new Degradation();
     slowSyncs = 0;
+    peersMs = [0, 0];
     pass(5000);
   });
 
@@ -31,6 +34,18 @@ describe('the judgment of a node about itself', () => {
     assert.deepEqual(times, [10, 20, 40, 80, 160, 320, 600, 600]);
     pass(600_000);
     assert.equal(measureRecovery(), 10_000);
+  });
+
+  it('calls its disk slow only if that of most others is three times as fast', () => {
+    for (const [peers, cause] of [
+      [[0, 101], undefined],
+      [[0, 0, 200, 200], undefined],
+      [[0, 100, 100, 900], 'slow-disk'],
+    ] as const) {
+      peersMs = peers;
+      slowSyncs += 1;
+      assert.equal(pass(250), cause);
+    }
   });
 
   it('blames its own network only if two or more peers are silent, and no other is heard', () => {
