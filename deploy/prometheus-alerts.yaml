@@ -71,7 +71,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Some data is on one node only. Restart no node, and bring the missing one back.
+          summary: Some data lacks a replica. Restart no other node, and bring back the one that is missing or degraded.
       - alert: ScalebusDiskFills
         expr: predict_linear(scalebus_disk_free_bytes[1h], 6 * 3600) < 0
         for: 30m

@@ -4,7 +4,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 
 import { createSharedYield } from '../../../core/time/turns.js';
-import { cautiousMs } from '../../../core/time/cautious-time.js';
+import { cautiousMs, dueNowMs } from '../../../core/time/cautious-time.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
 import { Failures } from './failures.js';
@@ -261,6 +261,7 @@ export class Compactor {
       keepSummariesMs,
       slackBytes: sizes.slackBytes,
       nowMs: cautiousMs(clock),
+      presentMs: dueNowMs(clock),
       isUrgent: this.urgency > 0 || this.owedUntil !== undefined,
       isFlushing: this.#isFlushing,
       spareBytes: this.lacksRoom ? this.#room.spareBytes : undefined,
@@ -455,7 +456,7 @@ export class Compactor {
     return {
       sizes,
       nowMs,
-      today: dayOf(nowMs),
+      today: dayOf(dueNowMs(clock)),
       pause: () => this.#pause(),
       append: (shelf, bytes) => {
         metrics.writtenBytes.add(bytes.length);

@@ -23,7 +23,10 @@ export interface Job {
 export interface PlanState extends Keeping {
   readonly manifest: Manifest;
   readonly running: readonly Job[];
+  /** The cautious time, by which data expires. */
   readonly nowMs: number;
+  /** Says which days are over. While a clock is known to be behind, the cautious time would take today for the future. */
+  readonly presentMs: number;
   /** Settles all days that are over, however young their tables are, and erases without a wait. */
   readonly isUrgent: boolean;
   /** A flush has written pages that no commit names yet. */
@@ -139,8 +142,8 @@ function hasExpiringReadings([table]: readonly Table[], { nowMs, keepMs }: PlanS
   return table?.space === 'readings' && table.first.day < firstKeptDay(nowMs, keepMs);
 }
 
-function isDue(group: readonly Table[], { nowMs, isUrgent }: PlanState): boolean {
-  const [firstOpen, lastOpen] = [dayOf(nowMs - graceMs), dayOf(nowMs + graceMs)];
+function isDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: PlanState): boolean {
+  const [firstOpen, lastOpen] = [dayOf(presentMs - graceMs), dayOf(presentMs + graceMs)];
   if (group.every(({ first, last }) => first.day >= firstOpen && last.day <= lastOpen)) return false;
   // After a step of the clock, a table may seem to come from the future.
   const ages = group.map(({ sinceMs }) => Math.abs(nowMs - sinceMs));

@@ -41,7 +41,8 @@ function runs(count: number, day: number, more: Partial<Table> = {}): Table[] {
 function plan(tables: readonly Table[], state: Partial<PlanState> = {}, more: Partial<Manifest> = {}): Job | undefined {
   const manifest = { ...emptyManifest, tables, ...more };
   const keeping = { keepMs: 30 * dayMs, keepSummariesMs: 60 * dayMs };
-  return planJob({ manifest, running: [], nowMs, isUrgent: false, slackBytes: 1e6, ...keeping, ...state });
+  const times = { nowMs, presentMs: state.nowMs ?? nowMs };
+  return planJob({ manifest, running: [], isUrgent: false, slackBytes: 1e6, ...times, ...keeping, ...state });
 }
 
 describe('the next job of a keeper', () => {
@@ -76,6 +77,11 @@ describe('the next job of a keeper', () => {
     assert.equal(plan([table(1, today - 3, { sinceMs: nowMs - 3_600_000, bytes: 100 })]), undefined);
     assert.equal(plan([table(1, today - 3, { sinceMs: nowMs - dayMs / 2, bytes: 100 })])?.kind, 'settle');
     assert.equal(plan([table(1, today, { sinceMs: 0 })], { isUrgent: true }), undefined);
+  });
+
+  it('merges the runs of today, and does not settle them, while the clock is known to be behind', () => {
+    const behind = { nowMs: nowMs - 365 * dayMs, presentMs: nowMs };
+    assert.equal(plan(runs(fanIn, today), behind)?.kind, 'merge');
   });
 
   it('deletes old days first when a job lacks room, because that makes some', () => {
