@@ -6,6 +6,9 @@ import { endTurnWith } from '../../core/time/slices.js';
 /** The deliveries of one tenant in a turn of the event loop. Each takes up to 20 µs, and one commit of the registry waits for several turns. */
 export const turnDeliveriesMax = 250;
 
+/** The same for the waiting messages of clients that connect again. They cannot wait for a later turn, so what is beyond this is dropped. */
+export const takeoverDeliveriesMax = 4000;
+
 /** The deliveries of one tenant that other nodes have not answered. They must cover a round trip. */
 export const remoteDeliveriesMax = 2000;
 
@@ -61,8 +64,8 @@ export class TenantTurns {
   }
 
   /** This turn has no room left. */
-  isFull(tenant: string): boolean {
-    return (this.#counts.get(tenant) ?? 0) >= turnDeliveriesMax;
+  isFull(tenant: string, deliveriesMax: number = turnDeliveriesMax): boolean {
+    return (this.#counts.get(tenant) ?? 0) >= deliveriesMax;
   }
 
   /** The senders must wait. */

@@ -31,7 +31,7 @@ import type { TopicMount } from './topic-mount.js';
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
   /** See `AskingConnection.skipTurns`. */
-  readonly connection: PacketConnection & { skipTurns?(): void };
+  readonly connection: PacketConnection & { skipTurns?(cause: 'takeover' | 'stop'): void };
   /** Without user properties. */
   readonly connect: ConnectPacket;
   readonly willPairs: PackedPairs | undefined;
@@ -273,7 +273,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   /** Disconnects the client with a reason. */
   close(code: number, why: string, properties: Properties = {}): void {
     if (code === codes.takenOver || code === codes.stopping || code === codes.useAnotherServer) {
-      this.#deps.connection.skipTurns?.();
+      this.#deps.connection.skipTurns?.(code === codes.takenOver ? 'takeover' : 'stop');
     }
     if (!this.#isOver && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {
       this.#deps.context.reports.add('evicted', this.clientId, why);

@@ -199,7 +199,7 @@ export class Broker implements PacketOwner {
     this.#sysTopics.stop();
     this.#clearLate?.();
     this.#parts.sessions.endWaits();
-    for (const connection of this.#closed.values()) connection.endWait();
+    for (const connection of this.#closed.values()) connection.endWait('stop');
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
   }
 

@@ -229,7 +229,7 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    this.#closed.get(toClosedKey(connect.user, clientId))?.endWait();
+    this.#closed.get(toClosedKey(connect.user, clientId))?.endWait('takeover');
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
     const pace = MessagePace.find({ context, holding, clientId, tenant });

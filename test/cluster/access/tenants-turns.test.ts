@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
-import { tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { takeoverDeliveriesMax, tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { TenantShare } from '../../../src/features/rules/share/tenant-share.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { TenantSite } from './tenant-site.js';
@@ -101,6 +102,25 @@ describe('the work that a tenant with many rules causes in one turn', () => {
       await end(client);
       await site.plant.pass(100);
       assert.deepEqual(out.values, ['0', '1', '2']);
+    });
+
+    it(`is limited for the flood of a client that ${what}, and the rest counts as refused`, async () => {
+      const metrics = new ProcessMetrics();
+      await start([witness, ...filters('/mqtt/in').slice(1)], { metrics });
+      const [client, arrived] = [await site.connect('admin@acme', 'one'), watch('/mqtt/in')];
+      const turns = tenantTurnsOf(site.node.parts.clock);
+      turns.isUsedUp = () => true;
+      turns.wait = () => () => undefined;
+      send(client, 900, 0);
+      await site.plant.pass(100);
+      await end(client);
+      await site.plant.pass(100);
+      assert.ok(arrived.turnMax * ruleCount <= takeoverDeliveriesMax + ruleCount, `${arrived.turnMax} messages`);
+      assert.ok(arrived.values.length * ruleCount > turnDeliveriesMax * 4, `${arrived.values.length} messages`);
+      const refused = /scalebus_mqtt_events_total\{[^}]*event="messagesRefused"[^}]*\} (\d+)/.exec(
+        metrics.toPrometheusText(),
+      )?.[1];
+      assert.equal(Number(refused), 900 - arrived.values.length);
     });
   }
 

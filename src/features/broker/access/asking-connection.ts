@@ -1,3 +1,4 @@
+import { takeoverDeliveriesMax } from '../../../cluster/bus/tenant-turns.js';
 import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
 import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
 import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
@@ -119,14 +120,14 @@ export class AskingConnection implements PacketConnection {
     this.#settle();
   }
 
-  /** Passes on the packets that wait only for the turn of their tenant. */
-  skipTurns(): void {
-    this.#deps.pace?.skipTurns();
+  /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit. */
+  skipTurns(cause: 'takeover' | 'stop'): void {
+    this.#deps.pace?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
   }
 
   /** Ends a closed connection that still waits for the rate. */
-  endWait(): void {
-    this.skipTurns();
+  endWait(cause: 'takeover' | 'stop'): void {
+    this.skipTurns(cause);
     if (this.#state === 'pacing') this.#giveUp();
   }
 

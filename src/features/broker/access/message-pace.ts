@@ -25,7 +25,8 @@ export class MessagePace {
   readonly #deps: PaceDeps;
   /** Only a wait for the turn has `pass`. */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
-  #skipsTurns = false;
+  /** Up to so many deliveries in a turn, packets pass although their tenant has used up its turn. */
+  #skippedDeliveriesMax = 0;
   #pausesOwed = 0;
   #pingAtMs = -Infinity;
 
@@ -76,10 +77,12 @@ export class MessagePace {
     return false;
   }
 
-  /** From now on only the rate holds packets back. For a connection that is about to end, whose packets would be lost. */
-  skipTurns(): void {
-    this.#skipsTurns = true;
-    if (this.#pause?.pass === undefined) return;
+  /** Lets packets pass until this turn has `deliveriesMax`. For a connection that is about to end, whose packets would be lost. */
+  skipTurns(deliveriesMax: number): void {
+    const { context, tenant } = this.#deps;
+    this.#skippedDeliveriesMax = deliveriesMax;
+    if (this.#pause?.pass === undefined || tenant === undefined) return;
+    if (tenantTurnsOf(context.clock).isFull(tenant, deliveriesMax)) return;
     this.#pause.cancel();
     this.#pause.pass();
   }
@@ -113,7 +116,7 @@ export class MessagePace {
     const { context, tenant } = this.#deps;
     if (tenant === undefined) return true;
     const turns = tenantTurnsOf(context.clock);
-    if (this.#skipsTurns || !turns.isUsedUp(tenant)) {
+    if (!turns.isUsedUp(tenant) || !turns.isFull(tenant, this.#skippedDeliveriesMax)) {
       // A message without receivers counts too, or all that have waited would pass in one turn.
       turns.count(tenant, 1);
       return true;
