@@ -30,6 +30,27 @@ describe('the asynchronous context of an event handler', () => {
     assert.deepEqual(seen, ['ada as ada', 'bob as bob', 'timer as nobody']);
   });
 
+  it('is that of each publisher in a long burst, whatever the handlers before have entered', async () => {
+    const noteAndEnter: EventHandler = (event) => {
+      const result = noteSlowly(event);
+      user.enterWith('eve');
+      return result;
+    };
+    cluster.bus('one').subscribe('/a', noteAndEnter, { concurrencyMax: 1 });
+    const names = Array.from({ length: 90 }, (_, index) => (index % 3 === 2 ? 'nobody' : `user ${index >> 2}`));
+    for (const name of names) {
+      if (name === 'nobody') cluster.bus('one').publish('/a', name);
+      else publishAs(name);
+    }
+    await Promise.resolve();
+    publishAs('ada');
+    await cluster.sim.runAsync(100);
+    assert.deepEqual(
+      seen,
+      [...names, 'ada'].map((name) => `${name} as ${name}`),
+    );
+  });
+
   it('is that of the publisher after a wait for an earlier priority', async () => {
     const slow = new Promise((resolve) => setImmediate(resolve));
     cluster.bus('one').subscribe('/a', ({ value }) => (value === 'ada' ? slow : undefined), { priority: -1 });

@@ -45,6 +45,8 @@ export class TopicTrie<T extends object, M> {
   readonly #scan = new TopicScan();
   /** Only used while a topic is matched. */
   readonly #found: Found<T> = [];
+  /** Events of one topic often follow each other. */
+  #last: Slot<T, M> | undefined;
   #evictAt = 0;
   /** The state of a generator of numbers that look random. */
   #coin = 0;
@@ -144,11 +146,15 @@ export class TopicTrie<T extends object, M> {
   }
 
   /**
-   * Returns the normal form and the match of a topic; throws `invalid-topic`. Hot path: one map look-up, no allocation.
+   * Returns the normal form and the match of a topic; throws `invalid-topic`. Hot path: at most one map look-up, no allocation.
    */
   find(topic: string): TopicMatch<M> {
+    const last = this.#last;
+    if (last !== undefined && last.topic === topic && last.generation === this.#generation) return last;
     const slot = this.#spellings.get(topic) ?? this.#slots.get(topic);
-    return slot !== undefined && slot.generation === this.#generation ? slot : this.#findCold(topic);
+    if (slot === undefined || slot.generation !== this.#generation) return this.#findCold(topic);
+    this.#last = slot;
+    return slot;
   }
 
   /**
