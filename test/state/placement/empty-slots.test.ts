@@ -17,10 +17,11 @@ describe('the work for thousands of empty slots', () => {
   let looks = 0;
   const senders = new Set<PeerChannels>();
   let sent: SlotMessage[] = [];
+  let isLost: ((node: string, message: SlotMessage) => boolean) | undefined;
   const countSent = (kind: SlotMessage['kind']): number => sent.filter((one) => one.kind === kind).length;
 
   beforeEach(() => {
-    [looks, sent] = [0, []];
+    [looks, sent, isLost] = [0, [], undefined];
     senders.clear();
     // oxlint-disable-next-line typescript/unbound-method -- Both are called with their object.
     const [ownerOf, sendSlot] = [OwnerDirectory.prototype.ownerOf, PeerChannels.prototype.sendSlot];
@@ -31,7 +32,7 @@ describe('the work for thousands of empty slots', () => {
     PeerChannels.prototype.sendSlot = function (node, role, message) {
       sent.push(message);
       senders.add(this);
-      sendSlot.call(this, node, role, message);
+      if (isLost?.(node, message) !== true) sendSlot.call(this, node, role, message);
     };
   });
 
@@ -69,6 +70,33 @@ describe('the work for thousands of empty slots', () => {
     const moved = sent.filter(({ kind }) => kind === 'take').map(({ slot }) => slot);
     assert.deepEqual(new Set(moved.slice(0, filled.size)), filled);
     assert.ok(rounds.size <= 12, `${rounds.size} rounds`);
+  });
+
+  it('sends little to a node that is behind while another one stops, so that leases and changes do not queue', async () => {
+    const nodes = await join();
+    await nodes.calm();
+    sent = [];
+    const left = nodes.role('c').leave();
+    await nodes.cluster.simulator.runUntil(() => countSent('follow') > 0, 5000);
+    nodes.cluster.network.machine('b').loop.pause(1200);
+    await nodes.cluster.pass(1000);
+    const begun = countSent('take') + countSent('follow');
+    assert.ok(begun < slots / 5, `${begun} messages`);
+    await nodes.cluster.settle(left);
+    await nodes.calm();
+    assert.equal([...nodes.role('a').owned(), ...nodes.role('b').owned()].length, slots);
+  });
+
+  it('begins the copies of all slots, although the first ones get no answer', async () => {
+    const nodes = await join();
+    await nodes.calm();
+    const asked = new Set<number>();
+    isLost = (node, { kind, slot }) => node === 'b' && kind === 'follow' && Boolean(asked.add(slot));
+    const left = nodes.role('c').leave();
+    await nodes.cluster.pass(6000);
+    assert.ok(asked.size > 0.3 * slots, `${asked.size} slots`);
+    isLost = undefined;
+    await nodes.cluster.settle(left);
   });
 
   it('looks at no other slot while one is wanted or changed', async () => {

@@ -80,11 +80,17 @@ export class Followings {
   offer(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
-    const pauseMs = attempt === 0 ? limits.offerMs : limits.copyOfferMs;
+    const pauseMs = attempt === 0 ? this.#offerPauseMs(slot) : limits.copyOfferMs;
     // The long pause of a copy ends when the tables name another owner, which may lack these records.
     if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
     slot.offerAt = now + pauseMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
+  }
+
+  /** A node that has returned has thousands of empty slots to offer. Only one that leaves waits for the answers. */
+  #offerPauseMs(slot: SlotState): number {
+    const { limits, ranking, self } = this.#context;
+    return ranking.has(self) && this.#context.isBackground(slot) ? limits.askBehindMs : limits.offerMs;
   }
 
   #sayHeld(slot: SlotState, following: Following): void {

@@ -30,6 +30,8 @@ export interface PlacementLimits {
   readonly emptyHandoversMax: number;
   /** Open questions of a node for background slots. The answers set the pace, so no queue grows on a node that is short of CPU. */
   readonly backgroundQuestionsMax: number;
+  /** Background slots of an owner that get a new copy or owner at the same time, for the same reason. */
+  readonly backgroundMovesMax: number;
   /** Slots that get new copies in one tick, besides those with waiting changes. */
   readonly startsMax: number;
   /** After this time a slot that began without its records counts as whole. */
@@ -59,6 +61,7 @@ export const placementLimits: PlacementLimits = {
   handoversMax: 32,
   emptyHandoversMax: 512,
   backgroundQuestionsMax: 128,
+  backgroundMovesMax: 128,
   startsMax: 160,
   partialMs: 86_400_000,
   pieceBytes: 65_536,

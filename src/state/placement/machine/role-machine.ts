@@ -1,6 +1,7 @@
 import { must } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { RateLimit } from '../../../core/time/rate-limit.js';
+import { BackgroundMoves } from './background-moves.js';
 import { isComplete } from './confirmations.js';
 import { Copies } from './copies.js';
 import { Followings } from './following.js';
@@ -29,6 +30,7 @@ export class RoleMachine {
   readonly #followings: Followings;
   readonly #handovers: Handovers;
   readonly #turns: TakeoverTurns;
+  readonly #moves: BackgroundMoves;
   readonly #step = new StepBudget(() => this.context.effects.paused());
   /** Slots that had an input since the last tick, or wait for something. Unless the whole role is concerned, a tick looks only at these. */
   #due: SlotState[] = [];
@@ -49,11 +51,13 @@ export class RoleMachine {
     this.#followings = new Followings(context);
     this.#handovers = new Handovers(context);
     this.#turns = new TakeoverTurns(context, this.#step, (slot) => this.#care(slot));
+    this.#moves = new BackgroundMoves(context, (slot) => this.#care(slot));
   }
 
   /** True if the last tick has left nothing to do. */
   get isIdle(): boolean {
-    return this.context.now < this.context.idleUntil && this.#due.length === 0 && this.#transfers.isIdle;
+    const { now, idleUntil } = this.context;
+    return now < idleUntil && this.#due.length === 0 && this.#transfers.isIdle && this.#moves.isIdle;
   }
 
   /** The nodes that can own slots have changed. */
@@ -103,10 +107,12 @@ export class RoleMachine {
     this.#handovers.tick();
     this.#turns.tick();
     const slots = this.#takeDue();
+    const urgent = this.#queueBackground(slots);
     // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
     // A node that leaves has no time for that.
-    if (context.ranking.has(context.self)) this.#careInTurns(slots, copiesMax);
-    else this.#careFilledFirst(slots);
+    if (context.ranking.has(context.self)) this.#careInTurns(urgent, copiesMax);
+    else this.#careFilledFirst(urgent);
+    this.#moves.tick();
     this.#turns.proceed();
     if (slots.length > 0 && context.memory.compact(context.slots)) context.idleUntil = 0;
   }
@@ -273,6 +279,7 @@ export class RoleMachine {
       this.#receiveRare(slot, from, message);
       this.#turns.received(slot);
     }
+    this.#moves.received(slot);
   }
 
   #receiveRare(
@@ -349,6 +356,18 @@ export class RoleMachine {
   #care(slot: SlotState): void {
     const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
     if (!(slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet)) this.#lookAgain(slot);
+  }
+
+  /** Returns the slots that cannot wait for their turn. */
+  #queueBackground(slots: readonly SlotState[]): readonly SlotState[] {
+    // The last node of a role sends nothing.
+    if (this.context.isClosing) return slots;
+    const urgent: SlotState[] = [];
+    for (const slot of slots) {
+      if (this.#mayStartLater(slot) && this.context.isBackground(slot)) this.#moves.add(slot);
+      else urgent.push(slot);
+    }
+    return urgent;
   }
 
   #careInTurns(slots: readonly SlotState[], startsMax: number): void {
