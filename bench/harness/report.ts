@@ -98,12 +98,14 @@ function head(): string {
     '',
     '<!-- Written by `npm run bench -- report` from bench/page.jsonl; a change by hand is lost. -->',
     '',
-    'Figures of scalebus, of the bare sockets of Node (`limit`) and of other systems, each from one run on one machine: compare',
-    'inside a table, never across machines. How it is measured: [METHOD.md](METHOD.md).',
-    '`npm run bench` measures the headline cases in about 15 minutes. Their systems take short turns, and their ratios have a table with confidence intervals.',
-    '`npm run bench -- all` measures and writes this page, and `npm run bench -- all --short` only its goals. A commit with `+` had changes.',
-    'The column `±%` is the spread of the rounds. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
-    'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
+    'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
+    '[The method](METHOD.md) says how they are measured. `npm run bench` measures the headline cases in about 15 minutes, and `npm run bench -- all` measures and writes the whole page.',
+    '',
+    '- Compare only within a case. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
+    '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',
+    '- Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
+    '- A commit with `+` had uncommitted changes.',
+    '',
     'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
   return intro.join('\n');
@@ -120,8 +122,9 @@ function commitText(lines: readonly Line[], benches: ReportInput['benches']): st
       return own.length === 0 || own.some((line) => line.commit !== commit);
     });
   if (behind.length === 0) return `All figures are from the commit ${commit}.`;
-  const command = `\`npm run bench -- all --suites ${behind.join(',')}\``;
-  return `**The figures are not all from one commit.** The newest are from ${commit}. At that commit, ${command} measures the other sections.`;
+  const suites = behind.length === benches.length ? '' : ` --suites ${behind.join(',')}`;
+  const command = `\`npm run bench -- all${suites}\``;
+  return `**The figures are not all from one commit.** The newest are from ${commit}. At that commit, ${command} measures the others.`;
 }
 
 function goalsText(lines: readonly Line[]): string {

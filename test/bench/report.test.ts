@@ -75,6 +75,7 @@ describe('bench report', () => {
     assert.match(textOf(of('rpc'), of('bus'), of('log')), /All figures are from the commit abc1234\./);
     const older = { ...of('bus'), commit: 'old', at: '2025-01-01T00:00:00.000Z' };
     assert.match(textOf(of('rpc'), of('bus'), older), /not all from one commit.+abc1234.+--suites bus,log`/);
+    assert.match(textOf(of('bus'), older), /not all from one commit.+`npm run bench -- all`/);
   });
 
   it('names the cases that were measured again on the same day', () => {
