@@ -1,19 +1,37 @@
 /** Writes the declaration files of the package: only those that the entries refer to, and each once where that is possible. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
+import { entryPoints } from './api-surface.js';
+import { fewerCollections } from './package/bundle-once.js';
 import { describeDeclarations } from './package/describe-declarations.js';
 import { pruneDeclarations } from './package/prune-declarations.js';
 
 /** A relative path in `from './x.js'`, `import('./x.js')` or `import './x.js'`. */
 const relativeImport = /(\bfrom |\bimport\(|\bimport )(['"])(\.{1,2}\/[^'"]+)\.js\2/g;
 
+/** Declaration files without their extension, such as `testing/index`. */
+const entries = Object.values(entryPoints).map((path) => path.replaceAll(/^src\/|\.ts$/g, ''));
+/** The types are checked by `npm run types` and test/package. Each thread would infer the same types again. */
+const onlyEmit = ['--noCheck', '--singleThreaded'];
+
+/** Writes the declarations of the package into a folder. */
+export async function writeDeclarations(folder: string): Promise<void> {
+  const all = join(folder, 'all');
+  const compiler = ['node_modules/typescript-native/bin/tsc', '-p', 'tsconfig.build.json', '--outDir', all];
+  execFileSync(process.execPath, [...compiler, ...onlyEmit], {
+    env: { ...fewerCollections, ...process.env },
+    stdio: 'inherit',
+  });
+  await copyDeclarations(all, folder);
+  rmSync(all, { recursive: true });
+}
+
 /**
  * Copies each declaration that the entries need as `x.d.cts`, because a project with `module: node16` that compiles to CommonJS accepts
  * no others. ES modules accept them too. So only the entries get an `x.d.ts` as well, and the files for NestJS, which is an ES module.
- *
- * @param entries - Declaration files without their extension, such as `testing/index`.
  */
-export async function copyDeclarations(entries: readonly string[], from: string, to: string): Promise<void> {
+async function copyDeclarations(from: string, to: string): Promise<void> {
   const hasBothForms = (path: string): boolean => entries.includes(path) || path.startsWith('clients/nestjs/');
   const needed = pruneDeclarations(entries, (one) => readFileSync(join(from, `${one}.d.ts`), 'utf8'));
   for (const [path, text] of await describeDeclarations(needed)) {

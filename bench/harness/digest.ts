@@ -1,7 +1,4 @@
-/**
- * The short table at the top of bench/README.md and in the README of the package. Both are generated from bench
- * results, and a test compares them.
- */
+/** The short table at the top of bench/README.md, and the marks between which the README of the package has its figures. */
 import { toPlantCase } from '../goals.js';
 import { budgetSpent, findRatio, type Line } from './lines.js';
 import { isBeyondNoise, isWithinSpread } from './stats.js';
@@ -30,7 +27,7 @@ interface Headline {
 const rate = { figure: 'ops/s', ours: 'scalebus' };
 const plant = { bench: 'plant', case: toPlantCase(3000), figure: 'CPU us' };
 
-/** The README repeats at most five figures. */
+/** The table has at most five figures. */
 const headlines: readonly Headline[] = [
   {
     ...plant,

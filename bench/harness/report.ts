@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Entry } from '../contender.js';
 import { goals as mainGoals } from '../goals.js';
 import { rootDir } from './paths.js';
+import { comparisonText } from './comparison.js';
 import { digestText, withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
 import { pageFile, pageText } from './page.js';
@@ -78,7 +79,7 @@ export function writeReport({ lines, benches, entries }: Omit<ReportInput, 'vers
   mkdirSync(plots, { recursive: true });
   for (const file of readdirSync(plots)) if (file.endsWith('.svg')) rmSync(join(plots, file));
   const readme = join(rootDir, 'README.md');
-  writeFileSync(readme, withDigest(readFileSync(readme, 'utf8'), digestText(page)));
+  writeFileSync(readme, withDigest(readFileSync(readme, 'utf8'), comparisonText(page)));
   const written = [{ path: pageFile, text: pageText(page) }, ...files];
   for (const { path, text } of written) writeFileSync(join(rootDir, 'bench', path), text);
   return ['README.md', ...written.map(({ path }) => `bench/${path}`)];

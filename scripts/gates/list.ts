@@ -15,6 +15,9 @@ const reporter = ['--reporter', './scripts/tests/count-reporter.js'];
 
 const compileBench = "import { compile } from './bench/harness/compile.ts'; await compile();";
 
+/** A dead link fails it. It is too slow for the first stage. */
+const site = check('site', 'npm run docs:build');
+
 /** The faults that also meet a cluster in which each workload asks for its own copies. */
 const plainFaults = ['pause', 'full-disk', 'flipped-bit', 'restore', 'short-files'];
 
@@ -39,6 +42,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
     wholeSet('fast', 'all cores'),
     faultTrial('copies', 'kill'),
     wholeSet('package', 'internet'),
+    site,
     ...eachFile('downloads', 'internet', isAffected),
     ...eachFile('compatibility', 'loopback'),
     ...eachFile('servers', 'loopback', isAffected),
@@ -54,6 +58,7 @@ export function listLongStages(): Stage[] {
     ...Object.keys(faults).map((name) => faultTrial('copies', name)),
     ...plainFaults.map((name) => faultTrial('plain', name)),
     wholeSet('package', 'internet'),
+    site,
     { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 900 } as const,
     ...eachFile('downloads', 'internet'),
     ...eachFile('compatibility', 'loopback'),

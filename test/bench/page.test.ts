@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { entries } from '../../bench/contenders.js';
 import { goals } from '../../bench/goals.js';
+import { comparisonText } from '../../bench/harness/comparison.js';
 import { digestText, findDigest, headlinesOf } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
 import {
@@ -33,10 +34,13 @@ describe('the page of the bench', () => {
     assert.equal(readFileSync(`bench/${pageFile}`, 'utf8'), pageText(lines));
   });
 
-  it('gives the README of the package its table, of at most five rows', () => {
-    const table = findDigest(readFileSync('README.md', 'utf8')) ?? '';
-    assert.equal(table, digestText(lines), differs);
-    assert.ok(readFileSync('bench/README.md', 'utf8').includes(table));
+  it('gives the README of the package its comparison, which says what is missing', () => {
+    assert.equal(findDigest(readFileSync('README.md', 'utf8')), comparisonText(lines), differs);
+    assert.match(comparisonText(lines.filter(({ peer }) => peer !== 'kafka')), /not measured \(Kafka\)/);
+  });
+
+  it('begins with a table of at most five rows', () => {
+    assert.ok(readFileSync('bench/README.md', 'utf8').includes(digestText(lines)));
     assert.ok(suites.flatMap(({ name }) => headlinesOf(name)).length <= 5);
   });
 

@@ -29,13 +29,15 @@ export function linksOf(root: string, from: string): Link[] {
   }));
 }
 
-/** The names that GitHub and npm give to headings. */
 function headingsOf(document: string): string[] {
   const headings = readFileSync(document, 'utf8').matchAll(/^#+ (.+)$/gm);
-  return Array.from(headings, ([, text = '']) =>
-    text
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-'),
-  );
+  return Array.from(headings, ([, text = '']) => headingToAnchor(text));
+}
+
+/** The name that GitHub and npm give to a heading. The site gives it the same. */
+export function headingToAnchor(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+    .replaceAll(' ', '-');
 }

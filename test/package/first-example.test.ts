@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { lineToPattern, withLabel } from '../docs/run-snippets.js';
+import { withLabel, withPatientJoin } from '../docs/run-snippets.js';
 import { readNamedBlock } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
 import { OwnPorts } from '../integration/project/own-ports.js';
 import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
 const block = (name: string): string => readNamedBlock('README.md', name);
+const label = drawLabel();
 const waitMs = 120_000;
 
 describe('the first steps of the README, in an empty folder', function example() {
@@ -33,31 +34,34 @@ describe('the first steps of the README, in an empty folder', function example()
     if (process.env['CI'] !== 'true') this.skip();
     const commit = copyCheckout(join(folder.path, 'scalebus'));
     await follow(block('install'));
-    assert.equal(await folder.readCommit('plant'), commit.slice(0, 8));
+    assert.equal(await folder.readCommit('app'), commit.slice(0, 8));
   });
 
-  /** Installs, waits for the alarm and the data of its chart, and runs the program beside the platform. */
+  /** Installs, waits for the alarm and the data of its chart, and runs the two programs beside the platform. */
   async function follow(install: string): Promise<void> {
     await folder.type(`set -e\n${install}`);
+    for (const name of ['server.mts', 'client.mts']) folder.write(`app/${name}`, withLabel(withPatientJoin(block(name), name === 'server.mts' ? 0 : 1), label));
+    const [init, start] = block('platform').split('\n');
+    await folder.type(`cd app && ${init}`);
     const ports = await OwnPorts.draw([7700, 7780, 1883]);
-    ports.inFile(join(folder.path, 'plant/node.yaml'));
-    const dev = folder.start(`cd plant && ${block('dev')}`);
+    ports.inFile(join(folder.path, 'app/node.yaml'));
+    const dev = folder.start(`cd app && ${start}`);
     await dev.until(/alarm too-hot sim-1 raised/, 0, waitMs);
-    const password = readFileSync(join(folder.path, 'plant/secrets/admin-password'), 'utf8').trim();
+    const password = readFileSync(join(folder.path, 'app/secrets/admin-password'), 'utf8').trim();
     const question = 'readings/rows?device=boiler/sim-1&property=temperature&from=5m&every=1s';
     const chart = await fetch(ports.inText(`http://127.0.0.1:7780/api/${question}`), {
       headers: { authorization: `Basic ${btoa(`admin:${password}`)}` },
     });
     assert.match(await chart.text(), /"mean":\d/);
 
-    folder.write('plant/hello.mts', withLabel(block('hello.mts'), drawLabel()));
-    await folder.type('cd plant && npm install tsx');
     await folder.isolate();
-    // npm's warnings about the settings of this machine are not output of the program.
-    const hello = folder.start('cd plant && npx --loglevel=error tsx hello.mts');
-    assert.equal(await hello.exit(waitMs), 0, hello.errors);
-    assert.match(hello.out, lineToPattern(block('hello.out')));
-    assert.equal(hello.errors, '');
+    // npm's warnings about the settings of this machine are not output of the programs.
+    const server = folder.start('cd app && npx --loglevel=error tsx server.mts');
+    await server.until(/serving/, 0, waitMs);
+    const client = folder.start('cd app && npx --loglevel=error tsx client.mts');
+    assert.equal(await client.exit(waitMs), 0, client.errors);
+    assert.equal(client.out, `${block('client.out')}\n`);
+    assert.equal(server.errors + client.errors, '');
   }
 });
 

@@ -8,6 +8,7 @@ import { listCiStages, listLongStages } from '../../scripts/gates/list.js';
 import { Progress } from '../../scripts/gates/progress.js';
 import { findBaseOfChange, listChangedFiles } from '../../scripts/tests/changed-files.js';
 import { filesOfSet, testSets } from '../../scripts/tests/sets.js';
+import { readNamedBlock } from '../docs/snippets.js';
 
 const namesOf = (stages: readonly Stage[]): string[] => stages.flatMap(({ gates }) => gates.map(({ name }) => name));
 
@@ -45,8 +46,15 @@ describe('the gates', () => {
     assert.ok(later.includes('compatibility/mixed-cluster'));
     assert.deepEqual(
       later.filter((name) => !name.startsWith('compatibility/')),
-      ['fast', 'faults/copies/kill', 'package', 'servers/history-databases'],
+      ['fast', 'faults/copies/kill', 'package', 'site', 'servers/history-databases'],
     );
+  });
+
+  it('of CI run the commands of the README that test the project and build its site', () => {
+    const commands = listCiStages([]).flatMap(({ gates }) => gates.map(({ command }) => command));
+    const printed = readNamedBlock('README.md', 'clone').match(/^npm(?: \w+)+/gm);
+    assert.deepEqual(printed, ['npm start', 'npm test', 'npm run docs']);
+    for (const start of ['npm test -- ', 'npm run docs:build']) assert.ok(commands.some((one) => one.startsWith(start)), start);
   });
 
   it('of the first stage are in every part, and each other one is in exactly one', () => {

@@ -1,0 +1,44 @@
+/** `npm run docs`: builds the site from the Markdown files and the declarations, checks its links, and serves it with `--serve`. */
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { build, serve } from 'vitepress';
+import { writeDeclarations } from './declarations.js';
+import { apiToPages } from './site/api-pages.js';
+import { readApi } from './site/api.js';
+import { contentsToLlmsText, readContents } from './site/contents.js';
+import { findDeadLinks } from './site/dead-links.js';
+import { collectPages } from './site/pages.js';
+
+const [source, types, output] = ['.site/source', '.site/types', '.site/dist'];
+
+rmSync('.site', { recursive: true, force: true });
+await writeDeclarations(types);
+const contents = readContents(readFileSync('docs/README.md', 'utf8'));
+const manual = contents.flatMap(({ pages }) => pages.map(({ path }) => path));
+const apiPages = apiToPages(readApi(types, manual));
+const { pages, pictures } = collectPages('.', ['README.md', 'docs/README.md']);
+
+for (const [path, text] of [...pages, ...apiPages]) {
+  write(join(source, path), text);
+  // llms.txt links to these.
+  write(join(source, 'public', path), text);
+}
+for (const path of pictures) cpSync(path, join(source, path));
+write(join(source, 'public/llms.txt'), contentsToLlmsText(contents));
+write(join(source, '.vitepress/config.ts'), "export { config as default } from '../../../scripts/site/config.js';");
+write(
+  join(source, '.vitepress/theme/index.js'),
+  "import '../../../../scripts/site/site.css';\nexport { default } from 'vitepress/theme-without-fonts';",
+);
+await build(source);
+
+const dead = findDeadLinks(output);
+if (dead.length > 0) {
+  console.error(`The site has dead links:\n${dead.join('\n')}`);
+  process.exitCode = 1;
+} else if (process.argv.includes('--serve')) await serve({ root: source });
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+}
