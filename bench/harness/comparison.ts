@@ -14,7 +14,12 @@ interface Row {
 }
 
 const rate = 'ops/s';
-const events = { scalebus: '', moleculer: 'Moleculer', nats: 'NATS', 'nats-batched': 'NATS, batched by the application' };
+const events = {
+  scalebus: '',
+  moleculer: 'Moleculer',
+  nats: 'NATS',
+  'nats-batched': 'NATS, batched by the application',
+};
 const plant = {
   'scalebus-one-node': 'one node',
   'scalebus-three-nodes': 'three replicas',
@@ -28,14 +33,25 @@ const rows: readonly Row[] = [
     bench: 'rpc',
     case: '100 B x64',
     figure: rate,
-    names: { scalebus: '', moleculer: 'Moleculer', nats: 'NATS', 'nats-go': 'NATS with Go clients', 'rsocket-java': 'rsocket-java' },
+    names: {
+      scalebus: '',
+      moleculer: 'Moleculer',
+      nats: 'NATS',
+      'nats-go': 'NATS with Go clients',
+      'rsocket-java': 'rsocket-java',
+    },
   },
   {
     text: 'calls a second, one at a time',
     bench: 'rpc',
     case: '100 B x1',
     figure: rate,
-    names: { scalebus: '', 'moleculer-notepack': 'Moleculer with Notepack', nats: 'NATS', 'rsocket-alpha.3': 'rsocket-js' },
+    names: {
+      scalebus: '',
+      'moleculer-notepack': 'Moleculer with Notepack',
+      nats: 'NATS',
+      'rsocket-alpha.3': 'rsocket-js',
+    },
   },
   { text: 'events a second, to one process', bench: 'bus', case: '1:1 iot', figure: rate, names: events },
   { text: 'events a second, to ten processes', bench: 'bus', case: '1:10 iot', figure: rate, names: events },
@@ -83,7 +99,8 @@ function rowToText({ text, figure, names }: Row, results: readonly (Line | undef
     const value = line?.kind === 'figure' ? amount(findFigure(line, figure)) : missing;
     return { isOurs: peer.startsWith('scalebus'), text: name === '' ? value : `${value} (${name})` };
   });
-  const join = (isOurs: boolean): string => cells.flatMap((cell) => (cell.isOurs === isOurs ? cell.text : [])).join(', ');
+  const join = (isOurs: boolean): string =>
+    cells.flatMap((cell) => (cell.isOurs === isOurs ? cell.text : [])).join(', ');
   const runs = new Set(results.flatMap((line) => (line === undefined ? [] : `${line.commit}, ${line.node}`)));
   return `| ${text} | ${join(true)} | ${join(false)} | ${[...runs].join('; ')} |`;
 }

@@ -9,6 +9,8 @@ export interface Example {
   readonly code: string;
   /** The page that has the whole program. */
   readonly page: string;
+  /** The manual shows those with a lower number earlier. */
+  readonly order: number;
 }
 
 const linesMax = 16;
@@ -34,7 +36,7 @@ export function findExamples(program: ts.Program, blocks: ReadonlyMap<string, st
     if (ts.isCallExpression(node) || ts.isNewExpression(node)) {
       const called = checker.getTypeAtLocation(node.expression).getSymbol()?.declarations?.[0];
       const code = called === undefined || examples.has(called) ? undefined : findStatement(node);
-      if (called !== undefined && code !== undefined) examples.set(called, { code, page });
+      if (called !== undefined && code !== undefined) examples.set(called, { code, page, order: examples.size });
     }
     node.forEachChild((child) => visit(child, page));
   };

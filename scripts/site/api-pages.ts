@@ -35,11 +35,12 @@ export function apiToPages(exports: readonly Export[]): Map<string, string> {
   return new Map([['api/index.md', [introduction, ...lists].join('\n\n')], ...pages]);
 }
 
-/** Functions and classes come first, then what has methods, then plain data. What the manual shows comes first in each group. */
-function rankOf({ isValue, example, methods }: Export): number {
-  if (isValue) return example === undefined ? 2 : 0;
-  if (methods.length === 0) return 4;
-  return methods.some((one) => one.example !== undefined) ? 1 : 3;
+/** What the manual shows comes first, in its order. Other functions and classes follow, then what has methods, then plain data. */
+function rankOf({ isValue, isDeprecated, example, methods }: Export): number {
+  const last = 1_000_000;
+  if (isDeprecated) return last;
+  const unshown = last - (isValue ? 3 : 1 + Math.min(methods.length, 1));
+  return Math.min(unshown, example?.order ?? last, ...methods.map((one) => one.example?.order ?? last));
 }
 
 /** Names that differ only in their case get numbered anchors. */
@@ -59,12 +60,12 @@ function placeExports(page: string, exports: readonly Export[]): [name: string, 
 }
 
 function exportToText(one: Export, addresses: Addresses): string {
-  const rows = one.properties.map((property) => propertyToRow(property, addresses));
+  const items = one.properties.map((property) => propertyToItem(property, addresses));
   return [
     `## ${one.name}`,
-    `*From ${one.entries.map((entry) => `\`${entry}\``).join(', ')}*`,
+    `From ${one.entries.map((entry) => `\`${entry}\``).join(', ')}`,
     declaredToText(one, addresses),
-    ...(rows.length === 0 ? [] : [['| property | type | meaning |', '| --- | --- | --- |', ...rows].join('\n')]),
+    ...(items.length === 0 ? [] : [items.join('\n')]),
     ...one.methods.map((method) => `### ${method.name}\n\n${declaredToText(method, addresses)}`),
   ].join('\n\n');
 }
@@ -75,15 +76,18 @@ function declaredToText({ name, signature, doc, example }: Declared, addresses: 
     signature === '' ? '' : toBlock(signature),
     doc,
     types.length === 0 ? '' : `Types: ${linkTypes(types.join(', '), addresses)}`,
-    example === undefined ? '' : `Example, from [the manual](../${toPagePath(example.page)}):\n\n${toBlock(example.code)}`,
+    example === undefined
+      ? ''
+      : `Example, from [the manual](../${toPagePath(example.page)}):\n\n${toBlock(example.code)}`,
   ];
   return parts.filter((part) => part !== '').join('\n\n');
 }
 
-function propertyToRow({ name, type, doc }: Property, addresses: Addresses): string {
+function propertyToItem({ name, type, doc }: Property, addresses: Addresses): string {
   const shown = linkTypes(type.replaceAll(/[\\[\]_*`<]/g, String.raw`\$&`), addresses);
-  const cells = [`\`${name}\``, shown, doc].map((cell) => cell.replaceAll('|', String.raw`\|`).replaceAll(/\s+/g, ' '));
-  return `| ${cells.join(' | ')} |`;
+  const indent = name.includes('.') ? '  ' : '';
+  const meaning = doc === '' ? '' : `\\\n${indent}  ${doc.replaceAll(/\s+/g, ' ')}`;
+  return `${indent}* \`${name}\`: ${shown}${meaning}`;
 }
 
 function linkTypes(text: string, addresses: Addresses): string {

@@ -28,12 +28,14 @@ export interface Export extends Declared {
   /** The entry points that have it. */
   readonly entries: readonly string[];
   readonly isValue: boolean;
+  readonly isDeprecated: boolean;
   readonly properties: readonly Property[];
   readonly methods: readonly Declared[];
 }
 
 /** Options that are nested deeper have a page in the reference. */
 const depthMax = 2;
+const typeFormat = ts.TypeFormatFlags.UseAliasDefinedOutsideCurrentScope | ts.TypeFormatFlags.NoTruncation;
 const printer = ts.createPrinter({ removeComments: true });
 
 /**
@@ -81,12 +83,15 @@ class ApiReader {
   }
 
   read(name: string, symbol: ts.Symbol): Omit<Export, 'file' | 'entries'> {
-    const members = symbol.flags & ts.SymbolFlags.Type ? this.#membersOf(this.#checker.getDeclaredTypeOfSymbol(symbol)) : [];
     const declared = this.#describe(name, symbol);
+    const isDeprecated = symbol.getJsDocTags(this.#checker).some((tag) => tag.name === 'deprecated');
+    const hasMembers = (symbol.flags & ts.SymbolFlags.Type) !== 0 && !isDeprecated;
+    const members = hasMembers ? this.#membersOf(this.#checker.getDeclaredTypeOfSymbol(symbol)) : [];
     const isInferred = members.length > 0 && declared.signature.includes('typeof ');
     return {
       ...declared,
       signature: isInferred ? '' : declared.signature,
+      isDeprecated,
       isValue: (symbol.flags & ts.SymbolFlags.Value) !== 0,
       properties: members.filter((one) => !isMethod(one)).flatMap((one) => this.#toProperties(one, [])),
       methods: members.filter(isMethod).map((one) => this.#describe(`${name}.${one.name}`, one)),
@@ -116,18 +121,29 @@ class ApiReader {
     const isOptional = (symbol.flags & ts.SymbolFlags.Optional) !== 0;
     const whole = this.#checker.getTypeOfSymbol(symbol);
     const type = isOptional ? this.#checker.getNonNullableType(whole) : whole;
-    const text = this.#checker.typeToString(type, undefined, ts.TypeFormatFlags.UseAliasDefinedOutsideCurrentScope);
+    const text = shortenType(this.#checker.typeToString(type, undefined, typeFormat));
     const path = [...outer, symbol.name];
-    const isUnnamed = /[{<]/.test(text) && !(type.getSymbol()?.declarations ?? []).some(ts.isInterfaceDeclaration);
-    const inner = isUnnamed ? this.#membersOf(type) : [];
+    const [only, second] = path.length < depthMax && text.includes('object') ? this.#findUnnamed(type) : [];
+    const inner = only === undefined || second !== undefined ? [] : this.#membersOf(only);
     return [
-      { name: path.join('.') + (isOptional ? '?' : ''), type: inner.length > 0 ? 'object' : text, doc: this.#docOf(symbol) },
-      ...(path.length < depthMax ? inner.flatMap((one) => this.#toProperties(one, path)) : []),
+      { name: path.join('.') + (isOptional ? '?' : ''), type: text, doc: this.#docOf(symbol) },
+      ...inner.flatMap((one) => this.#toProperties(one, path)),
     ];
   }
 
+  /** The objects in a type that have no section of their own, also as the items of a list. */
+  #findUnnamed(type: ts.Type): ts.Type[] {
+    const item = this.#checker.isArrayType(type) ? type.getNumberIndexType() : undefined;
+    const parts = type.isUnion() ? type.types : item && [item];
+    if (parts !== undefined) return parts.flatMap((part) => this.#findUnnamed(part));
+    const isNamed = (type.getSymbol()?.declarations ?? []).some(ts.isInterfaceDeclaration);
+    return isNamed || this.#membersOf(type).length === 0 ? [] : [type];
+  }
+
   #docOf(symbol: ts.Symbol): string {
-    const tags = symbol.getJsDocTags(this.#checker).map(({ name, text }) => tagToText(name, ts.displayPartsToString(text)));
+    const tags = symbol
+      .getJsDocTags(this.#checker)
+      .map(({ name, text }) => tagToText(name, ts.displayPartsToString(text)));
     const paragraphs = [ts.displayPartsToString(symbol.getDocumentationComment(this.#checker)), ...tags];
     return paragraphs.filter((text) => text !== '').join('\n\n');
   }
@@ -135,6 +151,15 @@ class ApiReader {
 
 function isMethod(symbol: ts.Symbol): boolean {
   return (symbol.flags & ts.SymbolFlags.Method) !== 0;
+}
+
+/** The compiler writes out every nested object, and every unit of a size. */
+function shortenType(text: string): string {
+  const shorter = text
+    .replaceAll(/`\$\{number\}B`(?: \| `\$\{number\}\w+`)+/g, 'size such as "4MiB"')
+    .replaceAll(/\breadonly |<ArrayBufferLike>/g, '')
+    .replaceAll(/(?<!\$)\{(?:[^{}]|\$\{\w+\})*\}|\bobject [|&] object\b/g, 'object');
+  return shorter === text ? text : shortenType(shorter);
 }
 
 function tagToText(name: string, text: string): string {
@@ -149,7 +174,8 @@ function tagToText(name: string, text: string): string {
 function printHead(node: ts.Declaration): string {
   const print = (part: ts.Node): string => printer.printNode(ts.EmitHint.Unspecified, part, node.getSourceFile());
   if (ts.isVariableDeclaration(node)) return `const ${print(node)}`;
-  const text = ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node) ? print(withoutMembers(node)) : print(node);
+  const text =
+    ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node) ? print(withoutMembers(node)) : print(node);
   return text.replaceAll(/^(?:export )?(?:declare )?|import\("[^"]+"\)\.| \{\s*\}$/g, '');
 }
 

@@ -46,7 +46,10 @@ export const config: UserConfig<DefaultTheme.Config> = {
         _render: (text, env, parser) =>
           lists.has(env.relativePath)
             ? ''
-            : parser.render(text.replace('\n', () => `\n\n${aboutPages.get(env.relativePath) ?? ''}\n`), env),
+            : parser.render(
+                text.replace('\n', () => `\n\n${aboutPages.get(env.relativePath) ?? ''}\n`),
+                env,
+              ),
       },
     },
   },

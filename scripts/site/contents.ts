@@ -24,14 +24,19 @@ export function readContents(index: string): Chapter[] {
     .slice(1)
     .map((part) => ({
       title: part.slice(0, part.indexOf('\n')),
-      pages: [...part.matchAll(/^\* \[(.+?)\]\((.+?)\)(?:: (.+))?$/gm)].map(([, title = '', link = '', about = '']) => ({
-        title,
-        path: posix.join('docs', link),
-        about,
-      })),
+      pages: [...part.matchAll(/^\* \[(.+?)\]\((.+?)\)(?:: (.+))?$/gm)].map(
+        ([, title = '', link = '', about = '']) => ({
+          title,
+          path: posix.join('docs', link),
+          about,
+        }),
+      ),
     }));
   const pages = apiTopics.map((topic) => ({ title: topic.title, path: topicToPath(topic), about: '' }));
-  return chapters.toSpliced(-1, 0, { title: 'API', pages: [{ title: 'All exports', path: 'api/index.md', about: '' }, ...pages] });
+  return chapters.toSpliced(-1, 0, {
+    title: 'API',
+    pages: [{ title: 'All exports', path: 'api/index.md', about: '' }, ...pages],
+  });
 }
 
 /** The index for language models, in the format of llmstxt.org. */

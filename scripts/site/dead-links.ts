@@ -16,6 +16,8 @@ export function findDeadLinks(folder: string): string[] {
   };
   return [...texts].flatMap(([path, text]) => {
     const links = Array.from(text.matchAll(/<(?:a|img)\b[^>]*? (?:href|src)="([^"]*)"/g), ([, link = '']) => link);
-    return [...new Set(links)].filter((link) => !isAlive(new URL(link, `site:${path}`))).map((link) => `${path}: ${link}`);
+    return [...new Set(links)]
+      .filter((link) => !isAlive(new URL(link, `site:${path}`)))
+      .map((link) => `${path}: ${link}`);
   });
 }

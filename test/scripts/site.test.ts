@@ -30,13 +30,17 @@ describe('the site', () => {
     const contents = readContents(readFileSync('docs/README.md', 'utf8'));
     const listed = new Set(contents.flatMap(({ pages }) => pages.map(({ path }) => path)));
     const linked = linksOf('.', 'docs/README.md').map(({ target }) => target.replaceAll('\\', '/'));
-    assert.deepEqual(linked.filter((path) => !listed.has(path)), []);
+    assert.deepEqual(
+      linked.filter((path) => !listed.has(path)),
+      [],
+    );
     assert.match(contentsToLlmsText(contents), /^- \[Concepts\]\(docs\/concepts\.md\): \w/m);
   });
 
   it('makes a page of each file and folder that a page links to, and leaves code alone', () => {
     write({
-      'docs/a.md': '[top](../README.md#x) [f](../deploy) ![p](p.svg) <!-- mark -->`[c](b.md) <!-- c -->`\n```ts run=a/1\n[c](b.md)\n```',
+      'docs/a.md':
+        '[top](../README.md#x) [f](../deploy) ![p](p.svg) <!-- mark -->`[c](b.md) <!-- c -->`\n```ts run=a/1\n[c](b.md)\n```',
       'docs/b.md': '',
       'docs/p.svg': '',
       'README.md': '[gone](gone.md)',
@@ -44,7 +48,8 @@ describe('the site', () => {
     });
     const { pages, pictures } = collectPages(folder, ['docs/a.md']);
     assert.deepEqual(Object.fromEntries(pages), {
-      'docs/a.md': '[top](./../index.md#x) [f](./../deploy.md) ![p](./p.svg) `[c](b.md) <!-- c -->`\n```ts\n[c](b.md)\n```',
+      'docs/a.md':
+        '[top](./../index.md#x) [f](./../deploy.md) ![p](./p.svg) `[c](b.md) <!-- c -->`\n```ts\n[c](b.md)\n```',
       'index.md': '[gone](gone.md)',
       'deploy.md': '# deploy\n\n* [values.yaml](./deploy/values-yaml.md)\n',
       'deploy/values-yaml.md': '# deploy/values.yaml\n\n```yaml\na: 1\n```\n',
@@ -58,7 +63,10 @@ describe('the site', () => {
       'index.html': '<h2 id="here">',
       'docs/a.html': `<h2 id="own">${links.map((link) => `<a class="x" href="${link}">`).join('')}<img src="gone.svg">`,
     });
-    assert.deepEqual(findDeadLinks(folder), ['gone.html', '/#gone', '#here', 'gone.svg'].map((link) => `/docs/a.html: ${link}`));
+    assert.deepEqual(
+      findDeadLinks(folder),
+      ['gone.html', '/#gone', '#here', 'gone.svg'].map((link) => `/docs/a.html: ${link}`),
+    );
   });
 
   it('searches without the words of every question, and without endings', () => {
@@ -66,6 +74,7 @@ describe('the site', () => {
     const terms = (text: string): string[] => tokenize(text).flatMap((word) => processTerm(word) ?? []);
     assert.deepEqual(terms('Why are the retained messages retried?'), terms('retain message retry'));
     assert.deepEqual(terms('stopping gracefully'), terms('stop graceful'));
+    assert.deepEqual(terms('back up Postgres'), terms('backups PostgreSQL'));
     assert.deepEqual(terms('createNode()'), [...terms('createnode'), ...terms('create node')]);
   });
 
@@ -76,7 +85,10 @@ describe('the site', () => {
     assert.match(html, /<h2 id="1-ab--c"/);
     const text = html.slice(html.indexOf('<p>'));
     assert.doesNotMatch(text, /\{/);
-    assert.equal(text.replaceAll('&#123;', '{'), '<p>A &lt;name&gt;, {{ one }}, <code>{{ two }}</code>, :x: and {id}</p>\n');
+    assert.equal(
+      text.replaceAll('&#123;', '{'),
+      '<p>A &lt;name&gt;, {{ one }}, <code>{{ two }}</code>, :x: and {id}</p>\n',
+    );
   });
 
   it('has the exports with their comments, members and an example of the manual @slow', () => {
@@ -92,7 +104,7 @@ describe('the site', () => {
     });
     const page = apiToPages(readApi(folder, ['README.md'])).get('api/node.md') ?? '';
     assert.match(page, /## createNode\n[^#]*Makes one\.\n\nTypes: \[ClusterNode\]\(\.\/node\.md#clusternode\)/);
-    assert.ok(page.includes('| `limits.size` | 1 \\| 3 | A size. Default: 3 |'), page);
+    assert.ok(page.includes('* `limits?`: object\n  * `limits.size`: 1 | 3\\\n    A size. Default: 3'), page);
     assert.match(page, /### ClusterNode\.stop\n[^#]*Ends it\.[^#]*```ts\nawait node\.stop\(\);\n```/);
   });
 });
