@@ -35,7 +35,6 @@ export interface Export extends Declared {
 
 /** Options that are nested deeper have a page in the reference. */
 const depthMax = 2;
-const typeFormat = ts.TypeFormatFlags.UseAliasDefinedOutsideCurrentScope | ts.TypeFormatFlags.NoTruncation;
 const printer = ts.createPrinter({ removeComments: true });
 
 /**
@@ -121,7 +120,7 @@ class ApiReader {
     const isOptional = (symbol.flags & ts.SymbolFlags.Optional) !== 0;
     const whole = this.#checker.getTypeOfSymbol(symbol);
     const type = isOptional ? this.#checker.getNonNullableType(whole) : whole;
-    const text = shortenType(this.#checker.typeToString(type, undefined, typeFormat));
+    const text = shortenType(this.#checker.typeToString(type, undefined, ts.TypeFormatFlags.NoTruncation));
     const path = [...outer, symbol.name];
     const [only, second] = path.length < depthMax && text.includes('object') ? this.#findUnnamed(type) : [];
     const inner = only === undefined || second !== undefined ? [] : this.#membersOf(only);

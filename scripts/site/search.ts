@@ -32,8 +32,9 @@ function processTerm(term: string): string | undefined {
 /** A guide comes before the reference, and both before pages that only mention a subject. */
 function boostDocument(id: string): number {
   if (/\/docs\/(?:guide\/|guarantees)/.test(id)) return 1.3;
-  if (/\/(?:internals|from|api)\/|\/(?:upgrading|formats|architecture|style|CHANGELOG|CONTRIBUTING)\./.test(id))
+  if (/\/(?:internals|from|api)\/|\/(?:upgrading|formats|architecture|style|CHANGELOG|CONTRIBUTING)\./.test(id)) {
     return 0.5;
+  }
   return id.includes('/docs/') ? 1 : 0.3;
 }
 

@@ -40,8 +40,9 @@ describe('the first steps of the README, in an empty folder', function example()
   /** Installs, waits for the alarm and the data of its chart, and runs the two programs beside the platform. */
   async function follow(install: string): Promise<void> {
     await folder.type(`set -e\n${install}`);
-    for (const name of ['server.mts', 'client.mts'])
-      folder.write(`app/${name}`, withLabel(withPatientJoin(block(name), name === 'server.mts' ? 0 : 1), label));
+    for (const [at, name] of ['server.mts', 'client.mts'].entries()) {
+      folder.write(`app/${name}`, withLabel(withPatientJoin(block(name), at), label));
+    }
     const [init, start] = block('platform').split('\n');
     await folder.type(`cd app && ${init}`);
     const ports = await OwnPorts.draw([7700, 7780, 1883]);

@@ -54,11 +54,8 @@ describe('the gates', () => {
     const commands = listCiStages([]).flatMap(({ gates }) => gates.map(({ command }) => command));
     const printed = readNamedBlock('README.md', 'clone').match(/^npm(?: \w+)+/gm);
     assert.deepEqual(printed, ['npm start', 'npm test', 'npm run docs']);
-    for (const start of ['npm test -- ', 'npm run docs:build'])
-      assert.ok(
-        commands.some((one) => one.startsWith(start)),
-        start,
-      );
+    assert.ok(commands.some((one) => one.startsWith('npm test -- ')));
+    assert.ok(commands.includes('npm run docs:build'));
   });
 
   it('of the first stage are in every part, and each other one is in exactly one', () => {

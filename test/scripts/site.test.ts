@@ -98,7 +98,9 @@ describe('the site', () => {
       'index.d.cts': "export * from './node/node.cjs';",
       'node/node.d.cts': `/** Makes one. */ export declare function createNode(options: object): ClusterNode;
         export interface ClusterNode {
-          readonly limits?: { /** A size. @defaultValue 3 */ readonly size: 1 | 3 };
+          readonly limits?: {
+            /** A size. @defaultValue 3 */ readonly size: 1 | 3;
+          };
           /** Ends it. */ stop(): Promise<void>;
         }`,
     });
