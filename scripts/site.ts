@@ -28,7 +28,8 @@ write(join(source, 'public/llms.txt'), contentsToLlmsText(contents));
 write(join(source, '.vitepress/config.ts'), "export { config as default } from '../../../scripts/site/config.js';");
 write(
   join(source, '.vitepress/theme/index.js'),
-  "import '../../../../scripts/site/site.css';\nexport { default } from 'vitepress/theme-without-fonts';",
+  // Our styles come last, so that they win.
+  "export { default } from 'vitepress/theme-without-fonts';\nimport '../../../../scripts/site/site.css';",
 );
 await build(source);
 
