@@ -36,7 +36,7 @@ describe('the page of the bench', () => {
 
   it('gives the README of the package its comparison, which says what is missing', () => {
     assert.equal(findDigest(readFileSync('README.md', 'utf8')), comparisonText(lines), differs);
-    assert.match(comparisonText(lines.filter(({ peer }) => peer !== 'kafka')), /not measured \(Kafka\)/);
+    assert.match(comparisonText(lines.filter(({ bench }) => bench !== 'copies')), /not measured \(Kafka\)/);
   });
 
   it('begins with a table of at most five rows', () => {
