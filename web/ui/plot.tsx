@@ -11,6 +11,8 @@ export interface PlotProps {
   readonly data: Lines;
   readonly unit?: string | undefined;
   readonly isFromZero?: boolean;
+  /** For counts in periods: the legend has their sums in place of the last ones. */
+  readonly showsSums?: boolean;
   /** @defaultValue from the first time to the last */
   readonly span?: Span | undefined;
   /** With it, the pointer can mark a range. */
@@ -25,15 +27,19 @@ const colours = 8;
 
 /** Lines on a canvas. The legend is ours, so that names stay text and the keyboard reaches it. */
 export function Plot(props: PlotProps): VNode {
-  const { title, data, unit, keyboard } = props;
+  const { title, data, unit, keyboard, showsSums = false } = props;
   const [cursor, onCursor] = useState<number>();
   const [hidden, setHidden] = useState<readonly string[]>([]);
   const { timesMs, drawn } = useMemo(() => toDrawn(data), [data]);
   const box = usePlot({ ...props, timesMs, drawn, onCursor }, hidden);
   const withUnit = (value: number | undefined): string =>
     value === undefined || unit === undefined ? readingToText(value) : `${readingToText(value)} ${toVisible(unit, 20)}`;
-  const lasts = drawn.map((values) => withUnit(values.findLast((value) => typeof value === 'number')));
-  const label = `${toVisible(title)}: last value ${lasts.join(', ')}`;
+  const lasts = drawn.map((values) => {
+    const numbers = values.filter((value) => typeof value === 'number');
+    return withUnit(showsSums ? numbers.reduce((sum, value) => sum + value, 0) : numbers.at(-1));
+  });
+  const what = showsSums ? 'in all' : 'last value';
+  const label = `${toVisible(title)}: ${what} ${lasts.join(', ')}`;
   return (
     <>
       <div
@@ -62,7 +68,7 @@ export function Plot(props: PlotProps): VNode {
             </button>
           );
         })}
-        <span class="muted">{cursor === undefined ? 'last value' : timeToText(timesMs[cursor])}</span>
+        <span class="muted">{cursor === undefined ? what : timeToText(timesMs[cursor])}</span>
       </div>
     </>
   );

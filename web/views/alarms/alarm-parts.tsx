@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import type { SessionInfo } from '../../../src/console/access/session-answers.js';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
+import { findValueText } from '../../../src/features/rules/api/alarm-value.js';
 import { hasFields } from '../../../src/core/value-paths.js';
 import { toVisible } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
@@ -64,10 +65,12 @@ export function Subject({
 export function AlarmValue({ of, product }: { of: unknown; product?: ProductModel | undefined }): VNode {
   const isReport = hasFields(of) && 'properties' in of && ('device' in of || 'timeMs' in of);
   const value = isReport ? of['properties'] : of;
-  const lines = Object.entries(hasFields(value) ? value : {}).map(([name, one]) => {
+  const fields = Object.entries(hasFields(value) ? value : {}).map(([name, one]) => {
     const model = isReport ? findOwn(product?.properties, name) : undefined;
     return `${titleOf(name, model)} ${valueWithUnit(one, model)}`;
   });
+  const text = findValueText(of);
+  const lines = text === undefined ? fields : [text];
   const line = lines.join(', ');
   if (line === '') return <Value of={value} />;
   if (line.length <= 80) return <Text of={line} />;

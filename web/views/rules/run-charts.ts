@@ -10,6 +10,7 @@ interface RunChart {
   readonly unit?: string | undefined;
   readonly data: Lines;
   readonly isFromZero: boolean;
+  readonly showsSums?: boolean;
 }
 
 /** The charts of a run over the history. They end where the run was cut, because a 0 after that would be invented. */
@@ -41,7 +42,9 @@ export function runToCharts(
     ...(stored === undefined ? [] : [{ name: 'stored rule', values: stored.active }]),
   ];
   return [
-    ...(differing > 0 ? [toChart('Added and removed alarms', differences, true, each + part)] : []),
+    ...(differing > 0
+      ? [{ ...toChart('Added and removed alarms', differences, true, each + part), showsSums: true }]
+      : []),
     ...(differing + counts.same > 0 ? [toChart('Alarms of each version', versions)] : []),
     ...series
       .filter(({ max }) => max.some((value) => value !== null))

@@ -1,6 +1,7 @@
 import pc from 'picocolors';
 import { timeToText } from '../../../core/date-text.js';
 import { toJson } from '../../../core/plain-json.js';
+import { findValueText } from '../api/alarm-value.js';
 import type { Alarm, AlarmDelivery, Mute, ReceiverInfo } from '../api/rule-state.js';
 import { escapeControls } from '../../../core/log-text.js';
 
@@ -16,7 +17,8 @@ export function alarmToLine(alarm: Alarm, displayName?: string): string {
   ];
   const subject = displayName === undefined ? key : `${key} "${displayName}"`;
   const head = [`${pc.cyan(rule)} ${escapeControls(subject)}`, severity, state + who];
-  const line = [...head, ...notes.filter(Boolean), since, toJson(value).slice(0, 200)].join('  ');
+  const shown = escapeControls((findValueText(value) ?? toJson(value)).slice(0, 200));
+  const line = [...head, ...notes.filter(Boolean), since, shown].join('  ');
   return [line, ...(alarm.deliveries ?? []).map((one) => `  ${deliveryToText(one)}`)].join('\n');
 }
 

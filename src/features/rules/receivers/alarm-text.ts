@@ -4,6 +4,7 @@ import { readField } from '../../../core/errors.js';
 import { escapeControls } from '../../../core/log-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { utf8Length } from '../../../core/text.js';
+import { findValueText } from '../api/alarm-value.js';
 import { type Alarm, alarmSeverities } from '../api/rule-state.js';
 
 /** An alarm with the display name of its device. */
@@ -113,7 +114,7 @@ function toLines(section: Section, count: number): readonly string[] {
 function toLine(alarm: NamedAlarm): string {
   const { raisedMs, value, by, note } = alarm;
   const shown =
-    value === null ? undefined : cutText(findStateText(value) ?? toJson(findReported(value)), valueLengthMax);
+    value === null ? undefined : cutText(findValueText(value) ?? toJson(findReported(value)), valueLengthMax);
   const parts = [nameOf(alarm), shown, `raised ${timeToText(raisedMs)}`, by && `by ${by}`, note];
   return escapeControls(parts.filter(Boolean).join(', '));
 }
@@ -121,15 +122,6 @@ function toLine(alarm: NamedAlarm): string {
 function nameOf({ value, device, key, displayName }: NamedAlarm): string {
   const name = findValueDevice(value) ?? device ?? key;
   return escapeControls(displayName === undefined ? name : `${cutText(displayName, valueLengthMax)} (${name})`);
-}
-
-/** An event of `/device-state` in words. Its other fields are of no use to the reader. */
-function findStateText(value: unknown): string | undefined {
-  const [device, state, sinceMs, reason] = ['device', 'state', 'sinceMs', 'reason'].map((name) =>
-    readField(value, name),
-  );
-  if (typeof device !== 'string' || typeof state !== 'string' || typeof sinceMs !== 'number') return undefined;
-  return typeof reason === 'string' ? `${state} (${reason})` : state;
 }
 
 /** The other fields of a report only repeat the device and the time. */

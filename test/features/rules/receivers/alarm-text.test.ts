@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { textToBytes } from '../../../../src/core/text.js';
+import { alarmToLine } from '../../../../src/features/rules/commands/alarm-lines.js';
 import { utf8Length } from '../../../../src/core/text.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { alarmsToText, alarmsToTitle, cutText } from '../../../../src/features/rules/receivers/alarm-text.js';
@@ -50,4 +52,30 @@ describe('the text about alarms', () => {
     assert.equal(alarmsToText([alarmOf('a\nleak cleared: b')], 2048).split('\n').length, 2);
     assert.equal(cutText('😀😀😀', 10), '😀…');
   });
+});
+
+describe('the value of an alarm, in a message and in a list', () => {
+  const state = { device: 'p/a', state: 'offline', sinceMs: 1, node: 'n0', reason: 'left' };
+  for (const [value, text] of [
+    [state, 'offline (left)'],
+    [textToBytes('{"level":2}'), '{"level":2}'],
+    [{ base64: 'eyJsZXZlbCI6Mn0=' }, '{"level":2}'],
+    [Uint8Array.of(255, 0), '{"base64":"/wA="}'],
+    [{ base64: '?' }, '{"base64":"?"}'],
+  ] as const) {
+    it(`is ${text}`, () => {
+      const fields = {
+        id: 'i',
+        rule: 'r',
+        key: 'k',
+        change: 'raised',
+        severity: 'info',
+        raisedMs: 0,
+        atMs: 0,
+      } as const;
+      const alarm = { ...fields, active: true, seen: false, value };
+      assert.ok(alarmsToText([alarm], 1000).includes(`, ${text}, raised`));
+      assert.ok(alarmToLine(alarm).endsWith(`Z  ${text}`));
+    });
+  }
 });

@@ -38,6 +38,13 @@ describe('the charts of a run over the history', () => {
     );
   });
 
+  it('show sums in the legend of the differences, and only there', () => {
+    assert.deepEqual(
+      runToCharts(run).map(({ showsSums }) => showsSums === true),
+      [true, false, false],
+    );
+  });
+
   it('say that they lack alarms which the answer only counts', () => {
     const [chart] = runToCharts({ ...run, counts: { ...run.counts, added: 9 } });
     assert.match(chart?.note ?? '', /only 3 of 10/);
