@@ -151,7 +151,7 @@ export function createRuleKind(
           await started.runner.replace(next);
           await fit.update(document);
         },
-        note: () => started.runner.stats()[0]?.note,
+        note: () => started.runner.findTenantHint() ?? started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes takes its state along.
         stop: (reason) => {
           fit.stop();

@@ -54,8 +54,10 @@ export class LocalResource {
 
   /** What people are told. `state` alone decides whether other resources may start. */
   get shownState(): ResourceState {
-    const reason = this.#state.state === 'ready' ? this.#running?.trouble?.() : undefined;
-    return reason === undefined ? this.#state : { id: this.#state.id, state: 'failed', reason, running: true };
+    if (this.#state.state !== 'ready') return this.#state;
+    const [trouble, note] = [this.#running?.trouble?.(), this.#note()];
+    if (trouble !== undefined) return { id: this.#state.id, state: 'failed', reason: trouble, running: true };
+    return note === undefined ? this.#state : { ...this.#state, reason: note };
   }
 
   get needs(): readonly string[] {

@@ -111,6 +111,7 @@ describe('a rule that cannot do its job', () => {
     }
     const [rules, status] = [await site.read('admin@acme', 'rules'), await site.read('admin@acme', 'resources/status')];
     assert.doesNotMatch(status, /failed/);
+    assert.match(status, /"reason":"it cannot judge the last events of boiler\/bad,/);
     assert.match(rules, /"hint":"it cannot judge the last events of boiler\/bad,/);
     assert.doesNotMatch(rules + status, /tenant--|\$tenant/);
   });
