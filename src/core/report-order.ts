@@ -24,6 +24,8 @@ export interface OrderedValues {
   readonly timesMs: Readonly<Record<string, number>>;
   /** A node of an earlier release gives none. */
   readonly orders?: readonly (readonly [name: string, order: ReportOrder])[];
+  /** For a property that is `null`, the number or word that it had before. */
+  readonly replaced?: readonly (readonly [name: string, timeMs: number, value: unknown, order: ReportOrder])[];
 }
 
 /** The header with which a gateway publishes the order. No device or client can set it. */

@@ -8,7 +8,7 @@ import { createEnvironment } from './environment.js';
 import { collectNames, compileFast, type FastValue, isShort } from './fast-expression.js';
 import { explainMistake, findDate, repairSpaces } from './expression-mistakes.js';
 import { findUnmetered, meterExpression } from './metered-expression.js';
-import { findLack, type PartialCondition, toPartialCondition } from './missing-fields.js';
+import { findLack, noteMissingFields, type PartialCondition, toPartialCondition } from './missing-fields.js';
 import { type Instrument, parseExpression } from './parse-expression.js';
 import { runCounted, runInLibrary, runWithPauses } from './run-expression.js';
 import type { WorkMeter } from './work-meter.js';
@@ -142,8 +142,8 @@ export class ExpressionCompiler {
   }
 
   /** See `findLack`, for the fields of `value`. */
-  toLack(text: string, isInAnyBranch: boolean): RuleValue<boolean> {
-    let run: RuleValue<boolean> | undefined;
+  toLack(text: string, isInAnyBranch: boolean): RuleValue<string | undefined> {
+    let run: RuleValue<string | undefined> | undefined;
     return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch))(message);
   }
 
@@ -229,12 +229,14 @@ export class ExpressionCompiler {
     const run = parseExpression(environment, text, warn, this.#findInstrument());
     collectNames(run.ast, this.used);
     this.#noteFacts(run.ast, placed);
-    if (budget !== undefined) return this.#runInBudget(text, run, budget);
+    if (budget !== undefined) return noteMissingFields(this.#runInBudget(text, run, budget), run.ast);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
-    const full =
+    const full = noteMissingFields(
       meter === undefined
         ? runInLibrary(text, run, clock)
-        : runCounted({ environment, functions, text, meter }, run, clock, meter);
+        : runCounted({ environment, functions, text, meter }, run, clock, meter),
+      run.ast,
+    );
     if (fast === undefined) return full;
     return (message) => {
       const result = fast(message);

@@ -1,5 +1,6 @@
 /** Conditions with a third result, *unknown*, for a message that lacks a field which they read. `&&`, `||` and `!` work as in SQL. */
 import type { ASTNode } from '@marcbachmann/cel-js';
+import { ClusterError, readField } from '../core/errors.js';
 import { hasFields } from '../core/value-paths.js';
 import type { RuleMessage, RuleValue } from './api.js';
 import { withoutTexts } from './expression-mistakes.js';
@@ -73,10 +74,51 @@ function findTests(node: unknown): readonly ASTNode[] {
   return path?.names[0] === 'value' ? [node] : findTests(args);
 }
 
-/** Says whether a message lacks a field that an expression needs. `isInAnyBranch`: also one that only a side of `&&`, `||` or `?:` needs. */
-export function findLack(ast: ASTNode, roots: readonly string[], isInAnyBranch: boolean): RuleValue<boolean> {
+/** Names a field that an expression needs and a message lacks. `isInAnyBranch`: also one that only a side of `&&`, `||` or `?:` needs. */
+export function findLack(
+  ast: ASTNode,
+  roots: readonly string[],
+  isInAnyBranch: boolean,
+): RuleValue<string | undefined> {
   const paths = findPaths(ast, roots, isInAnyBranch);
-  return (message) => lacksSome(paths, message);
+  return (message) => {
+    for (const path of paths) if (lacks(path, message)) return pathToText(path);
+    return undefined;
+  };
+}
+
+const missingFields = new WeakMap<Error, string>();
+
+/** The property of a report that was missing when an expression failed with this error. */
+export function findMissingField(error: unknown): string | undefined {
+  return error instanceof Error ? missingFields.get(error) : undefined;
+}
+
+/** Gives the errors of `run` their `findMissingField`. A device reports any part of its properties, while other events have a form that a rule can rely on. */
+export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
+  let paths: readonly Path[] | undefined;
+  return (message) => {
+    try {
+      return run(message);
+    } catch (error) {
+      if (!(error instanceof ClusterError) || error.code !== 'handler-failed') throw error;
+      paths ??= findPaths(ast, undefined, true);
+      const missing = paths.filter((path) => isOfReport(path, message) && lacks(path, message));
+      const path = missing.find(({ names }) => names[0] === 'value') ?? missing[0];
+      if (path !== undefined) missingFields.set(error, pathToText(path));
+      throw error;
+    }
+  };
+}
+
+function isOfReport({ names: [root = '', field] }: Path, message: RuleMessage): boolean {
+  if (root === 'latest') return message.facts?.[root] !== undefined;
+  const report = root === 'value' ? message.value : message.variables?.[root];
+  return field === 'properties' && (report === null || hasFields(readField(report, field)));
+}
+
+function pathToText({ names, valuePath }: Path): string {
+  return [...names, valuePath ?? []].flat().join('.');
 }
 
 function compilePart(node: ASTNode, condition: ParsedCondition): PartialCondition {
@@ -161,7 +203,7 @@ function findComparedWithNull({ op, args }: ASTNode): Path | undefined {
   return isNull(args[0]) ? findField(args[1]) : isNull(args[1]) ? findField(args[0]) : undefined;
 }
 
-function findPaths(root: ASTNode, roots: readonly string[], isInAnyBranch: boolean): readonly Path[] {
+function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyBranch: boolean): readonly Path[] {
   const paths: Path[] = [];
   // A name alone and `valueAt` give `null`, so they are missing only where that makes no sense.
   const visit = (node: unknown, refusesNull = false): void => {
@@ -173,7 +215,7 @@ function findPaths(root: ASTNode, roots: readonly string[], isInAnyBranch: boole
     else if (refusesNull || (path.names.length > 1 && path.valuePath === undefined)) paths.push(path);
   };
   visit(root);
-  return paths.filter(({ names: [name = ''] }) => roots.includes(name));
+  return paths.filter(({ names: [name = ''] }) => roots?.includes(name) !== false);
 }
 
 function findNeeded({ op, args }: ASTNode, isInAnyBranch: boolean): unknown {

@@ -147,7 +147,7 @@ export interface RuleCounters {
   filtered: number;
   /** Events that went into a window or an alarm without an output. */
   held: number;
-  /** Those of `held` that lacked a field of the alarm, and so said nothing about it. */
+  /** Events that said nothing, because they lacked a field. With an alarm they are among `held`, and otherwise among `filtered`. */
   unknown?: number;
   /** Events whose `time` was too old, and readings that were older than the last one of their alarm. */
   late: number;

@@ -11,6 +11,7 @@ import { findTenant, toOwnName } from '../../core/tenant-names.js';
 import type { Concern, Concerns } from '../../host/concerns.js';
 import { copyText } from '../../core/text.js';
 import { KeyLimit, WindowLimit } from '../../core/time/rate-limit.js';
+import { findMissingField } from '../../expression/missing-fields.js';
 import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
 import type { RuleCounters, RuleMessage } from './api.js';
 import { findTopicDevice } from './facts/fact-names.js';
@@ -46,6 +47,8 @@ interface Failures {
   readonly removeCheck: Unlisten | undefined;
 }
 
+const queuedErrors = new WeakSet<Error>();
+
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
 const ofSomeText = 'events of some devices';
@@ -79,6 +82,8 @@ export class RuleMonitor {
   readonly watchers: Listeners<RuleTrace> = new Listeners();
   lastError: RuleFailure | undefined = undefined;
   note: string | undefined = undefined;
+  /** See `RuleStats.missingField`. */
+  missingField: string | undefined = undefined;
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   #forgottenLog: LimitedLog | undefined;
@@ -118,6 +123,11 @@ export class RuleMonitor {
 
   /** An event failed before the actions. `isOfAlarm`: the alarm of its key could not judge it, and `worked` will say when it can. */
   failed(error: unknown, message: RuleMessage, isOfAlarm = false): void {
+    const missing = findMissingField(error);
+    if (missing !== undefined) {
+      this.lacked(missing);
+      return this.ended('filtered', message);
+    }
     this.counters.in += 1;
     this.counters.failed += 1;
     // The failures of a device end with its next success, so they are in no run of the whole rule.
@@ -130,6 +140,7 @@ export class RuleMonitor {
 
   /** The alarm could not judge an event, or the present state. */
   judgingFailed(error: unknown, message: RuleMessage): void {
+    if (findMissingField(error) !== undefined) return;
     this.#openFailures().topics.failed(copyText(message.topic), this.#deps.clock.now());
     this.report(error, message);
   }
@@ -204,9 +215,24 @@ export class RuleMonitor {
 
   /** Something failed after the event had its outcome, or without an event. */
   outputFailed(error: unknown, message?: RuleMessage): void {
+    const missing = findMissingField(error);
+    if (missing !== undefined) return this.lacked(missing);
     this.counters.actionsFailed += 1;
-    if (message !== undefined) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
+    // A nested step puts its path in front of the error.
+    const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
+    if (message !== undefined && !isQueued) this.#openFailures().actions.add(this.#outputCount, this.#deps.clock.now());
     this.report(error, message);
+  }
+
+  /** The message of the step that fails with this error is sent later. Only its queue knows when the trouble is over, and has a concern of its own. */
+  leaveToQueue(error: Error): void {
+    queuedErrors.add(error);
+  }
+
+  /** An event has said nothing, because it lacked this field. That is no failure. */
+  lacked(field: string): void {
+    this.counters.unknown = (this.counters.unknown ?? 0) + 1;
+    this.missingField = field;
   }
 
   /** A stored message was tried again, and has failed again. */
@@ -218,6 +244,7 @@ export class RuleMonitor {
   /** The rule has a new version. */
   forgetFailures(): void {
     this.lastError = undefined;
+    this.missingField = undefined;
     this.#failures?.removeCheck?.();
     this.#failures = undefined;
     this.#hasJudged = false;

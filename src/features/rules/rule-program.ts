@@ -1,4 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
+import { findMissingField } from '../../expression/missing-fields.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.js';
 import type { RunActions } from './flow/flow-runner.js';
 import type { RulePacer } from './pace/rule-pacer.js';
@@ -50,7 +51,7 @@ export function buildForEvents(
       if (failed.has(message.captures)) return;
       failed.add(message.captures);
       counters.out -= 1;
-      counters.failed += 1;
+      counters[findMissingField(error) === undefined ? 'failed' : 'filtered'] += 1;
     },
     pacer,
   );

@@ -56,4 +56,6 @@ export interface RuleStats {
   readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
   /** Says so if the last change of the rule did not keep its state. */
   readonly note: string | undefined;
+  /** The last field that an event lacked, such as `value.properties.t`. */
+  readonly missingField?: string;
 }

@@ -214,11 +214,12 @@ export class RunningRule {
   }
 
   stats(): RuleStats {
-    const { counters, lastError } = this.monitor;
+    const { counters, lastError, note, missingField } = this.monitor;
     const keyed = this.keyed ?? this.#waiting?.keyed;
     const { name, file } = this.rule;
     const state = keyed && { keys: keyed.state.store.size, alarms: keyed.alarmCount, pending: keyed.state.outbox.size };
-    return { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note: this.monitor.note };
+    const stats = { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note };
+    return missingField === undefined ? stats : { ...stats, missingField };
   }
 
   #host(): RuleHost {

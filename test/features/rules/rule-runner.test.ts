@@ -26,7 +26,7 @@ describe('running rules', () => {
       ['/alarm/r1', { room: 'r1', temperature: 31 }],
       ['/alarm/r3', { room: 'r3', temperature: 40 }],
     ]);
-    bus.publish('/device/room/r4/message/property/report', { properties: {} });
+    bus.publish('/device/room/r4/message/property/report', { properties: { temperature: 'warm' } });
     const [stats] = runner.stats();
     assert.deepEqual(
       { ...stats?.counters },
@@ -47,7 +47,7 @@ describe('running rules', () => {
         lost: 0,
       },
     );
-    assert.match(stats?.lastError?.message ?? '', /No such key: temperature/);
+    assert.match(stats?.lastError?.message ?? '', /temperature > 30: no such overload/i);
   });
 
   it('see names as they are and publish them as segments', async () => {

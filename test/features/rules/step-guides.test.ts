@@ -42,7 +42,8 @@ const cases: Readonly<Record<string, readonly [TrialEvent[], ...string[]]>> = {
     ...Array.from({ length: 61 }, (_, index) => {
       const minute = index + 1;
       const [watts, meters] = minute === 1 ? [8, 2] : minute <= 15 ? [9, 2] : minute === 16 ? [2, 1] : [undefined, 0];
-      const total = JSON.stringify({ timeMs: minute * 60_000, properties: { watts, meters } });
+      const withExpired = minute === 16 ? { watts: 9 } : undefined;
+      const total = JSON.stringify({ timeMs: minute * 60_000, properties: { watts, meters }, withExpired });
       return `/device/site/north/message/property/report ${total}`;
     }),
   ],

@@ -3,7 +3,15 @@ import type { DeviceLogEntry } from '../api.js';
 import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
 
 /** The last value of a property. A partial one has only the fields that have changed since an earlier value. */
-export type LastValue = [name: string, timeMs: number, value: unknown, isPartial?: boolean, order?: ReportOrder];
+export type LastValue = [
+  name: string,
+  timeMs: number,
+  value: unknown,
+  isPartial?: boolean,
+  order?: ReportOrder,
+  /** Only beside `null`, which says nothing to an alarm: the newest number or word. */
+  replaced?: LastValue,
+];
 
 /** Leaves out the items that say nothing. */
 export function toLastValue(
@@ -101,6 +109,10 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
   if (last === undefined) return next;
   const [earlier, later] = isOlderValue(next[1], last[1], next[4], last[4]) ? [next, last] : [last, next];
   const [name, timeMs, changes, isPartial, order] = later;
+  if (changes === null && order !== undefined) {
+    const replaced = findReplaced(earlier, later);
+    return replaced === undefined ? later : [name, timeMs, null, false, order, replaced];
+  }
   if (isPartial !== true) return later;
   const merged = mergeByPath(earlier[2], changes);
   // Fields with ever new names must not end the property.
@@ -109,6 +121,15 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
     return toLastValue(name, changes, false, { timeMs, order });
   }
   return toLastValue(name, merged, earlier[3] === true, { timeMs, order });
+}
+
+/** It is short, so it need not count towards the limits. */
+function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | undefined {
+  const other = earlier[2] === null ? earlier[5] : earlier;
+  const newest = other === undefined || own === undefined ? (other ?? own) : joinValues(other, own);
+  return newest !== undefined && typeof newest[2] !== 'object' && sizeOf(newest[2], 0) <= shortSize
+    ? newest
+    : undefined;
 }
 
 /** Adds a line in the order of versions. The oldest line of its kind makes room. */
@@ -127,10 +148,10 @@ export function isSmall(name: string, value: unknown): boolean {
 /** About the heap that a value takes with its place in a map. An empty object, which has the size 8, takes 64 bytes. */
 export function weighValue(last: LastValue | undefined): number {
   if (last === undefined) return 0;
-  const [name, , value] = last;
+  const { 0: name, 2: value, 5: replaced } = last;
   // A program may have changed the value since it was checked, and an infinite size would spoil every later sum.
   const size = Math.min(sizeOf(value, 0), valueSizeMax);
-  return 128 + 2 * name.length + (typeof value === 'object' ? 8 : 2) * size;
+  return 128 + 2 * name.length + (typeof value === 'object' ? 8 : 2) * size + weighValue(replaced);
 }
 
 /** About the bytes that a value takes. It stops counting above the limit. */

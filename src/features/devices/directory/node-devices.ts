@@ -308,6 +308,9 @@ export class NodeDevices implements Devices {
       properties: Object.fromEntries(values.map(([name, , value]) => [name, value])),
       timesMs: Object.fromEntries(values.map(([name, timeMs]) => [name, timeMs])),
       orders: values.flatMap(({ 0: name, 4: order }) => (order === undefined ? [] : [[name, order] as const])),
+      replaced: values.flatMap(({ 5: old }) =>
+        old?.[4] === undefined ? [] : [[old[0], old[1], old[2], old[4]] as const],
+      ),
     };
   }
 

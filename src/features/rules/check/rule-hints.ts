@@ -1,11 +1,14 @@
 import { matchesPattern, topicToSegments } from '../../../core/topic.js';
 
-/** Says why a rule may have done nothing so far. `topics` are some that were published. */
+/** Says why a rule may have done nothing so far. `topics` are some that were published. See `RuleStats` for `missingField`. */
 export function findHint(
   from: readonly string[],
   counters: Readonly<Record<string, number>>,
   topics: readonly string[] = [],
+  missingField?: string,
 ): string | undefined {
+  const lack = missingField === undefined ? undefined : findLackHint(counters, missingField);
+  if (lack !== undefined) return lack;
   const { in: taken = 0, filtered = 0, failed = 0, late = 0, unknown = 0 } = counters;
   if (taken === 0 && from.length > 0) return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
   if (taken === 0) return undefined;
@@ -14,6 +17,14 @@ export function findHint(
   if (filtered + failed + unknown === taken) return 'no event had the fields that the alarm reads; check their names';
   if (late > taken / 2) return 'most events were late; check that time gives milliseconds, or raise late';
   return findHintForPassed(counters);
+}
+
+/** `matched` and `unknown` also count the latest values that a new rule judges, which are no events. */
+function findLackHint(counters: Readonly<Record<string, number>>, field: string): string | undefined {
+  const { in: taken = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
+  if (out === 0 && unknown >= Math.max(taken - failed, matched))
+    return `no event had the field ${field}; check its name`;
+  return taken > 0 && filtered === taken ? `no event has passed, and some lacked ${field}` : undefined;
 }
 
 function findHintForPassed({ behind = 0, published, unheard }: Readonly<Record<string, number>>): string | undefined {

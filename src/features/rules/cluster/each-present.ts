@@ -107,19 +107,26 @@ function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo):
 /** The values of one time and order have come in one report. */
 function toReports(
   name: string,
-  { properties, timesMs, orders }: OrderedValues,
+  { properties, timesMs, orders, replaced = [] }: OrderedValues,
 ): Awaited<ReturnType<PresentTopic['read']>> {
   const { product, id } = nameToRef(name);
   const byName = new Map(orders);
-  const values = Object.entries(timesMs).map(([property, timeMs]) => {
-    const order = byName.get(property) ?? ([0, 1, timeMs, timeMs] as const);
-    return { property, timeMs, order, header: orderToHeader(order, timeMs) };
-  });
+  const last = Object.entries(timesMs).map(
+    ([property, timeMs]) =>
+      [property, timeMs, properties[property], byName.get(property) ?? ([0, 1, timeMs, timeMs] as const)] as const,
+  );
+  const values = [...replaced, ...last].map(([property, timeMs, value, order]) => ({
+    property,
+    timeMs,
+    value,
+    order,
+    header: orderToHeader(order, timeMs),
+  }));
   const parts = [...new Map(values.map((one) => [`${one.timeMs} ${one.header}`, one])).values()]
     .toSorted((left, right) => (isOlderValue(left.timeMs, right.timeMs, left.order, right.order) ? 1 : -1))
     .map(({ timeMs, header }) => {
       const own = values.filter((one) => one.timeMs === timeMs && one.header === header);
-      const fields = Object.fromEntries(own.map(({ property }) => [property, properties[property]]));
+      const fields = Object.fromEntries(own.map(({ property, value }) => [property, value]));
       const value = { product: toOwnName(product), device: id, timeMs, properties: fields };
       return { value, headers: { [orderHeader]: header } };
     });

@@ -22,9 +22,10 @@ export interface RuleRow {
   readonly hint?: string;
 }
 
-/** A row on its way to the node that adds up all rows. Earlier releases do not send `hasAlarm`. */
+/** A row on its way to the node that adds up all rows. Earlier releases do not send these fields. */
 export interface ServedRow extends RuleRow {
   readonly hasAlarm?: boolean;
+  readonly missingField?: string;
 }
 
 /** Rules in the order of their names. */

@@ -170,7 +170,7 @@ async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<
 }
 
 function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
-  const { nodes, pausedOn, counters: more, lastError, hasAlarm, hint } = row;
+  const { nodes, pausedOn, counters: more, lastError, hasAlarm, hint, missingField } = row;
   const counters = { ...sum.counters };
   for (const [name, count] of Object.entries(more)) counters[name] = (counters[name] ?? 0) + count;
   const isNewer = lastError !== undefined && lastError.timeMs >= (sum.lastError?.timeMs ?? 0);
@@ -181,16 +181,18 @@ function addRows<Row extends ServedRow>(sum: Row, row: Row): Row {
     counters,
     ...(isNewer ? { lastError } : {}),
     ...(hint === undefined ? {} : { hint }),
+    ...(missingField === undefined ? {} : { missingField }),
     // A node of an earlier release does not say it, and may be the first to answer.
     ...(hasAlarm === true ? { hasAlarm } : {}),
   };
 }
 
-function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm'> {
-  const { hasAlarm = false, ...row } = served;
+function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm' | 'missingField'> {
+  const { hasAlarm = false, missingField, ...row } = served;
   // An alarm is listed whether or not somebody subscribes to its changes.
   const counters = hasAlarm ? { ...served.counters, unheard: 0 } : served.counters;
-  const hint = served.hint ?? (served.pausedOn.length === 0 ? findHint(served.from, counters) : undefined);
+  const hint =
+    served.hint ?? (served.pausedOn.length === 0 ? findHint(served.from, counters, [], missingField) : undefined);
   return hint === undefined ? row : { ...row, hint };
 }
 

@@ -152,7 +152,7 @@ export class ServedRules {
 
   #row(name: string): ServedRow {
     const { file, from, total, plan } = this.#compiled(name);
-    const { counters, paused, lastError, state } = must(
+    const { counters, paused, lastError, state, missingField } = must(
       this.#find(name)
         .runner.stats()
         .find((one) => one.name === name),
@@ -169,6 +169,7 @@ export class ServedRules {
       counters: { ...counters, ...state },
       ...(plan.alarm === undefined ? {} : { hasAlarm: true }),
       ...(hint === undefined ? {} : { hint }),
+      ...(missingField === undefined ? {} : { missingField }),
     };
     if (lastError === undefined) return row;
     const { timeMs, message, event } = lastError;

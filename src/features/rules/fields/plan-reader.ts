@@ -3,6 +3,7 @@ import { hashText } from '../../../core/hash.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
+import { findMissingField } from '../../../expression/missing-fields.js';
 import { ruleFields } from '../options.js';
 import type { RoleName } from '../state/role-names.js';
 import type { FileField, FileMap } from './file-field.js';
@@ -100,6 +101,7 @@ export class PlanReader {
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
       where: alarm === undefined ? where : this.#skipMissing(where),
+      lacksProperty: toLacksProperty(ifGiven(where, () => this.eventExpressions.toLack(this.#whereText, true))),
       window,
       alarm,
       select: fields.get('select'),
@@ -154,7 +156,8 @@ export class PlanReader {
     const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), false);
     const lacks = this.#aggregates.flatMap(({ text }) => (text === '' ? [] : expressions.toLack(text, false)));
     if (lacks.length === 0) return passes && ((message) => passes(message) === true);
-    return (message) => (passes === undefined || passes(message) === true) && !lacks.some((one) => one(message));
+    return (message) =>
+      (passes === undefined || passes(message) === true) && lacks.every((one) => one(message) === undefined);
   }
 
   #readRole(name: string, hasState: boolean): RuleMemory['role'] {
@@ -262,6 +265,11 @@ const needs = [
 /** Every event ends a silence, and `times` without `clear` only counts. `order` is the `time` or the window, which order events themselves. */
 function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
+}
+
+function toLacksProperty(findInWhere: RuleValue<string | undefined> | undefined): RulePlan['lacksProperty'] {
+  return (report, error) =>
+    (findMissingField(error) ?? findInWhere?.(report))?.startsWith('value.properties.') === true;
 }
 
 function judgeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersReadings' | 'hasOwnKeys'> {

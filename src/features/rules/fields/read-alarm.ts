@@ -1,4 +1,5 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
+import { hasFields } from '../../../core/value-paths.js';
 import { type PartialCondition, testsPresence } from '../../../expression/missing-fields.js';
 import { alarmSeverities } from '../api/rule-state.js';
 import type { RuleValue } from '../api.js';
@@ -29,7 +30,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
   const ofNodes = notices.filter((name) => !patterns.some((one) => one.includes(name))).map((name) => `/${name}`);
   const [raiseText = '', clearText = ''] = ['raise', 'clear'].map((name) => textOf(fields.optional(name)?.node));
   const toPartial = (text: string, whole: RuleValue<boolean> | undefined): PartialCondition | undefined =>
-    whole && expressions.toPartial(text, whole, roots, true);
+    whole && doubtExpired(expressions.toPartial(text, whole, roots, true));
   const texts = [raiseText, clearText, where].filter((text) => text !== '');
   const lacks = texts.map((one) => expressions.toLack(one, true));
   const levels = alarmSeverities.flatMap((name) => {
@@ -40,7 +41,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
   return {
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
-    lacksField: (message) => lacks.some((one) => one(message)),
+    findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && readsAbsence(expressions.parse(text), false)) ||
       (where !== '' && readsAbsence(expressions.parse(where), true)),
@@ -56,6 +57,17 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
       if (typeof severity === 'string') return severity;
       return levels.find(({ name, holds }) => holds(message) ?? name === present)?.name ?? 'warning';
     },
+  };
+}
+
+/** A total that lacks expired values decides only what it would decide with them too. */
+function doubtExpired(condition: PartialCondition): PartialCondition {
+  return (message) => {
+    const { value } = message;
+    const holds = condition(message);
+    if (!hasFields(value) || !hasFields(value['withExpired']) || !hasFields(value['properties'])) return holds;
+    const properties = { ...value['properties'], ...value['withExpired'] };
+    return condition({ ...message, value: { ...value, properties } }) === holds ? holds : undefined;
   };
 }
 

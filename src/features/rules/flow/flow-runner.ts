@@ -1,6 +1,7 @@
 import { ClusterError, type ErrorCode, readField, withoutCode } from '../../../core/errors.js';
 import { isThenable } from '../../../core/thenable.js';
 import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
+import { findMissingField } from '../../../expression/missing-fields.js';
 import type { StepReport } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.js';
 import { createRuleCounters } from '../rule-counters.js';
@@ -57,6 +58,9 @@ interface Failure {
 
 /** Never throws or rejects. */
 type Run = (message: RuleMessage) => End | Promise<End>;
+
+/** The report lacks a property that the step needs. It ends the later steps as a failure does, but no failure path runs. */
+const lacking: Failure = { step: '', code: 'not-found', message: '' };
 
 const itemsMax = 10_000;
 
@@ -193,13 +197,18 @@ class FlowBuilder {
 
   #failed(plan: StepPlan, message: RuleMessage, thrown: unknown): Failure {
     const cause = ClusterError.from(thrown, 'handler-failed');
+    const missing = findMissingField(cause);
+    // The change of an alarm must reach people, so its step does fail.
+    if (missing !== undefined && AlarmMessages.of(this.#context) === undefined) {
+      this.#report(plan, { outcome: 'skipped', why: `${missing} is missing` });
+      this.#fail(cause, message);
+      return lacking;
+    }
     const failure = { step: plan.name ?? plan.path, code: cause.code, message: withoutCode(cause.message) };
     const isNested = plan.path.includes('.');
     this.#report(plan, { outcome: 'failed', why: cause.message });
-    this.#fail(
-      isNested ? new ClusterError(cause.code, `${failure.step}: ${failure.message}`, { cause }) : cause,
-      message,
-    );
+    const text = isNested ? `${failure.step}: ${failure.message}` : failure.message;
+    this.#fail(isNested || missing !== undefined ? new ClusterError(cause.code, text, { cause }) : cause, message);
     return failure;
   }
 
@@ -269,15 +278,22 @@ function sideBySide(steps: readonly Run[]): Run {
 
 function joinEnds(first: End | Promise<End>, second: End | Promise<End>): End | Promise<End> {
   return andThen(first, (left) =>
-    andThen(second, (right) => [left, right].find((end) => typeof end === 'object') ?? 'next'),
+    andThen(
+      second,
+      (right) => [left, right].find((end) => isFailure(end)) ?? [left, right].find((end) => end === lacking) ?? 'next',
+    ),
   );
+}
+
+function isFailure(end: End): boolean {
+  return typeof end === 'object' && end !== lacking;
 }
 
 function withFailurePath(run: Run, path: Run | undefined): Run {
   if (path === undefined) return run;
   const follow = (message: RuleMessage, running: End | Promise<End>): End | Promise<End> =>
     andThen(running, (end) =>
-      typeof end === 'object' ? andThen(path(withVariables(message, { error: end })), () => end) : end,
+      isFailure(end) ? andThen(path(withVariables(message, { error: end })), () => end) : end,
     );
   return (message) => {
     const end = run(message);

@@ -24,7 +24,9 @@ export class FailureRun {
     [this.#triesAtLast, this.#lastAtMs] = [tries, nowMs];
   }
 
+  /** False also while the last try has worked. */
   isFailing(tries: number, nowMs: number): boolean {
+    if (tries > this.#triesAtLast && nowMs - this.#lastAtMs >= recoveryMs) return false;
     return this.#failures >= failuresMin && nowMs - this.#lastAtMs < quietMs && !this.#hasEnded(tries, nowMs);
   }
 

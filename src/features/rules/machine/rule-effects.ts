@@ -22,6 +22,8 @@ export interface RuleEffects {
   /** An expression failed, and no event can be blamed. */
   failed(error: unknown, message: RuleMessage): void;
   count(event: 'matched' | 'future' | 'truncated' | 'unknown'): void;
+  /** In place of `count('unknown')`, if the field is known. */
+  readonly lacked?: ((field: string) => void) | undefined;
   /** An alarm has judged an event, or a window has taken one. */
   readonly worked?: ((event: RuleMessage) => void) | undefined;
   /** The clock of a key was reset and shows `timeMs`, so its event happens now. */

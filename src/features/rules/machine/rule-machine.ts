@@ -43,8 +43,7 @@ export class RuleMachine {
       return outcome;
     }
     if (this.#alarm !== undefined) return this.#judge(this.#alarm, state, event, timeMs);
-    if (!this.#passes(state, event, timeMs)) return 'filtered';
-    return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
+    return this.#filter(state, event, timeMs);
   }
 
   /** Ends all timers that are due, in their order. */
@@ -111,6 +110,22 @@ export class RuleMachine {
     return { rule: name, key, timers: running, windows, alarm: this.showAlarm(state, nowMs), previous, published };
   }
 
+  /** A report that does not pass and lacks a property does not become the previous one. */
+  #filter(state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
+    const { previous, eventMs, usedMs: nowMs } = state;
+    let lacks = false;
+    try {
+      if (this.#passes(state, event, timeMs)) return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
+      lacks = this.#needsOrder && this.plan.lacksProperty(event, undefined);
+      return 'filtered';
+    } catch (error) {
+      lacks = this.plan.lacksProperty(event, error);
+      throw error;
+    } finally {
+      if (lacks) [state.previous, state.eventMs] = [previous, eventMs];
+    }
+  }
+
   #judge(alarm: AlarmMachine, state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     const { previous, eventMs, usedMs: nowMs } = state;
     const reading = this.plan.ordersReadings ? findReading(event, nowMs) : undefined;
@@ -125,12 +140,14 @@ export class RuleMachine {
       return this.#emit(state, result, 'held');
     }
     // The next report with the field is compared with the last one that had it.
-    if (this.plan.alarm?.lacksField(event) === true) {
+    const missing = this.plan.alarm?.findMissing(event);
+    if (missing !== undefined) {
       state.previous = previous;
       state.eventMs = eventMs;
     }
     if (result === 'filtered') return result;
-    this.#effects.count('unknown');
+    if (missing === undefined) this.#effects.count('unknown');
+    else this.#effects.lacked?.(missing);
     return 'held';
   }
 

@@ -18,6 +18,8 @@ export interface RulePlan {
   /** 0 without `time`. */
   readonly lateMs: number;
   readonly where: RuleValue<boolean> | undefined;
+  /** True if a report lacks a property that `where` reads, or that the expression with this error needed. */
+  readonly lacksProperty: (report: RuleMessage, error: unknown) => boolean;
   readonly window: WindowPlan | undefined;
   readonly alarm: AlarmPlan | undefined;
   readonly everyMs: number | undefined;
@@ -70,8 +72,8 @@ export interface AlarmPlan {
   /** Both give `undefined` if the event does not tell. */
   readonly raise: RuleValue<boolean | undefined> | undefined;
   readonly clear: RuleValue<boolean | undefined> | undefined;
-  /** True if the value of an event lacks a field that `raise`, `clear` or `where` reads. */
-  readonly lacksField: RuleValue<boolean>;
+  /** A field that `raise`, `clear` or `where` reads, and the value of an event lacks. */
+  readonly findMissing: RuleValue<string | undefined>;
   /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does not. */
   readonly readsAbsence: () => boolean;
   readonly forMs: AlarmWait | undefined;

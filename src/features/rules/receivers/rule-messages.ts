@@ -105,6 +105,7 @@ export class RuleMessages implements StepMessages {
     const error = withoutCode(cause.message);
     if (cause.code === 'cancelled') return;
     if (isLast) return this.#note(given, { outcome: { state: 'failed', failures: 1, error } });
+    if (this.#queue !== undefined) this.#monitor.leaveToQueue(cause);
     if (AlarmMessages.of(given.context)?.isTrue(given.event) === false) return;
     await this.#queue
       ?.add({
@@ -113,7 +114,7 @@ export class RuleMessages implements StepMessages {
         error,
         retryAfterMs: readRetryAfterMs(cause),
       })
-      .catch((fault: unknown) => this.#monitor.outputFailed(fault));
+      .catch((fault: unknown) => this.#monitor.outputFailed(fault, given.event));
   }
 
   /** A message has left its step, so an older one must not follow it. If it went to a receiver, that queue says what became of it. */

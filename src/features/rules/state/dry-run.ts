@@ -1,6 +1,9 @@
 import { ByteWriter, sameBytes } from '../../../core/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { orderHeader } from '../../../core/report-order.js';
+import { readField } from '../../../core/errors.js';
+import { findMissingField } from '../../../expression/missing-fields.js';
+import { findReading } from '../machine/device-clock.js';
 import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
 import type { RuleMessage } from '../api.js';
 import { KeyState, type Reading } from '../machine/key-state.js';
@@ -104,18 +107,24 @@ export class DryRun {
     return state.alarm !== alarm || state.holdsMs !== holdsMs || state.hits !== hits;
   }
 
-  /** The order of an event, if the alarm can judge it. */
+  /** The order of a report of latest values, if the alarm can judge it, or if it has replaced a value that the alarm may have judged. */
   findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
     const state = new KeyState(key);
-    this.#attempt(state, event, nowMs);
-    return state.reading;
+    if (!this.#attempt(state, event, nowMs)) return findReading(event, nowMs);
+    if (state.reading !== undefined) return state.reading;
+    const property = /^value\.properties\.([^.]+)\./.exec(this.plan.alarm?.findMissing(event) ?? '')?.[1];
+    const isReplaced =
+      property !== undefined && readField(readField(event.value, 'properties'), property) !== undefined;
+    return isReplaced ? findReading(event, nowMs) : undefined;
   }
 
-  #attempt(state: KeyState, event: RuleEvent, nowMs: number): void {
+  #attempt(state: KeyState, event: RuleEvent, nowMs: number): boolean {
     try {
       this.#machine.take(state, { ...event }, nowMs);
-    } catch {
+      return true;
+    } catch (error) {
       // The real run fails too, reports it, and may still remember the event as the previous one.
+      return findMissingField(error) !== undefined;
     }
   }
 

@@ -82,6 +82,7 @@ export class RuleState {
       output: (key, output, isFired) => this.#output(key, output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
+      lacked: (field) => monitor.lacked(field),
       worked: (event) => {
         monitor.worked(event);
         this.judgedKeys?.add(stateKeyOf(event));

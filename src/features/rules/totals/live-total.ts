@@ -12,7 +12,7 @@ import type { RuleMessage } from '../api.js';
 import { findTopicDevice, reportEnd } from '../facts/fact-names.js';
 import { findReportMs } from '../facts/known-device.js';
 import type { TotalPlan } from '../machine/rule-plan.js';
-import { TotalTable, totalToEvent } from './total-table.js';
+import { toForgottenMs, TotalTable, totalToEvent } from './total-table.js';
 import { idHeader } from '../rule-hops.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { CompiledRule } from '../rule-reader.js';
@@ -194,7 +194,7 @@ export class LiveTotal {
       await Promise.all(page.map((one) => this.#readOne(one, changed)));
     }
     const isListed = (device: string): boolean => listed.has(device) || changed.has(device);
-    await finishWithPauses(this.#table.prune(isListed, clock.wallMs() - maxAgeMs), createYield(clock));
+    await finishWithPauses(this.#table.prune(isListed, clock.wallMs() - toForgottenMs(maxAgeMs)), createYield(clock));
   }
 
   async #readOne({ device, labels = {} }: ListedDevice, changed: ReadonlySet<string>): Promise<void> {
@@ -244,11 +244,11 @@ export class LiveTotal {
     const pause = createYield(clock);
     // A key can have lost its last device while no node ran the rule.
     const sums = this.#table.sum(total, timeMs, keyed.findAlarmKeys('', alarmKeysMax));
-    for (const [key, properties] of await finishWithPauses(sums, pause)) {
+    for (const [key, sum] of await finishWithPauses(sums, pause)) {
       await pause();
       while (!isOver() && isBusy()) await sleep(clock, shareRetryMs);
       if (isOver()) return;
-      const event = totalToEvent(rule.plan, key, timeMs, properties);
+      const event = totalToEvent(rule.plan, key, timeMs, sum);
       try {
         if (keyed.serves(key)) await keyed.take(key, event);
       } catch (error) {

@@ -11,8 +11,15 @@ import { type RulePlan, singleKey, type TotalPlan } from '../machine/rule-plan.j
 /** What decides which values a table holds. */
 export type TotalInput = Pick<TotalPlan, 'label' | 'paths'>;
 
-/** The properties of each total, by its key. */
-export type Totals = ReadonlyMap<string, Readonly<Record<string, number>>>;
+/** The results of one key. */
+export interface Total {
+  readonly properties: Readonly<Record<string, number>>;
+  /** The results that would be different with the values that have expired lately. */
+  readonly withExpired?: Readonly<Record<string, number>>;
+}
+
+/** Each total by its key. */
+export type Totals = ReadonlyMap<string, Total>;
 
 interface Member {
   /** `undefined` without the label. */
@@ -32,6 +39,11 @@ const stepsPerSlice = 20_000;
 const emptyKeyMs = 60_000;
 /** That of every key of a rule. */
 const keyLengthMax = 256;
+
+/** The age at which a value no longer counts even as an expired one. Without it, a meter that is gone for good would hold an alarm for ever. */
+export function toForgottenMs(maxAgeMs: number): number {
+  return maxAgeMs + Math.max(maxAgeMs, 3_600_000);
+}
 
 /** The latest values that the totals of a rule need, for each device. */
 export class TotalTable {
@@ -106,15 +118,20 @@ export class TotalTable {
   /** The totals at a time. The `known` keys get one also if they have no device, and so does a key that has just lost its last one. */
   *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, known: Iterable<string> = []): Sliced<Totals> {
     const isFull = countSteps(stepsPerSlice);
-    const cells = new Map<string, number[]>();
-    const open = (key: string): number[] => {
-      const own = cells.get(key) ?? this.#roots.flatMap(() => [0, 0, Infinity, -Infinity]);
+    const cells = new Map<string, { readonly fresh: number[]; readonly all: number[] }>();
+    const createCells = (): number[] => this.#roots.flatMap(() => [0, 0, Infinity, -Infinity]);
+    const open = (key: string) => {
+      const own = cells.get(key) ?? { fresh: createCells(), all: createCells() };
       cells.set(key, own);
       return own;
     };
     for (const { key, numbers, removedMs } of this.#members.values()) {
       const isGone = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
-      if (key !== undefined && !isGone) addValues(cells.get(key) ?? open(key), numbers, nowMs - maxAgeMs);
+      if (key !== undefined && !isGone) {
+        const { fresh, all } = cells.get(key) ?? open(key);
+        addValues(fresh, numbers, nowMs - maxAgeMs);
+        addValues(all, numbers, nowMs - toForgottenMs(maxAgeMs));
+      }
       if (isFull(numbers.length)) yield;
     }
     const withDevices = new Set(cells.keys());
@@ -126,9 +143,9 @@ export class TotalTable {
     for (const key of known) open(key);
     const emptied = new Set([...cells.keys()].filter((key) => !withDevices.has(key)));
     if (this.#input.label === undefined) open(singleKey);
-    const totals = new Map<string, Record<string, number>>();
-    for (const [key, own] of cells) {
-      totals.set(key, toProperties(results, own, emptied.has(key)));
+    const totals = new Map<string, Total>();
+    for (const [key, { fresh, all }] of cells) {
+      totals.set(key, toTotal(results, toProperties(results, fresh, emptied.has(key)), all));
       if (isFull(20 * results.length)) yield;
     }
     return totals;
@@ -156,8 +173,8 @@ export class TotalTable {
 }
 
 /** A total as the report that the rest of its rule gets. */
-export function totalToEvent(plan: RulePlan, key: string, timeMs: number, properties: object): RuleEvent {
-  return { ...keyToMessage(plan, key), value: { timeMs, properties } };
+export function totalToEvent(plan: RulePlan, key: string, timeMs: number, total: Total): RuleEvent {
+  return { ...keyToMessage(plan, key), value: { timeMs, ...total } };
 }
 
 /** `cells` has the count, the sum, the minimum and the maximum of each path. */
@@ -170,6 +187,13 @@ function addValues(cells: number[], numbers: readonly number[], oldestMs: number
     cells[2 * at + 2] = Math.min(cells[2 * at + 2] ?? value, value);
     cells[2 * at + 3] = Math.max(cells[2 * at + 3] ?? value, value);
   }
+}
+
+/** `all` are the cells with the expired values. A count says how many values are fresh, so it is exact. */
+function toTotal(results: TotalPlan['results'], properties: Total['properties'], all: readonly number[]): Total {
+  const doubtful = results.filter(({ name, kind }) => kind !== 'count' && Object.hasOwn(properties, name));
+  const others = Object.entries(toProperties(doubtful, all, false)).filter(([name, one]) => one !== properties[name]);
+  return others.length === 0 ? { properties } : { properties, withExpired: Object.fromEntries(others) };
 }
 
 /** Without values there is only a count, and an alarm takes a missing field for unknown. But the sum of a key that has lost its last device is 0. */

@@ -91,6 +91,7 @@ export class PastRule {
       output: (_key, output, isFired) => this.#onOutput(output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
+      lacked: (field) => monitor.lacked(field),
       behind: (key, timeMs) => monitor.behind(key, timeMs),
       mayHold: () => true,
     });
@@ -124,8 +125,8 @@ export class PastRule {
     }
     if (key !== undefined || total === undefined || this.#table === undefined) return;
     this.#tickMs += total.everyMs;
-    for (const [name, properties] of yield* this.#table.sum(total, nowMs)) {
-      this.#take(totalToEvent(plan, name, nowMs, properties), nowMs, name);
+    for (const [name, sum] of yield* this.#table.sum(total, nowMs)) {
+      this.#take(totalToEvent(plan, name, nowMs, sum), nowMs, name);
       yield;
     }
   }

@@ -191,7 +191,10 @@ export class PastTrial {
     // Nobody subscribes in a trial.
     const counters = { ...monitor.counters, unheard: 0 };
     const { lastError } = monitor;
-    const hint = counters.in === 0 ? 'the history has no event for it in this time' : findHint(rule.from, counters);
+    const hint =
+      counters.in === 0
+        ? 'the history has no event for it in this time'
+        : findHint(rule.from, counters, [], monitor.missingField);
     return {
       counters,
       ...(lastError && { lastError: { timeMs: lastError.timeMs, message: lastError.message.slice(0, 1000) } }),

@@ -145,7 +145,12 @@ class RuleTrial {
       const found =
         this.#topics.size === 0
           ? undefined
-          : findHint((rules[index]?.total ?? rules[index])?.from ?? [], counters, [...this.#topics]);
+          : findHint(
+              (rules[index]?.total ?? rules[index])?.from ?? [],
+              counters,
+              [...this.#topics],
+              stats.missingField,
+            );
       const hint = found ?? (this.#setup.warn === undefined ? rules[index]?.findDoubts()[0] : undefined);
       return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
     });

@@ -35,6 +35,14 @@ describe('a run of failures', () => {
     );
   });
 
+  it('is not shown once its last try has worked, and counts again at the next failure', () => {
+    const run = new FailureRun();
+    runTries(run, 0, 5, 1);
+    assert.deepEqual([run.isFailing(6, 64_999), run.isFailing(6, 65_000)], [true, false]);
+    run.add(7, 70_000);
+    assert.equal(run.isFailing(7, 70_000), true);
+  });
+
   it('ends after a long outage, although single tries still fail', () => {
     const run = new FailureRun();
     assert.deepEqual([runTries(run, 0, 100_000, 1), runTries(run, 100_000, 2000, 20)], [true, false]);

@@ -227,6 +227,17 @@ describe('a message of notify whose attempt has failed', () => {
     assert.deepEqual([textsOf(site), failedCount, step, state, failures], [['k raised'], 1, 'notify', 'sent', 1]);
   });
 
+  it('leaves nothing in the status once it has arrived', async () => {
+    const site = await ReceiverSite.start();
+    await site.apply(ruleOf('hot', ", steps: [{ notify: { webhook: 'http://chat.test/x', text: hot } }]"));
+    site.answer = () => 503;
+    for (const key of ['a', 'b', 'c']) await site.send(`/hot/${key}`, 1, 10_000);
+    assert.deepEqual(site.findStopped(), ['messages of rule hot']);
+    site.answer = () => 200;
+    await site.plant.pass(60_000);
+    assert.deepEqual([site.posted.length, site.findStopped()], [3, []]);
+  });
+
   it('is sent later in a rule without state, after the attempts of retry @slow', async () => {
     const site = await ReceiverSite.start();
     const step = "notify: { webhook: 'http://chat.test', text: '{value}' }, retry: { attempts: 2, backoff: 20s }";

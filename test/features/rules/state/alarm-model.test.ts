@@ -53,7 +53,7 @@ function isActive(arrived: readonly (Reading & { atMs: number })[], model: Model
 /** Keeps the newest temperature of each device, and says whether its alarm changes. */
 function takeReading(newest: Map<string, Reading>, id: string, reading: Reading): boolean {
   const last = newest.get(id);
-  if (reading.t === undefined || reading.second < (last?.second ?? 0)) return false;
+  if (typeof reading.t !== 'number' || reading.second < (last?.second ?? 0)) return false;
   newest.set(id, reading);
   return (reading.t === 95) !== (last?.t === 95);
 }
@@ -116,7 +116,7 @@ describe('alarms, compared with a naive model', () => {
         name: fc.constantFrom(...names),
         fault: fc.constantFrom('stop', 'kill', 'stop all', 'none'),
       });
-      const given = fc.array(fc.constantFrom(undefined, 60, 95), { minLength: 4, maxLength: 12 });
+      const given = fc.array(fc.constantFrom(undefined, null, 60, 95), { minLength: 4, maxLength: 12 });
       const property = fc.asyncProperty(given, fc.array(round, { minLength: 4, maxLength: 4 }), async (all, rounds) => {
         const rules = new SimRules(1, names, { rules: (clock) => textToRules(text, clock), node });
         const { cluster } = rules;
@@ -164,7 +164,14 @@ describe('alarms, compared with a naive model', () => {
           );
         }
       });
-      await fc.assert(property, { numRuns: 4, endOnFailure: true });
+      // Few runs seldom give each device a `null` between two readings and a restart, so one run is made of that.
+      const toRound = (picks: readonly number[]) => ({
+        sent: picks.flatMap((pick) => ids.map((id): [string, number, number] => [id, pick, pick])),
+        name: 'a',
+        fault: 'stop all' as const,
+      });
+      const around = [[1, 3], [0], [2]].map(toRound);
+      await fc.assert(property, { numRuns: 5, endOnFailure: true, examples: [[[95, 60, 95, null], around]] });
     });
   }
 });

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import { findHint } from '../../../../src/features/rules/check/rule-hints.js';
+import { ruleContract } from '../../../../src/features/rules/operations.js';
+import { startFleet } from '../../devices/directory/fleet-fixture.js';
+import { runRuleText } from '../cluster-rules.js';
 import { createMachine, toEvent } from '../machine/machine-fixture.js';
 import { head, LocalRule } from './local-rule.js';
 
@@ -82,5 +85,55 @@ describe('a report without the field of an alarm', () => {
     await rule.pass(100);
     assert.equal(rule.stats.counters.failed, 2);
     assert.match(findHint(['/in/*'], { ...rule.stats.counters }) ?? '', /no event had the fields/);
+  });
+
+  it('names the field in the hint, also if the rule has only judged latest values', async () => {
+    const { fleet, cluster, node } = await startFleet();
+    fleet.connect('n1', 'p/a').say('report', { wet: true });
+    await cluster.pass(1000);
+    const from = 'from: /device/p/{device}/message/property/report';
+    await cluster.settle(runRuleText(node, `name: r\n${from}\neach: device\nalarm: { raise: value.properties.wett }`));
+    await cluster.pass(5000);
+    const { rules } = await cluster.settle(node.rpc.client(ruleContract).list({}));
+    assert.match(rules[0]?.hint ?? '', /^no event had the field value.properties.wett;/);
+  });
+});
+
+describe('a report without a field, in a rule without an alarm', () => {
+  const t = 'value.properties.t';
+  const rise = `${t} - previous.properties.t`;
+  for (const [fields, outputs] of [
+    [`where: ${t} > 1\nselect: ${t}`, [2]],
+    [`select: ${t} + 1`, [2, 3]],
+    [
+      `steps: [{ steps: [{ if: ${t} > 1, delay: 1ms }] }, { to: /out/y, select: 1 }]\nonFailure: [{ to: /out/failed }]`,
+      [1, 1],
+    ],
+    [`window: 1s\naggregate: { mean: { avg: ${t} } }`, [{ mean: 1.5 }]],
+    [`time: value.properties.t + nowMs - 10\nselect: ${t}`, [1, 2]],
+    [`where: published == null || ${t} > published\nselect: ${t} + 0`, [1, 2]],
+    [`where: previous != null && ${rise} > 0\nselect: ${rise}`, [1]],
+    [`where: previous != null && has(${t}) && ${rise} > 0\nselect: ${rise}`, [1]],
+  ] as const) {
+    it(`is no failure with ${fields.replaceAll('\n', ', ')}`, async () => {
+      const rule = await LocalRule.start(head + fields + (fields.startsWith('steps') ? '' : '\nto: /out/x'));
+      rule.send('a', ...[{ p: 1 }, { t: 1 }, { p: 2 }, { t: null }, { t: 2 }].map((properties) => ({ properties })));
+      assert.deepEqual(await rule.pass(2000), outputs);
+      const { counters, lastError } = rule.stats;
+      assert.deepEqual([counters.failed, counters.actionsFailed, lastError], [0, 0, undefined]);
+    });
+  }
+
+  it('gives a hint, while a wrong type and an event that is no report still fail', async () => {
+    const rule = await LocalRule.start(`${head}where: ${t} > 1\nto: /out/x`);
+    rule.send('a', { properties: { p: 1 } });
+    await rule.pass(1);
+    assert.match(
+      findHint([], { ...rule.stats.counters }, [], rule.stats.missingField) ?? '',
+      /field value.properties.t;/,
+    );
+    rule.send('a', { properties: { t: 'warm' } }, { p: 1 });
+    await rule.pass(1);
+    assert.equal(rule.stats.counters.failed, 2);
   });
 });

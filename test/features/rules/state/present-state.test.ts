@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
+import { createTimedProtocol, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import type { SimCluster } from '../../../../src/testing/sim-cluster.js';
@@ -150,7 +151,7 @@ describe('a rule that begins', () => {
     });
   }
 
-  it('has nothing to judge if null has replaced the latest value', async () => {
+  it('judges the value that null has replaced, as a running rule has', async () => {
     const { fleet, cluster } = await startFleet();
     const [hot, broken] = [fleet.connect('n2', 'p/hot'), fleet.connect('n2', 'p/broken')];
     for (const device of [hot, broken]) device.say('report', { t: 95 });
@@ -158,8 +159,30 @@ describe('a rule that begins', () => {
     broken.say('report', { t: null });
     await cluster.pass(3000);
     await startOnAll(cluster, `${reports}alarm: { raise: value.properties.t > 80 }`);
-    assert.deepEqual(await alarmsAfter(cluster, 5000), ['p/hot']);
+    assert.deepEqual(await alarmsAfter(cluster, 5000), ['p/broken', 'p/hot']);
   });
+
+  for (const [path, cool, broken, hot] of [
+    ['t', { t: 20 }, { t: 'n/a' }, { t: 99 }],
+    ['a.t', { a: { t: 20 } }, { a: { t: null } }, { a: { t: 99 } }],
+  ] as const) {
+    it(`takes no reading that is older than the latest value ${JSON.stringify(broken)}`, async () => {
+      const { cluster } = await startFleet();
+      const fleet = new SimFleet(cluster, createTimedProtocol());
+      await cluster.settle(fleet.open(cluster.node('n1')));
+      const device = fleet.connect('n1', 'p/a');
+      const send = (values: object, ageMs: number) =>
+        cluster.settle(device.report({ ...values, ts: cluster.simulator.wallMs() - ageMs }));
+      await send(cool, 600_000);
+      await send(broken, 300_000);
+      await startOnAll(cluster, `${reports}alarm: { raise: value.properties.${path} > 80 }`);
+      await cluster.pass(5000);
+      await send(hot, 3_600_000);
+      assert.deepEqual(await alarmsAfter(cluster, 5000), []);
+      await send(hot, 0);
+      assert.deepEqual(await alarmsAfter(cluster, 5000), ['p/a']);
+    });
+  }
 
   it('raises nothing for a field that later reports leave out, or for a key that devices share', async () => {
     const { fleet, cluster } = await startFleet();

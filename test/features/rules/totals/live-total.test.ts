@@ -86,6 +86,50 @@ describe('a total', () => {
     ]);
   });
 
+  const minuteMs = 60_000;
+  const others = (w: number) => Array.from({ length: 70 }, (_, at) => [at * minuteMs + 1000, 'b', w] as const);
+  for (const [what, raise, reports, changes] of [
+    [
+      'all meters fall silent',
+      'w > 500',
+      [
+        [0, 'a', 400],
+        [minuteMs - 1, 'b', 100],
+        [minuteMs + 1, 'b', 200],
+      ],
+      ['raised 2'],
+    ],
+    ['one meter dies for good', 'w > 500', [[0, 'a', 400], ...others(200)], ['raised 1', 'cleared 63']],
+    [
+      'the others report less',
+      'w > 500',
+      [
+        [0, 'a', 400],
+        [1, 'b', 200],
+        [5 * minuteMs - 1, 'b', 50],
+      ],
+      ['raised 1', 'cleared 5'],
+    ],
+    ['the limit is a lower one', 'w < 500', [[0, 'a', 400], ...others(200)], ['raised 63']],
+    ['the alarm counts meters', 'n < 2', [[0, 'a', 400], ...others(200)], ['raised 3']],
+  ] as const) {
+    it(`changes an alarm only if the expired values would not matter, when ${what}`, async () => {
+      const total = `${head}total: { every: 1m, maxAge: 2m, properties: { w: { sum: w }, n: { count: w } } }\nto: /total/{key}`;
+      const alarm = `name: s\nfrom: /total/*\nalarm: { raise: value.properties.${raise} }\nto: /out\nselect: value.timeMs`;
+      const events = reports.map(([atMs, id, w]) => ({
+        atMs,
+        topic: topicOf(id),
+        value: { timeMs: atMs, properties: { w } },
+      }));
+      const lines = await outputsOf(`${total}\n---\n${alarm}`, events, { nowMs: 0, waitMs: 70 * minuteMs });
+      const seen = lines.filter((line) => line.startsWith('/out ')).map((line) => JSON.parse(line.slice(5)));
+      assert.deepEqual(
+        seen.map(({ change, value }) => `${change} ${value / minuteMs}`),
+        changes,
+      );
+    });
+  }
+
   it('begins with the directory, and follows reports, labels and removals', async () => {
     const { cluster, node, devices, meters } = await startMeters();
     await startOn(cluster, published);
