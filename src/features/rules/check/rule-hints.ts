@@ -7,7 +7,7 @@ export function findHint(
   topics: readonly string[] = [],
   missingField?: string,
 ): string | undefined {
-  const lack = missingField === undefined ? undefined : findLackHint(counters, missingField);
+  const lack = findLackHint(counters, missingField);
   if (lack !== undefined) return lack;
   const { in: taken = 0, filtered = 0, failed = 0, late = 0, unknown = 0 } = counters;
   if (taken === 0 && from.length > 0) return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
@@ -20,10 +20,12 @@ export function findHint(
 }
 
 /** `matched` and `unknown` also count the latest values that a new rule judges, which are no events. */
-function findLackHint(counters: Readonly<Record<string, number>>, field: string): string | undefined {
+function findLackHint(counters: Readonly<Record<string, number>>, field: string | undefined): string | undefined {
+  if (field === undefined) return undefined;
   const { in: taken = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
-  if (out === 0 && unknown >= Math.max(taken - failed, matched))
+  if (out === 0 && unknown >= Math.max(taken - failed, matched)) {
     return `no event had the field ${field}; check its name`;
+  }
   return taken > 0 && filtered === taken ? `no event has passed, and some lacked ${field}` : undefined;
 }
 
