@@ -6,6 +6,8 @@ const noiseMax = 0.1;
 const stepsMax = 10;
 /** The same, where other readings speak against a mistake or the usual step is a guess. */
 const sureStepsMax = 1000;
+/** A meter near 0 goes on after a jump, and has not started again, if the jump is this many times its steps on both sides. */
+const youngJumpMin = 100;
 
 /** What is remembered of a meter. Each reading goes to `undo`, and then to `advance`. */
 export interface Meter {
@@ -45,11 +47,14 @@ function isBackAt(total: number, { from, step, before }: Meter, reading: number)
   return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : sureStepsMax) * step;
 }
 
-/** Says whether the meter falls back to where it was before a jump, and is too high there for a restart. */
+/** Says whether the meter falls back to where it was before a jump, and has not started again there. */
 function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, reading: number): boolean {
-  const least = earlierStep > 0 ? stepsMax * earlierStep : sureStepsMax * (reading - before);
-  const isBack = isNear(before, reading) && Math.abs(reading - before) <= noiseMax * step;
-  return isBack && least > 0 && Math.min(step, reading) > least;
+  const rise = reading - before;
+  const goesOn = rise > 0 && earlierStep > 0;
+  if (!(goesOn || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
+  if (goesOn && step > youngJumpMin * Math.max(earlierStep, rise)) return true;
+  const least = earlierStep > 0 ? stepsMax * earlierStep : sureStepsMax * rise;
+  return least > 0 && Math.min(step, reading) > least;
 }
 
 /** Returns the use that a reading shows. */

@@ -4,7 +4,7 @@ import { pickRandom, type Random } from '../../../src/core/random.js';
 /** A reading of a meter. */
 export type Sample = readonly [timeMs: number, value: number];
 
-/** A meter with bursts, pauses, dips, zeros, wrong readings and replacements. */
+/** A meter with bursts, pauses, dips, zeros, replacements, and wrong readings that are rare, frequent or lasting. */
 export function drawMeter(random: Random, lengthMs: number): Sample[] {
   const samples: Sample[] = [];
   const gapsMs = pickRandom(random, [
@@ -13,16 +13,21 @@ export function drawMeter(random: Random, lengthMs: number): Sample[] {
     [300_000, 300_000, 300_000, 300_000, 9_000_000],
   ]);
   let total = pickRandom(random, [0, 50, 21_570]);
+  const faultEvery = pickRandom(random, [30, 120, 400]);
+  let [stuck, stuckFor] = [0, 0];
   for (let timeMs = random.below(600_000); timeMs < lengthMs; timeMs += pickRandom(random, gapsMs)) {
     total += pickRandom(random, [0, 0.125, 0.25, 1]);
-    const fault = random.below(120);
-    if (fault === 0) total = 0.125;
-    samples.push([timeMs, [total, 0, 0, -1, total - 0.5, total * 0.95, total / 64, total * 64][fault] ?? total]);
+    const fault = random.below(faultEvery);
+    if (fault === 0) total = pickRandom(random, [0.125, Math.floor(total * 0.97)]);
+    const wrong = [total, 0, -1, total - 0.5, total * 0.95, total / 64, total * 64, 999_999, 999_999][fault];
+    if (wrong !== undefined && random.below(8) === 0) [stuck, stuckFor] = [wrong, random.below(60)];
+    stuckFor -= 1;
+    samples.push([timeMs, stuckFor > 0 ? stuck : (wrong ?? total)]);
   }
   return samples;
 }
 
-/** What each reading adds, if `delta` sees them all one by one. */
+/** What each reading adds, if `delta` sees them all one by one, and forgets its doubts after 16 readings that rise. */
 export function countUses(values: readonly number[]): number[] {
   const meter: Meter = {
     from: values[0] ?? 0,
@@ -32,7 +37,14 @@ export function countUses(values: readonly number[]): number[] {
     earlierStep: undefined,
   };
   const uses = [0];
+  let run = values.slice(0, 1).filter((value) => value > 0);
   for (const value of values.slice(1)) {
+    const last = run.at(-1) ?? 0;
+    if (value < last) run = [];
+    if (run.length >= 16 && run[0] !== last) {
+      Object.assign(meter, { from: last, total: undefined, before: meter.from === last ? meter.before : undefined });
+    }
+    if (value > 0) run.push(value);
     for (let wrong = undo(meter, value), at = uses.length - 1; wrong > 0 && at >= 0; at -= 1) {
       const taken = Math.min(wrong, Math.max(0, uses[at] ?? 0));
       uses[at] = (uses[at] ?? 0) - taken;

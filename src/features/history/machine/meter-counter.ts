@@ -1,12 +1,9 @@
 import { advance, isNear, type Meter, undo } from '../../../core/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
+import { falls, isRising, SteadyRun, stepsKnown, sumFallen } from './steady-run.js';
 import { meterStep, replacedText, type Summary } from './summary.js';
 
-/** A meter judges a reading by its last two steps. */
-const stepsKnown = 2;
-/** A meter compares only with its total before the last restart. Summaries show that total roughly, so a few candidates are kept. */
-const totalsMax = 9;
 /** Within an hour, a meter is not expected to run more than this many times faster than before. */
 const paceFactorMax = 10;
 
@@ -14,13 +11,22 @@ const paceFactorMax = 10;
 export class MeterCounter {
   readonly #periods: Periods;
   readonly #increase: Amounts;
+  readonly #run = new SteadyRun();
   #meter: Meter | undefined;
   /** The reading that the meter counts from, with all digits of a long integer. */
   #exact: number | bigint = 0;
+  /** The rises since the meter is steady. */
+  #steadySteps = 0;
+  readonly #wasSteady = { before: false, after: false };
 
   constructor(periods: Periods, increase: Amounts) {
     this.#periods = periods;
     this.#increase = increase;
+  }
+
+  /** Says whether readings further out on this side of the range would change nothing. */
+  wasSteady(side: 'before' | 'after'): boolean {
+    return this.#wasSteady[side];
   }
 
   /** Adds single readings and summaries in the order of time. Returns false if the summary gives only an estimate. */
@@ -32,21 +38,32 @@ export class MeterCounter {
   }
 
   #addNumbers(summary: Summary): boolean {
-    const { count, numbers, firstNumber, lastNumber, max, firstMs, lastMs, increase } = summary;
+    const { count, numbers, firstNumber, lastNumber, firstMs, lastMs, increase } = summary;
     const hasFallen = falls(summary);
     // A fall would have added the whole counter, so the text between these numbers has marked a replacement.
-    if (hasFallen && count > numbers && increase < lastNumber) {
+    if (isSwitch(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
       this.#addAsStored(summary);
       return true;
     }
-    if (isSwitch(summary) || (hasFallen && seemsToRestartOften(summary, this.#meter?.step))) {
-      this.#addAsStored(summary);
-      return isSwitch(summary);
+    if (hasFallen) this.#estimate(summary);
+    else {
+      this.#read(firstMs, firstNumber);
+      if (numbers > 1) this.#read(lastMs, lastNumber, numbers - 1);
     }
-    this.#read(firstMs, firstNumber);
-    if (hasFallen) this.#read(firstMs, max);
-    if (numbers > 1) this.#read(lastMs, lastNumber);
+    if (!isRising(summary)) this.#run.end();
     return !hasFallen;
+  }
+
+  /** The peak of a summary counts only if the meter may have started again after it. */
+  #estimate(summary: Summary): void {
+    const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
+    const isHigh = staysHigh(summary, this.#meter);
+    if (!isHigh && seemsToRestartOften(summary, this.#meter?.step)) return this.#addAsStored(summary);
+    this.#read(firstMs, firstNumber);
+    if (!isHigh) this.#read(firstMs, max);
+    // Both ends may be spikes.
+    else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min)))) this.#read(firstMs, min);
+    this.#read(lastMs, lastNumber);
   }
 
   #addAsStored(summary: Summary): void {
@@ -67,15 +84,20 @@ export class MeterCounter {
       earlierStep: undefined,
     };
     this.#exact = number;
+    this.#run.end();
   }
 
-  #read(timeMs: number, number: number | bigint): void {
+  /** `count` readings that do not fall end with this number. */
+  #read(timeMs: number, number: number | bigint, count = 1): void {
     const period = periodOf(this.#periods, timeMs);
     const meter = this.#meter;
     if (meter === undefined) {
       this.#start(number);
+      this.#run.add(number);
       return this.#increase.add(period, 0);
     }
+    this.#followRun(meter, period, number);
+    this.#run.add(number, count);
     const reading = Number(number);
     this.#increase.takeBack(undo(meter, reading));
     if (meter.from !== Number(this.#exact)) this.#exact = meter.from;
@@ -84,63 +106,57 @@ export class MeterCounter {
     this.#increase.add(period, hasRisen ? meterStep(this.#exact, number) : use);
     if (hasRisen || use !== 0) this.#exact = number;
   }
+
+  /** A steady meter counts from its last reading, and expects no return to an earlier total. */
+  #followRun(meter: Meter, period: number, number: number | bigint): void {
+    const { last } = this.#run;
+    if (!this.#run.isSteadyAt(number)) {
+      this.#steadySteps = 0;
+      return;
+    }
+    if (meter.from !== Number(last)) meter.before = undefined;
+    [meter.from, meter.total, this.#exact] = [Number(last), undefined, last];
+    if (number <= last) return;
+    this.#steadySteps += 1;
+    if (period < 0 && this.#steadySteps >= stepsKnown) this.#wasSteady.before = true;
+    if (period === this.#periods.startsMs.length) this.#wasSteady.after = true;
+  }
 }
 
 /**
- * The summaries whose ends do not tell a meter enough: those in which it falls, leaves 0 or returns to an earlier total, and those
- * with the steps around that. A text in a summary may be `replacedText`.
+ * The summaries whose ends do not tell a meter enough: those in which it falls or leaves 0, those with the last steps before that,
+ * and those in which it rises until it is steady again. A text in a summary may be `replacedText`.
  */
 export function findDoubtful(all: readonly Summary[]): Set<Summary> {
   const summaries = all.filter((summary) => summary.numbers > 0 && !isSwitch(summary));
   const doubtful = new Set(all.filter(({ count, numbers }) => count > numbers && summaries.length > 0));
-  let totals: number[] = [];
+  const run = new SteadyRun();
   let rising: Summary[] = [];
-  let needsStep = false;
+  let isDisturbed = false;
   for (const [at, summary] of summaries.entries()) {
-    const { firstNumber, lastNumber, min, max } = summary;
-    const before = summaries[at - 1]?.lastNumber ?? firstNumber;
-    const hasFallen = firstNumber < before || falls(summary);
-    const isBack = totals.some((total) => !isFarBelow(total, max));
-    if (isBack) totals = totals.filter((total) => isFarBelow(total, max));
-    if (hasFallen) {
-      const left = [before, firstNumber, max].map(Number).filter((total) => isFarBelow(total, lastNumber));
-      totals = [...totals, ...left].slice(-totalsMax);
-    }
-    if (hasFallen || isBack || leavesZero(before, summary)) {
-      for (const one of min < max ? [...rising, summary] : rising) doubtful.add(one);
-      [rising, needsStep] = [[], true];
-    } else if (min < max) {
-      if (needsStep) doubtful.add(summary);
-      if (rising.push(summary) > stepsKnown) rising.shift();
-      needsStep = false;
-    }
+    const { firstNumber, min, max } = summary;
+    if (firstNumber < (summaries[at - 1]?.lastNumber ?? firstNumber) || !isRising(summary)) {
+      for (const one of rising) doubtful.add(one);
+      [rising, isDisturbed] = [[], true];
+    } else if (run.isSteadyAt(firstNumber)) isDisturbed = false;
+    if (min < max && isDisturbed) doubtful.add(summary);
+    else if (min < max && rising.push(summary) > stepsKnown) rising.shift();
+    run.addSummary(summary);
   }
   return doubtful;
 }
 
-function isFarBelow(total: number, reading: number | bigint): boolean {
-  return reading < total && !isNear(total, Number(reading));
-}
-
-function leavesZero(before: number | bigint, { min, max }: Summary): boolean {
-  return (before <= 0 || min <= 0) && max > before;
-}
-
 /** `false` is no missing reading, so the increase of a boolean is the number of its starts. */
-function isSwitch({ last }: Summary): boolean {
+export function isSwitch({ last }: Summary): boolean {
   return typeof last === 'boolean';
 }
 
-/** See `Summary.increase`. */
-function sumFallen({ increase, firstNumber, lastNumber }: Summary): number {
-  return increase - (Number(lastNumber) - Number(firstNumber));
-}
-
-function falls(summary: Summary): boolean {
-  const { min, max, firstNumber, lastNumber } = summary;
-  if (min < firstNumber || max > lastNumber) return true;
-  // The margin is for the rounding of the sum.
-  return min < max && Math.abs(sumFallen(summary)) > 1e-9 * Math.max(Math.abs(Number(min)), Math.abs(Number(max)));
+/** Says whether the lowest reading of a summary is too high for a restart. One of the last steps may be the jump to a spike. */
+function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | undefined): boolean {
+  const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
+  if (min > paceFactorMax * Math.min(...steps)) return true;
+  const known = [meter?.from ?? 0, firstNumber, lastNumber];
+  return steps.length === 0 && min > 0 && known.filter((one) => isNear(Number(min), Number(one))).length > 1;
 }
 
 /** The ends and the peak of a summary show one restart at most. `step` is the last one of the meter. */

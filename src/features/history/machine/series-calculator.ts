@@ -48,6 +48,11 @@ export class SeriesCalculator {
     return this.#isExact;
   }
 
+  /** See `MeterCounter.wasSteady`. */
+  wasSteady(side: 'before' | 'after'): boolean {
+    return this.#meter?.wasSteady(side) ?? true;
+  }
+
   /** Of these summaries, which are in the order of time, those that say too little. Shorter ones or their readings should be added instead. */
   findCoarse(summaries: readonly Summary[]): ReadonlySet<Summary> {
     const { meter, changes, percentiles: sorts } = this.#needs;

@@ -11,7 +11,7 @@ import { SeriesCalculator, type SeriesNeeds, toNeeds } from '../machine/series-c
 import { startSummary } from '../machine/summary.js';
 import type { Asking } from './choose-devices.js';
 import { feedSeries, requestReadings, type SeriesSource } from './feed-series.js';
-import { lookAround, type LookPlan, openSeries, type Series, type SeriesTable } from './look-around.js';
+import { isTooUnsteady, lookAround, type LookPlan, openSeries, type Series, type SeriesTable } from './look-around.js';
 
 /** A question for aggregates. */
 export interface AggregatePlan extends Omit<StoreQuery, 'devices'>, HeldPlan, Pick<PeriodPlan, 'every' | 'zone'> {
@@ -183,6 +183,10 @@ export class AggregateReader {
     if (inside.length > 0 || results.hoursInState.periods.length > 0) {
       this.#builder.addResults(group, property, results);
     }
+    const sides = ['before', 'after'] as const;
+    if (sides.some((side) => !calculator.wasSteady(side) && isTooUnsteady(series, side))) {
+      this.#asking.notes.add(unsteadyNote);
+    }
     if (calculator.isExact || this.#asking.notes.has(tooManyNote)) return;
     const kept = `history ${store.name} keeps single readings for ${durationToText(store.keepMs)}`;
     this.#asking.notes.add(`${kept}, so ${estimated} for earlier hours`);
@@ -235,3 +239,5 @@ function weighItem({ property, summaries }: DeviceSummaries): number {
 const estimated =
   'the increase of a meter that falls and aggregates over time are estimates, and percentiles are missing,';
 const tooManyNote = `the question needs too many single readings, so ${estimated} for some series: select fewer devices or a shorter range`;
+const unsteadyNote =
+  'a series falls too often for a meter, so its increases in neighbouring ranges may not add up to that of the whole';

@@ -42,7 +42,7 @@ export async function feedSeries(
 ): Promise<void> {
   let summaries = given;
   let coarse = calculator.findCoarse(summaries);
-  const longRuns = findRuns(summaries, (one) => coarse.has(one) && one.lastMs - one.firstMs >= hourMs);
+  const longRuns = findRuns(summaries, (one) => coarse.has(one) && one.firstMs < one.lastMs - (one.lastMs % hourMs));
   if (longRuns.length > 0) {
     summaries = await splitIntoHours(source, name, summaries, longRuns);
     coarse = calculator.findCoarse(summaries);

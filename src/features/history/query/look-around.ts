@@ -1,8 +1,10 @@
 import { isSelected } from '../blocks/columns.js';
 import type { StoreSelection } from '../history-store.js';
 import { heldMsMax } from '../machine/held-value.js';
+import { isSwitch } from '../machine/meter-counter.js';
 import { hourMs } from '../machine/periods.js';
 import type { SeriesNeeds } from '../machine/series-calculator.js';
+import { falls, showsSteadyMeter, steadyReadings } from '../machine/steady-run.js';
 import type { Summary } from '../machine/summary.js';
 import type { SeriesName, SeriesSource } from './feed-series.js';
 
@@ -29,13 +31,15 @@ export interface LookPlan extends Omit<StoreSelection, 'devices'> {
 
 const dayMs = 24 * hourMs;
 /** The search widens in these steps, so that it costs little where readings are frequent. The last one finds a yearly reading. */
-const reachesMs = [hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
+const reachesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
 /** How far `previous` looks for series without a reading in the range. A device that lacks the property costs that whole time. */
 const previousMs = 8 * dayMs;
-/** With this many readings beside the range, a meter tells the wrong ones from the right ones. */
-const meterReadings = 8;
-/** A meter that is this many times lower beside the range may have had wrong readings for longer. */
-const jumpFactor = 10;
+/** For a meter, each step has about this many summaries, so that a wrong reading does not hide the steady ones beside it. */
+const meterParts = 4;
+/** The search for a steady meter ends with this many readings in summaries that fall, because each of them must be read. */
+const fallingReadingsMax = 1000;
+/** The same once it has a week, because each hour costs too. A daily counter with hourly readings falls in every long summary. */
+const weekFallingReadingsMax = 150;
 /** More names would not fit into the statement of a database. */
 const namesMax = 1000;
 
@@ -72,7 +76,8 @@ export async function lookAround(
     const { wanting, searched, ...selection } = await listWanted(source, plan, table, { side, reachedMs });
     if (selection.devices.length === 0) return;
     const found = new Map<Series, Summary[]>();
-    for await (const items of source.summarize({ ...selection, fromMs, toMs, startsMs: [fromMs] })) {
+    const startsMs = listParts(plan, fromMs, toMs);
+    for await (const items of source.summarize({ ...selection, fromMs, toMs, startsMs })) {
       for (const item of items) {
         const known = table.get(item.device)?.get(item.property);
         if (known === undefined ? !searched.has(item.device) : !wanting.has(known)) continue;
@@ -85,6 +90,15 @@ export async function lookAround(
     for (const [series, summaries] of found) series[side].splice(isBack ? 0 : Infinity, 0, ...summaries);
     [nearMs, reachedMs] = [farMs, reachMs];
   }
+}
+
+/** The starts of the parts of a time. All but the first are whole hours. */
+function listParts({ needs }: LookPlan, fromMs: number, toMs: number): readonly number[] {
+  if (!needs.meter) return [fromMs];
+  const partMs = Math.ceil((toMs - fromMs) / meterParts / hourMs) * hourMs;
+  const startsMs = [fromMs];
+  for (let atMs = fromMs - (fromMs % hourMs) + partMs; atMs < toMs; atMs += partMs) startsMs.push(atMs);
+  return startsMs;
 }
 
 /** How far a search has come. */
@@ -137,21 +151,28 @@ function wantsMore(series: Series, { needs, fill }: LookPlan, progress: Progress
 }
 
 function meterWantsMore(series: Series, { side, reachedMs }: Progress): boolean {
-  const [inside, beside] = [measure(series.inside), measure(series[side])];
-  if (inside.numbers === 0) return false;
-  if (reachedMs >= heldMsMax) return side === 'before' && beside.numbers === 0;
-  // A meter that stands still may do so below its total.
-  if (beside.numbers < meterReadings || (beside.min === beside.max && reachedMs < dayMs)) return true;
-  return inside.max > jumpFactor * Math.max(0, beside.max);
+  if (!needsSteadyMeter(series, side) || isTooUnsteady(series, side)) return false;
+  return reachedMs < heldMsMax || countNumbers(series[side]) < 2 * steadyReadings;
 }
 
-function measure(summaries: readonly Summary[]): { numbers: number; min: number; max: number } {
-  const all = { numbers: 0, min: Infinity, max: -Infinity };
-  for (const { numbers, min, max } of summaries) {
-    if (numbers === 0) continue;
-    all.numbers += numbers;
-    all.min = Math.min(all.min, Number(min));
-    all.max = Math.max(all.max, Number(max));
-  }
-  return all;
+/** Says whether the search on this side has ended at its limit of readings, while a steady meter was still needed. */
+export function isTooUnsteady(series: Series, side: Progress['side']): boolean {
+  const beside = series[side];
+  const hasWeek = (beside.at(-1)?.lastMs ?? 0) - (beside[0]?.firstMs ?? 0) >= 7 * dayMs;
+  const limit = hasWeek ? weekFallingReadingsMax : fallingReadingsMax;
+  return countNumbers(beside.filter(falls)) >= limit && needsSteadyMeter(series, side);
+}
+
+function needsSteadyMeter(series: Series, side: Progress['side']): boolean {
+  const inside = series.inside.filter(({ numbers }) => numbers > 0);
+  const before = series.before.findLast(({ numbers }) => numbers > 0)?.lastNumber;
+  if (inside.length === 0) return false;
+  if (inside.every(isSwitch)) return side === 'before' && before === undefined;
+  // A reading that repeats the one before counts nothing, whatever the meter has done earlier or does later.
+  if (inside.every(({ min, max }) => min === before && max === before)) return false;
+  return !showsSteadyMeter(series[side]);
+}
+
+function countNumbers(summaries: readonly Summary[]): number {
+  return summaries.reduce((sum, { numbers }) => sum + numbers, 0);
 }

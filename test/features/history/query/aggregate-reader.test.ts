@@ -83,6 +83,32 @@ describe('the increase of a meter', () => {
     });
   }
 
+  it('is its use with two spikes at any distance, wherever the range is cut near them', async () => {
+    for (let second = 26; second < 46; second += 1) {
+      const values = Array.from({ length: 100 }, (_, at) => (at === 24 || at === second ? 999_999 : 1000 + at));
+      const { ask } = await open(spread(10 * minuteMs, values));
+      for (const cutMs of [second - 1, second, second + 1].map((at) => at * 10 * minuteMs)) {
+        const parts = [await ask('increase', 0, cutMs), await ask('increase', cutMs, dayMs)];
+        assert.equal(Number(parts[0]?.[0]) + Number(parts[1]?.[0]), 99, `spike ${second}, cut at ${cutMs} ms`);
+      }
+    }
+  });
+
+  it('reads about a week on each side for a daily counter with hourly readings', async () => {
+    const values = Array.from({ length: 60 * 24 }, (_, at) => (at % 24) + 1);
+    const { ask, store } = await open(spread(hourMs, values));
+    assert.deepEqual(await ask('increase', 30.5 * dayMs, 31.5 * dayMs), [24]);
+    assert.ok(store.counts.summaries <= 8, `${store.counts.summaries} requests`);
+  });
+
+  it('has a note if the series is never steady near the range', async () => {
+    const values = Array.from({ length: 3000 }, (_, at) => 5000 + at - 2 * (at % 2));
+    const { store } = await open(spread(10_000, values));
+    const range = { fromMs: startMs + 4 * hourMs, toMs: startMs + 5 * hourMs, nowMs: startMs + dayMs };
+    const { notes } = await askStore(store, { devices: ['a/0'], ...range, aggregates: ['increase'] });
+    assert.match(notes.join(), /^a series falls too often for a meter/);
+  });
+
   it('begins at the last reading before the range, also if that is a year old or lies before days of 0', async () => {
     assert.deepEqual(
       await (
@@ -123,11 +149,11 @@ describe('the increase of a meter', () => {
     assert.deepEqual(steady.store.counts, { summaries: 3, points: 0 });
     const faulty = await open(spread(5 * minuteMs, values.with(700, 0)));
     assert.deepEqual(await faulty.ask('increase', dayMs, 4 * dayMs), [864]);
-    assert.ok(faulty.store.counts.points <= 5 * 12);
+    assert.ok(faulty.store.counts.points <= 6 * 12);
   });
 
   it('and the integral are those of all single readings, for random meters and cuts @slow', async () => {
-    for (let seed = 0; seed < 40; seed += 1) {
+    for (let seed = 0; seed < 60; seed += 1) {
       const random = new SeededRandom(seed);
       const samples = drawMeter(random, 3 * dayMs);
       const { ask } = await open(samples);
@@ -257,6 +283,40 @@ describe('a question with more summaries than a node holds at once', () => {
 });
 
 describe('hours whose readings are gone', () => {
+  async function askHours(store: NaiveStore, fromHour: number, toHour: number, every?: number): Promise<number> {
+    const range = { fromMs: startMs + fromHour * hourMs, toMs: startMs + toHour * hourMs, nowMs: startMs + 9 * dayMs };
+    const question = { devices: ['a/0'], ...range, every, keepMs: dayMs };
+    const { series } = await askStore(store, { ...question, aggregates: ['increase'] });
+    return series[0]?.values.increase?.reduce<number>((sum, value) => sum + Number(value), 0) ?? 0;
+  }
+
+  it('give increases whose parts add up to the whole, for random meters and cuts @slow', async () => {
+    for (let seed = 0; seed < 60; seed += 1) {
+      const random = new SeededRandom(seed);
+      const { store } = await open(drawMeter(random, 3 * dayMs));
+      const [one, other] = [1 + random.below(35), 36 + random.below(35)];
+      const whole = await askHours(store, 0, 72);
+      const parts = [
+        await askHours(store, 0, one),
+        await askHours(store, one, other),
+        await askHours(store, other, 72),
+      ];
+      for (const sum of [parts.reduce((all, part) => all + part), await askHours(store, 0, 72, hourMs)]) {
+        assert.ok(Math.abs(sum - whole) < 1e-3, `seed ${seed}: the parts give ${sum}, and the whole ${whole}`);
+      }
+    }
+  });
+
+  it('do not book several spikes, wherever they are in their hour', async () => {
+    for (let first = 12; first < 18; first += 1) {
+      for (let second = first + 2; second < 24; second += 1) {
+        const values = Array.from({ length: 48 }, (_, at) => (20_000 + at) * (at === first || at === second ? 50 : 1));
+        const { store } = await open(spread(10 * minuteMs, values));
+        assert.equal(await askHours(store, 0, 8), 47, `spikes ${first} and ${second}`);
+      }
+    }
+  });
+
   it('do not book the total of a slow meter that dips and is replaced within one of them', async () => {
     const { store } = await open(
       spread(10 * minuteMs, [5000, 5001, 5002, 5003, 5004, 5005, 5006, 5005, 5007, 1, 2, 3]),
