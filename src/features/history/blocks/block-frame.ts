@@ -7,8 +7,7 @@ export const blockKinds = { readings: 1, hours: 2, entries: 3 } as const;
 
 type BlockKind = keyof typeof blockKinds;
 
-/** Only hours have a version 2. */
-const versionMax: Readonly<Record<BlockKind, number>> = { readings: 1, hours: 2, entries: 1 };
+const versionMax: Readonly<Record<BlockKind, number>> = { readings: 2, hours: 3, entries: 1 };
 const checksumBytes = 4;
 
 /** Begins a block. `endBlock` completes it. */

@@ -45,6 +45,8 @@ export const columnsPerSlice = 256;
 /** In this version, an hour with up to `endsMax` readings has only these. Its other fields follow from them. */
 const shortVersion = 2;
 const endsMax = 2;
+/** The short form of a block that has only such hours, and so holds every reading. */
+const completeVersion = 3;
 
 /** Encodes the hourly summaries of the readings of one device. */
 export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
@@ -74,6 +76,40 @@ export function* shortenHours(block: Uint8Array): Sliced<Uint8Array> {
     if (isFull()) yield;
   }
   return endBlock(writer);
+}
+
+/** The summaries of all readings of a day, if these can be read from them again within one slice. Release 98126cf8 cannot read that. */
+export function encodeCompleteHours(columns: readonly Column[]): Uint8Array | undefined {
+  if (columns.length > columnsPerSlice || columns.some(hasLongHour)) return undefined;
+  const writer = beginBlock('hours', completeVersion);
+  let before: readonly Summary[] = [];
+  for (const column of columns) before = writeColumn(writer, summarizeHours(column), before, true);
+  return endBlock(writer);
+}
+
+function hasLongHour({ timesMs }: Column): boolean {
+  return timesMs.some((timeMs, at) => (timesMs[at + endsMax] ?? Infinity) < endOfHour(timeMs));
+}
+
+/** Says whether a block is from `encodeCompleteHours`. */
+export function isComplete(block: Uint8Array | undefined): boolean {
+  return block?.[0] === completeVersion;
+}
+
+/** The readings of a complete block that the paths select. Throws `damaged`. */
+export function completeHoursToColumns(block: Uint8Array, paths: readonly string[] | undefined): Column[] {
+  return Array.from(decodeHourLists(block, paths, ['first', 'last']), ({ property, times, firsts, lasts }) => {
+    const timesMs: number[] = [];
+    const values: HistoryValue[] = [];
+    for (const [at, count] of times.counts.entries()) {
+      timesMs.push(times.firstsMs[at] ?? 0);
+      values.push(valueAt(firsts, at));
+      if (count === 1) continue;
+      timesMs.push(times.lastsMs[at] ?? 0);
+      values.push(valueAt(lasts, at));
+    }
+    return { property, timesMs, values };
+  });
 }
 
 /**
@@ -295,7 +331,7 @@ function readLists(
   aggregates: readonly HistoryAggregate[] | undefined,
 ): HourLists {
   const { counts } = times;
-  const isShort = block[0] === shortVersion;
+  const isShort = block[0] === shortVersion || isComplete(block);
   const needs = (...names: readonly HistoryAggregate[]): boolean =>
     aggregates === undefined || names.some((name) => aggregates.includes(name));
   const readField = (count: number, isNeeded: boolean): HistoryValue[] | undefined => {

@@ -28,6 +28,21 @@ export function encodeReadings(columns: readonly Column[]): Uint8Array {
   return endBlock(writer);
 }
 
+/** A block of this version has no content. It says that the hourly summaries of its device and day hold the readings. */
+const referenceVersion = 2;
+
+/** The block that stands for the readings given to `encodeCompleteHours`. Release 98126cf8 cannot read it. */
+export function encodeReference(): Uint8Array {
+  return endBlock(beginBlock('readings', referenceVersion));
+}
+
+/** See `encodeReference`. Throws `damaged`. */
+export function isReference(block: Uint8Array): boolean {
+  if (block[0] !== referenceVersion) return false;
+  checkEnd(openBlock(block, 'readings'));
+  return true;
+}
+
 /** Decodes the columns that the paths select, and skips the others. Throws `damaged` or `incompatible`. */
 export function decodeReadings(block: Uint8Array, paths?: readonly string[]): Column[] {
   const reader = openBlock(block, 'readings');

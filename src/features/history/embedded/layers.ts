@@ -32,7 +32,10 @@ export async function findBlock(cursor: RunCursor, key: BlockKey, removalOf: Rem
 export async function findLayers<Row>(
   cursors: readonly RunCursor[],
   key: BlockKey,
-  reading: { readonly removalOf: RemovalOf; readonly decode: (bytes: Uint8Array, table: Table) => readonly Row[] },
+  reading: {
+    readonly removalOf: RemovalOf;
+    readonly decode: (bytes: Uint8Array, table: Table) => readonly Row[] | Promise<readonly Row[]>;
+  },
 ): Promise<Layer<Row>[]> {
   const layers: Layer<Row>[] = [];
   for (const cursor of cursors) {
@@ -40,7 +43,7 @@ export async function findLayers<Row>(
     if (block === undefined) continue;
     layers.push(async () => {
       if (block === undefined || cursor.table === undefined) return undefined;
-      const [rows, untilMs] = [reading.decode(block.bytes, cursor.table), block.lastMs];
+      const [rows, untilMs] = [await reading.decode(block.bytes, cursor.table), block.lastMs];
       cursor.pass();
       block = await findBlock(cursor, key, reading.removalOf);
       return { rows, untilMs: block === undefined ? Infinity : untilMs };

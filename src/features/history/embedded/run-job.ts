@@ -21,6 +21,8 @@ import { RunCursor, wholeRun } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 import { TableWriter, type WriterParts } from './table-writer.js';
 import type { Column } from '../blocks/columns.js';
+import { encodeCompleteHours, isComplete } from '../blocks/hour-block.js';
+import { encodeReference } from '../blocks/reading-block.js';
 
 /** What a job needs. */
 export interface JobParts extends WriterParts, Keeping {
@@ -29,7 +31,7 @@ export interface JobParts extends WriterParts, Keeping {
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
   readonly onTooLate: (readings: number) => void;
-  /** False while a node could not read the result of `shortenHours`. */
+  /** False while a node could not read the results of `shortenHours` and `encodeCompleteHours`. */
   readonly shortensHours: boolean;
   /** See `Ledger.endFiles`. */
   readonly endFiles: () => Promise<ByShelf>;
@@ -122,8 +124,6 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
   const again = openCursors(tables, parts);
   const readings = new TableWriter(parts, label);
   const hours = new TableWriter(parts, { ...label, space: 'hours', shelf: 'hours' });
-  const merge = (layers: readonly Layer<Column>[]) =>
-    evenPieces(readingsShape, mergeLayers(readingsShape, layers, pause));
   let goneBeforeDay = noDay;
   let gaps: readonly HistoryGap[] = [];
   for await (const { key, holders } of walkKeys(openCursors(tables, parts), firstDay, pause)) {
@@ -132,18 +132,14 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const isGone = key.day < view.manifest.goneBeforeDay;
     const isKept = key.day >= firstReadingsDay;
     const older = isGone ? [] : await view.readingLayers(settled, key);
-    const builder = new HourBuilder(isGone ? (await view.findHours(summarized, key))?.bytes : undefined, pause);
-    for await (const columns of merge(young)) {
-      if (isKept) await readings.addRows(key, readingsShape, columns);
-      if (older.length === 0) await builder.add(columns);
-      else await pause();
-    }
-    if (older.length > 0) {
-      for await (const columns of merge([...older, ...(await view.readingLayers(again, key))])) {
-        await builder.add(columns);
-      }
-    }
-    const bytes = await builder.finish(parts.shortensHours);
+    const stored = (await view.findHours(isGone || older.length > 0 ? summarized : [], key))?.bytes;
+    const builder = new HourBuilder(isGone ? stored : undefined, pause);
+    const target = { key, writer: isKept ? readings : undefined, builder, parts };
+    // Readings that only the old summaries hold must be written again.
+    const bytes =
+      older.length === 0 || isComplete(stored)
+        ? await writeDay(target, [...older, ...young])
+        : await writeLate(target, young, [...older, ...(await view.readingLayers(again, key))]);
     if (bytes !== undefined) {
       await hours.add({ ...key, firstMs: key.day * dayMs, lastMs: (key.day + 1) * dayMs - 1, bytes });
     }
@@ -153,6 +149,55 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     gaps = joinGaps([...gaps, gapOfDays(key.day, key.day, 'too-late')]);
   }
   return { added: [...(await readings.finish()), ...(await hours.finish())], goneBeforeDay, gaps };
+}
+
+/** Where the readings of one device and day go. */
+interface DayTarget {
+  readonly key: BlockKey;
+  /** `undefined` if they are too old to be kept. */
+  readonly writer: TableWriter | undefined;
+  readonly builder: HourBuilder;
+  readonly parts: JobParts;
+}
+
+/** Writes the readings, or only a reference if their summaries hold them all. Returns the summaries. */
+async function writeDay(
+  { key, writer, builder, parts }: DayTarget,
+  layers: readonly Layer<Column>[],
+): Promise<Uint8Array | undefined> {
+  const pieces = mergeReadings(layers, parts);
+  // The summaries of a day that is gone have other readings too.
+  let mayRefer = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
+  for (let piece = await pieces.next(); piece.done !== true; mayRefer = false) {
+    const columns = piece.value;
+    piece = await pieces.next();
+    const complete = mayRefer && piece.done === true ? encodeCompleteHours(columns) : undefined;
+    if (complete !== undefined) {
+      await writer?.add({ ...key, ...readingsShape.times(columns), bytes: encodeReference() });
+      return complete;
+    }
+    await writer?.addRows(key, readingsShape, columns);
+    await builder.add(columns);
+  }
+  return builder.finish(parts.shortensHours);
+}
+
+/** Writes the late readings, and returns the summaries of all. */
+async function writeLate(
+  { key, writer, builder, parts }: DayTarget,
+  late: readonly Layer<Column>[],
+  all: readonly Layer<Column>[],
+): Promise<Uint8Array | undefined> {
+  for await (const columns of mergeReadings(late, parts)) {
+    await writer?.addRows(key, readingsShape, columns);
+    await parts.pause();
+  }
+  for await (const columns of mergeReadings(all, parts)) await builder.add(columns);
+  return builder.finish(parts.shortensHours);
+}
+
+function mergeReadings(layers: readonly Layer<Column>[], { pause }: JobParts): AsyncGenerator<readonly Column[], void> {
+  return evenPieces(readingsShape, mergeLayers(readingsShape, layers, pause));
 }
 
 function openCursors(tables: readonly Table[], { view }: JobParts): readonly RunCursor[] {

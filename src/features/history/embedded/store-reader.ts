@@ -191,18 +191,22 @@ export class StoreReader {
     const firstDay = firstKeptDay(this.#parts.nowMs, this.#parts.keepSummariesMs);
     const days = findFreshDays(view, query, firstDay);
     const cost = { readingBytes: 0, hourBytes: 0 };
+    // The readings of slow sensors lie in their summaries.
+    let referredBytes = 0;
     const usesHours = (day: number): boolean =>
       day < view.manifest.goneBeforeDay || hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
     for (const table of view.manifest.tables) {
       if ((table.space !== 'readings' && table.space !== 'hours') || !mayHave(table, query, firstDay)) continue;
       const isRead = (day: number): boolean => table.shelf === 'young' || usesHours(day) === (table.space === 'hours');
-      if (table.first.day === table.last.day && !isRead(table.first.day)) continue;
+      if (table.space === 'readings' && table.first.day === table.last.day && !isRead(table.first.day)) continue;
       for (const ref of await view.pages.index(table)) {
-        if (ref.day < firstDay || !isSelected(ref, query) || !isRead(ref.day)) continue;
-        days.add(ref.day);
-        cost[table.space === 'hours' ? 'hourBytes' : 'readingBytes'] += ref.bytes;
+        if (ref.day < firstDay || !isSelected(ref, query)) continue;
+        if (isRead(ref.day)) {
+          days.add(ref.day);
+          cost[table.space === 'hours' ? 'hourBytes' : 'readingBytes'] += ref.bytes;
+        } else if (table.space === 'hours') referredBytes += ref.bytes;
       }
-      checkScanCost(cost);
+      checkScanCost({ ...cost, readingBytes: Math.max(cost.readingBytes, referredBytes) });
       await this.#parts.pause();
     }
     return [...days].toSorted((left, right) => left - right);

@@ -1,13 +1,14 @@
 import type { Column } from '../blocks/columns.js';
 import { decodeEntries } from '../blocks/entry-block.js';
-import { decodeReadings } from '../blocks/reading-block.js';
+import { completeHoursToColumns, isComplete } from '../blocks/hour-block.js';
+import { decodeReadings, isReference } from '../blocks/reading-block.js';
 import type { HistoryEntry } from '../api.js';
 import { dropRemoved, findBlock, findLayers, type Layer, type RemovalOf } from './layers.js';
 import type { FreshData } from './fresh-data.js';
 import { type BlockKey, type Manifest, type Shelf, type Space, type Table, tablesToRuns } from './machine/manifest.js';
 import type { Block } from './machine/pages.js';
 import type { PageStore } from './page-store.js';
-import { RunCursor, type RunRange } from './run-cursor.js';
+import { RunCursor, type RunRange, wholeRun } from './run-cursor.js';
 
 interface Arranged {
   readonly runs: Map<string, readonly (readonly Table[])[]>;
@@ -76,8 +77,15 @@ export class StoreView {
   ): Promise<Layer<Column>[]> {
     return findLayers(cursors, key, {
       removalOf: this.removalOf,
-      decode: (bytes) => decodeReadings(bytes, properties),
+      decode: (bytes) =>
+        isReference(bytes) ? this.#readFromHours(key, properties) : decodeReadings(bytes, properties),
     });
+  }
+
+  /** Summaries that are complete no more were stored together with a later run, which has all readings. */
+  async #readFromHours(key: BlockKey, properties: readonly string[] | undefined): Promise<readonly Column[]> {
+    const block = await this.findHours(this.cursors('hours', 'hours', key.day, { ...wholeRun, last: key }), key);
+    return block !== undefined && isComplete(block.bytes) ? completeHoursToColumns(block.bytes, properties) : [];
   }
 
   entryLayers(cursors: readonly RunCursor[], key: BlockKey, space: Space): Promise<Layer<HistoryEntry>[]> {

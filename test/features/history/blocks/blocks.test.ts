@@ -13,7 +13,12 @@ import {
   sliceColumns,
 } from '../../../../src/features/history/blocks/columns.js';
 import { decodeEntries, encodeEntries } from '../../../../src/features/history/blocks/entry-block.js';
-import { decodeHours as decodeSomeHours } from '../../../../src/features/history/blocks/hour-block.js';
+import {
+  completeHoursToColumns,
+  decodeHours as decodeSomeHours,
+  encodeCompleteHours,
+} from '../../../../src/features/history/blocks/hour-block.js';
+import { must } from '../../../../src/core/assert.js';
 import { decodeHours, encodeHours, mergeHours, shortenHours } from './whole-hours.js';
 import {
   decodeReadings,
@@ -221,10 +226,27 @@ describe('history: blocks', () => {
     assert.equal(shortenHours(encodeHours(createSensorDay(new SeededRandom(1))))[0], 1);
   });
 
+  it('give back every reading from summaries whose hours have at most two', () => {
+    const values = fc.array(fc.constantFrom<HistoryValue>(0.1, -0, Math.PI, 2n ** 60n, true, 'off'), {
+      minLength: 5,
+      maxLength: 5,
+    });
+    fc.assert(
+      fc.property(values, (some) => {
+        const columns = [column('a', [0, 3_599_999, 3_600_000, 9_000_000, 9_000_001], some), column('b', [7], [1])];
+        const block = must(encodeCompleteHours(columns), 'a complete block');
+        assert.deepEqual(completeHoursToColumns(block, undefined), columns);
+        assert.deepEqual(decodeHours(block), decodeHours(encodeHours(columns)));
+      }),
+      fuzzRuns(60),
+    );
+    assert.equal(encodeCompleteHours([column('a', [0, 1, 3_599_999], [1, 2, 3])]), undefined);
+  });
+
   it('refuse a later version, and a block of another kind', () => {
     const block = encodeReadings([]);
     assert.throws(() => decodeHours(block), { code: 'damaged' });
-    assert.throws(() => decodeReadings(seal(block.with(0, 2))), { code: 'incompatible' });
+    assert.throws(() => decodeReadings(seal(block.with(0, 3))), { code: 'incompatible' });
   });
 
   const decoders: [string, fc.Arbitrary<Uint8Array>, (block: Uint8Array) => unknown][] = [

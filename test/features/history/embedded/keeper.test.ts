@@ -31,15 +31,20 @@ async function lossesOf(history: LoneHistory): Promise<readonly string[]> {
 }
 
 /** It has a report of `pump/1` on each of the last two days. The page of the earlier one is damaged. */
-async function startWithDamagedPage(): Promise<LoneHistory> {
+async function startWithDamagedPage(part: 'days' | 'hours' = 'days'): Promise<LoneHistory> {
   const history = await new LoneHistory().start();
-  const marked = { device: 'pump/1', timeMs: history.todayMs - 2 * dayMs, properties: { MARKED: 1 } };
-  for (const point of [marked, at(history.todayMs - dayMs, 2)]) {
-    await history.write(point);
+  const marked = listMarked(history.todayMs - 2 * dayMs).slice(0, part === 'days' ? undefined : 1);
+  for (const points of [marked, [at(history.todayMs - dayMs, 2)]]) {
+    await history.write(...points);
     await history.compact();
   }
-  await damage(history, 'days', 'MARKED');
+  await damage(history, part, 'MARKED');
   return history;
+}
+
+/** Three readings in one hour. Fewer would lie only in their summary. */
+function listMarked(timeMs: number): HistoryPoint[] {
+  return [0, 1, 2].map((afterMs) => ({ device: 'pump/1', timeMs: timeMs + afterMs, properties: { MARKED: 1 } }));
 }
 
 /** Changes the last place of a text in the files of a stream, while the node is stopped. */
@@ -262,7 +267,7 @@ describe('the keeper of an embedded history', () => {
     it(`${title} if a move has left out a damaged page just before a kill @slow`, async () => {
       const history = await new LoneHistory({ sizes: { ...smallSizes, cacheBytes: 0 } }).start();
       const { cluster, todayMs } = history;
-      await history.write({ device: 'pump/1', timeMs: todayMs - dayMs, properties: { MARKED: 1 } });
+      await history.write(...listMarked(todayMs - dayMs));
       await history.compact();
       damageNow(history, part, text);
       // The erasure moves all tables. The list has not changed, so no flush writes it.
@@ -282,9 +287,8 @@ describe('the keeper of an embedded history', () => {
 
   it('goes on with the search for its devices behind a damaged page', async () => {
     const history = await new LoneHistory().start();
-    const marked = { device: 'pump/1', timeMs: history.todayMs - 2 * dayMs, properties: { MARKED: 1 } };
-    for (const point of [marked, at(history.todayMs, 2, 'pump/2')]) {
-      await history.write(point);
+    for (const points of [listMarked(history.todayMs - 2 * dayMs), [at(history.todayMs, 2, 'pump/2')]]) {
+      await history.write(...points);
       await history.compact();
     }
     damageNow(history, 'days', 'MARKED');
@@ -347,12 +351,14 @@ describe('the keeper of an embedded history', () => {
     assert.match((await history.notes()).join(), /stored data was lost/);
   });
 
-  it('fails once at a damaged page, and then answers without it and with a note', async () => {
-    const history = await startWithDamagedPage();
-    await assert.rejects(history.points(['pump/1']), { code: 'damaged' });
-    assert.deepEqual(await history.points(['pump/1']), [at(history.todayMs - dayMs, 2)]);
-    assert.match((await history.notes()).join(), /from 2025-12-30T00:00:00.000Z to \S+ stored data was lost/);
-  });
+  for (const part of ['days', 'hours'] as const) {
+    it(`fails once at a damaged page of ${part}, and then answers without it and with a note`, async () => {
+      const history = await startWithDamagedPage(part);
+      await assert.rejects(history.points(['pump/1']), { code: 'damaged' });
+      assert.deepEqual(await history.points(['pump/1']), [at(history.todayMs - dayMs, 2)]);
+      assert.match((await history.notes()).join(), /from 2025-12-30T00:00:00.000Z to \S+ stored data was lost/);
+    });
+  }
 
   it('does not leave out a damaged page for a question whose notes are older than its finding', async () => {
     const history = await startWithDamagedPage();
