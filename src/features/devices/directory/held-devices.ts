@@ -33,6 +33,8 @@ export interface HeldDevice {
   isConnected: boolean;
   /** Another node has had it, and no client has brought it here. */
   readonly isAdopted?: true;
+  /** Only for an adopted device whose time was over already: when that was. */
+  readonly silentSinceMs?: number;
   session: number;
   /** See `ReportOrder`. It begins as the version with which the device has come. */
   connection: number;
@@ -167,6 +169,7 @@ export class HeldDevices {
       quietMs: restMs,
       isConnected: false,
       isAdopted: true,
+      ...(restMs === 0 && { silentSinceMs: Math.max(sinceMs, untilMs) }),
       // A little older, because the other node may only be cut off, and then keeps the device.
       session: session - 2,
       sinceMs,
@@ -397,8 +400,9 @@ export class HeldDevices {
     this.log(name, 'disconnected', reason);
     const ownState = reason === 'silent' ? 'silent' : 'offline';
     const facts = { state: edge === undefined ? ownState : 'unknown', reason, edge, via: parentOf(held) } as const;
+    const since = reason === 'silent' && held.silentSinceMs !== undefined && { sinceMs: held.silentSinceMs };
     // After a move the claim counts only if the other node fails before it has told the owner.
-    const version = this.release(name, facts, !finalReasons.has(reason));
+    const version = this.release(name, { ...facts, ...since }, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });
     for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline');

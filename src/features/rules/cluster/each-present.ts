@@ -38,7 +38,8 @@ export async function* eachPresent(
     const selectors = [...new Set(ofDevices.map(toSelector))];
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
     for await (const page of eachSelected(node, scope, 200)) {
-      yield* page.flatMap((info) => toTopics(node, tenant, info)).filter(isWanted);
+      const gone = await findGoneParents(node, below('device-state').length > 0 ? page : []);
+      yield* page.flatMap((info) => toTopics(node, tenant, info, gone)).filter(isWanted);
     }
   }
   for (const filter of new Set(below('mqtt').map(toFilter))) {
@@ -70,7 +71,30 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
   return (end < 0 && levels.length > 0 ? levels : [...levels, '#']).join('/');
 }
 
-function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo): PresentTopic[] {
+/** A child goes offline with its parent, also if the node of both has stopped. */
+function mayReturn({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
+  if (reason === 'parent-offline') return via !== undefined && !goneParents.has(via);
+  return reason === 'stopping' || reason === 'node-lost';
+}
+
+/** Of the parents with which these devices have gone offline, those that are away for a reason of their own. */
+async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): Promise<ReadonlySet<string>> {
+  const parents = [...new Set(devices.flatMap(({ reason, via }) => (reason === 'parent-offline' ? (via ?? []) : [])))];
+  const gone = new Set<string>();
+  for (let at = 0; at < parents.length; at += selectorsMax) {
+    for await (const page of eachSelected(node, parents.slice(at, at + selectorsMax), selectorsMax)) {
+      for (const info of page) if (info.state !== 'online' && !mayReturn(info, gone)) gone.add(info.device);
+    }
+  }
+  return gone;
+}
+
+function toTopics(
+  node: HostNode,
+  tenant: string | undefined,
+  info: DeviceInfo,
+  goneParents: ReadonlySet<string>,
+): PresentTopic[] {
   const { device, state, sinceMs, reason, via, edge, labels, parent } = info;
   const { product, id } = nameToRef(device);
   const topics: PresentTopic[] = [];
@@ -88,11 +112,10 @@ function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo):
       parent,
       wanted,
     });
-    const mayReturn = reason === 'stopping' || reason === 'node-lost';
     topics.push({
       topic: stateTopic({ product, id }),
       sinceMs,
-      mayReturn,
+      mayReturn: mayReturn(info, goneParents),
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }

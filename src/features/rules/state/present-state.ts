@@ -2,10 +2,11 @@ import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { Logger } from '../../../core/logger.js';
 import { toOwnName } from '../../../core/tenant-names.js';
+import { matchesPattern, parsePattern, type TopicPattern, topicToSegments } from '../../../core/topic.js';
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { createYield } from '../../../core/time/turns.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
@@ -14,6 +15,7 @@ import { nameToRef } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import type { RuleMessage } from '../api.js';
 import type { RuleFacts } from '../facts/rule-facts.js';
+import type { RuleEvent } from '../machine/rule-effects.js';
 import { singleKey } from '../machine/rule-plan.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { CompiledRule } from '../rule-reader.js';
@@ -53,6 +55,7 @@ export class PresentState {
   readonly #deps: PresentStateDeps;
   readonly #joined: readonly string[];
   readonly #judged: readonly string[];
+  readonly #judgedPatterns: readonly TopicPattern[];
   readonly #pause: () => Promise<void>;
   readonly #stopChanges: Unlisten | undefined;
   /** The slots that have served through a whole round. */
@@ -73,6 +76,8 @@ export class PresentState {
     // A window and `times` count events, and these are no new ones. For a shared key, the order of the list would decide.
     const isFilled = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
     this.#judged = isFilled ? rule.from.filter(hasPresent) : [];
+    this.#judgedPatterns = this.#judged.flatMap((text) => parsePattern(text));
+    keyed.state.isJudgedLater = this.#judged.length > 0 ? this.#isOfLostNode : undefined;
     if (this.#joined.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
       keyed.holdEvents(endsInTime(clock, holdMs, filled));
@@ -83,9 +88,22 @@ export class PresentState {
 
   stop(): void {
     this.#isStopped = true;
+    this.#endGrace();
     this.#cancel?.();
     this.#stopChanges?.();
     this.#endTrouble?.();
+  }
+
+  /** A node that starts after a crash finds its earlier devices lost only after its rules have begun. They get the same time to return. */
+  readonly #isOfLostNode = ({ topic, value }: RuleEvent): boolean => {
+    if (!topic.startsWith('/device-state/') || readField(value, 'reason') !== 'node-lost') return false;
+    const segments = topicToSegments(topic);
+    return this.#judgedPatterns.some(({ text }) => matchesPattern(text, segments));
+  };
+
+  #endGrace(): void {
+    const { state } = this.#deps.keyed;
+    if (state.isJudgedLater === this.#isOfLostNode) state.isJudgedLater = undefined;
   }
 
   #plan(waitMs: number): void {
@@ -102,6 +120,7 @@ export class PresentState {
     const isNew = (slot: symbol): boolean => this.#judged.length > 0 && this.#filled?.has(slot) !== true;
     const isDue = isLast || this.#failureCount > 0 || this.#filled === undefined || [...owned.keys()].some(isNew);
     if (keyed.state.isPaused || !isDue) return this.#plan(firstRoundMs);
+    if (isLast) this.#endGrace();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
       await this.#fillAlarms(isLast);

@@ -64,6 +64,8 @@ export class RuleState {
   readonly readings: NewestReadings;
   /** While the present state is read: the keys whose alarm has judged an event since, which is newer. */
   judgedKeys: Set<string> | undefined = undefined;
+  /** Until the present state is read for the last time: says whether an event is left to that reading. */
+  isJudgedLater: ((event: RuleEvent) => boolean) | undefined = undefined;
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
   readonly #timers: KeyTimers;
@@ -140,6 +142,7 @@ export class RuleState {
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
     const { store } = this;
     const { monitor, codec, pacer } = this.#deps;
+    if (this.isJudgedLater?.(event) === true) return monitor.ended('filtered', event);
     let state: KeyState | undefined;
     let before: KeyState | undefined;
     try {

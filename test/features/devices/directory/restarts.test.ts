@@ -5,6 +5,8 @@ import { JsonProtocol } from '../../../../src/features/devices/gateway/json-prot
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import { runRuleText } from '../../rules/cluster-rules.js';
 import { watchStates, watchTopics } from './fleet-fixture.js';
 
 const onlineForMs = 100_000;
@@ -22,7 +24,7 @@ const protocol: DeviceProtocol = Object.assign(new JsonProtocol(), {
 });
 
 /** `n1` has one device in each state. */
-async function start(names: readonly string[]) {
+async function start(names: readonly string[], rule?: string) {
   const cluster = new SimCluster(5, names);
   const fleet = new SimFleet(cluster, protocol);
   const startNode = async (name: string): Promise<void> => {
@@ -35,6 +37,7 @@ async function start(names: readonly string[]) {
     ]) {
       productsOf(cluster.node(name)).add(new CheckedProduct(model, parts));
     }
+    if (rule !== undefined) await cluster.settle(runRuleText(cluster.node(name), rule));
   };
   for (const name of names) await startNode(name);
   await cluster.pass(7000);
@@ -123,10 +126,31 @@ for (const how of ['stop', 'kill'] as const) {
     });
 
     it('are silent if their time ran out meanwhile', async () => {
-      const { list, restart } = await start(['n1']);
+      const { cluster, list, reader, restart } = await start(['n1']);
+      const nowMs = cluster.simulator.wallMs();
       await restart(how, 2 * onlineForMs);
       assert.equal((await list())['timed/a'], 'silent silent');
+      const { devices } = await cluster.settle(reader().devices.list({ product: 'timed' }));
+      const afterMs = (devices[0]?.sinceMs ?? 0) - nowMs;
+      assert.ok(afterMs > 0.9 * onlineForMs && afterMs < 1.25 * onlineForMs, `silent after ${afterMs} ms`);
     });
+
+    for (const returns of [true, false]) {
+      it(`raise ${returns ? 'no alarm if they return' : 'an alarm if they are not back'} within 30 s @slow`, async () => {
+        const rule =
+          'name: r\nfrom: /device-state/p/{device}\neach: device\nalarm: { raise: value.state == "offline" }';
+        const { cluster, report, reader, restart } = await start(['n1'], rule);
+        const listAlarms = async (): Promise<string[]> => {
+          const { alarms } = await cluster.settle(clusterAlarms(reader()).list());
+          return alarms.map(({ key }) => key).filter((key) => ['child', 'connected', 'orphan'].includes(key));
+        };
+        await restart(how, 1000);
+        assert.deepEqual(await listAlarms(), ['orphan']);
+        if (returns) report('p/child');
+        await cluster.pass(25_000);
+        assert.deepEqual(await listAlarms(), returns ? ['orphan'] : ['child', 'connected', 'orphan']);
+      });
+    }
   });
 }
 
