@@ -109,7 +109,7 @@ export class DeviceGateway implements Startable {
 
   constructor(deps: GatewayDeps, given: GatewayOptions = {}) {
     const options = read(gatewayLimits, given, { of: 'a gateway', allowsUnknown: true });
-    const { bus, clock, random, logger, host, sessions } = deps;
+    const { clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
     this.#log = new LimitedLog(logger, clock);
@@ -127,13 +127,8 @@ export class DeviceGateway implements Startable {
     );
     const publisher = new DevicePublisher(
       {
-        bus,
-        keeper: deps.keeper,
-        notes: deps.notes,
-        hold: deps.hold,
-        acknowledgements: deps.acknowledgements,
+        ...deps,
         reportDrop: (device, why) => host.reportDrop(device, why),
-        clock,
         counters,
         refuse: (sender, ...refused) => this.#refuse(sender, ...refused),
       },

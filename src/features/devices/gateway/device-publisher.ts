@@ -5,8 +5,9 @@ import type { Latency } from '../../../io/metrics/latency.js';
 import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { KeptReport } from '../api.js';
-import { orderHeader, orderToHeader, type ReportOrder } from '../../../core/report-order.js';
+import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../core/report-order.js';
 import type { MessageHold } from '../api/message-hold.js';
+import type { Products } from '../api/node-products.js';
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
 import { findEpochMs } from '../../../core/time/epoch.js';
@@ -26,9 +27,10 @@ type Sender = Pick<DeviceSession, 'device' | 'client'>;
 /** What publishing needs. */
 export interface PublisherDeps extends ArrivalDeps {
   readonly bus: BusApi;
-  readonly keeper: Keeper | undefined;
+  readonly keeper?: Keeper | undefined;
   readonly hold?: MessageHold | undefined;
   readonly counters: GatewayCounters;
+  readonly products?: Products | undefined;
   readonly acknowledgements?: Latency | undefined;
   /** Counts and reports a message that the bus did not accept; returns `outcome`. */
   readonly refuse: (session: Sender, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
@@ -50,6 +52,11 @@ interface TimedMessage {
   /** What becomes latest values. */
   readonly report: KeptReport | undefined;
 }
+
+/** A wrong time zone puts a time ahead by less than this. */
+const aheadMsMax = 86_400_000;
+const aheadText =
+  'the time in its message, for the latest values, because it is ahead; the history keeps that time, so correct the clock or the time zone';
 
 /** Publishes the reports and events of devices on the bus, and decides how each message is acknowledged. */
 export class DevicePublisher {
@@ -176,9 +183,17 @@ export class DevicePublisher {
 
   #findOwnTime(device: DeviceRef, count: number | undefined): number | undefined {
     if (count === undefined) return undefined;
-    const timeMs = findReportTimeMs(count, this.#deps.clock.wallMs());
-    if (timeMs !== undefined) return timeMs;
-    const why = Number.isNaN(count) ? 'it is neither a count since 1970 nor ISO 8601' : 'its clock is not set';
+    const nowMs = this.#deps.clock.wallMs();
+    const timeMs = findReportTimeMs(count, nowMs);
+    if (timeMs !== undefined && timeMs <= nowMs + skewMsMax) return timeMs;
+    const hasTimeField = this.#deps.products?.find(device.product)?.findTime !== undefined;
+    // Programs rely on a `timeMs` staying as it is, also in the future.
+    if (timeMs !== undefined && (timeMs <= nowMs + aheadMsMax || !hasTimeField)) {
+      this.#deps.reportDrop(device, aheadText);
+      return timeMs;
+    }
+    const wrong = timeMs === undefined ? 'its clock is not set' : 'it is more than a day ahead';
+    const why = Number.isNaN(count) ? 'it is neither a count since 1970 nor ISO 8601' : wrong;
     this.#deps.reportDrop(device, `the time in its message, because ${why}; the time of arrival is used`);
     return undefined;
   }
@@ -256,7 +271,7 @@ function withHeader(headers: TransportMessage['headers'], order: string): Transp
 export function findReportTimeMs(count: number | undefined, nowMs: number): number | undefined {
   const timeMs = count === undefined ? undefined : findEpochMs(count);
   // Milliseconds since the start of a device look like seconds of a year far ahead.
-  return timeMs === undefined || (timeMs !== count && timeMs > nowMs + 86_400_000) ? undefined : timeMs;
+  return timeMs === undefined || (timeMs !== count && timeMs > nowMs + aheadMsMax) ? undefined : timeMs;
 }
 
 function toEventHeaders({ headers, publisher }: TransportMessage): TransportMessage['headers'] {

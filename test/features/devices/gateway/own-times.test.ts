@@ -54,6 +54,19 @@ describe('the own time of a device', () => {
     assert.match(site.warnings.join(), /neither a count since 1970 nor ISO 8601/);
   });
 
+  it('gives a warning if it is ahead, and gives way to the time of arrival if that is more than a day', async () => {
+    const { site, node, seen, say } = await start({ timeField: 'ts' });
+    const nowMs = node.parts.clock.wallMs();
+    await say('p/a/report', { ts: nowMs + 7_200_000, t: 1 });
+    await say('p/a/report', { ts: new Date(nowMs + 2000 * 86_400_000).toISOString(), t: 2 });
+    const { timesMs } = await site.cluster.settle(node.devices.read('p/a'));
+    assert.deepEqual(
+      seen.map(({ timeMs }) => timeMs),
+      [nowMs + 7_200_000, timesMs['t']],
+    );
+    assert.match(site.warnings.join('\n'), /it is ahead; the history keeps that time.*\n.*more than a day ahead/);
+  });
+
   it('gives one warning for each product that ignores it, unless the model lists the field', async () => {
     const { site, say } = await start({ properties: { ts: 'time' } });
     for (const device of ['p/a', 'q/a', 'q/b', 'q/a']) await say(`${device}/report`, { ts: thenMs });
