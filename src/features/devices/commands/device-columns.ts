@@ -72,7 +72,12 @@ const passwordTitles: ReadonlySet<string> = new Set([
 
 /** Says what each title means. An unknown one is a label, unless it sounds like a secret: every reader sees labels. */
 export function findColumns(titles: readonly string[], hasProduct = false): readonly Column[] {
-  const words = titles.map((title) => title.toLowerCase().replaceAll(/\((?:required|optional)\)|[\s_.*#-]/g, ''));
+  const words = titles.map((title) =>
+    title
+      .normalize('NFKC')
+      .toLowerCase()
+      .replaceAll(/\((?:required|optional)\)|[\s_.*#-]/g, ''),
+  );
   const usable = hasProduct ? words.filter((word) => !vagueProducts.has(word)) : words;
   const fields = new Map(aliases.map(([field, names]) => [names.find((name) => usable.includes(name)), field]));
   return titles.map((title, index): Column => {

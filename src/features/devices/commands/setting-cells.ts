@@ -19,7 +19,7 @@ export function withSettings(columns: readonly Column[], product: ProductModel |
     const found = word === '' ? undefined : models.find(([name, model]) => listWords(name, model).includes(word));
     if (found !== undefined) return { ...column, field: 'setting', key: found[0] };
     // With another unit it would be a wrong value, and as a label it would be lost. So the product refuses it.
-    const bare = toWord(key.replace(/[([].*/s, ''));
+    const bare = toWord(key.normalize('NFKC').replace(/[([].*/s, ''));
     const hasOtherUnit = bare !== '' && models.some(([name, model]) => listWords(name, model).includes(bare));
     return hasOtherUnit ? { ...column, field: 'setting' } : column;
   });
@@ -30,7 +30,10 @@ function listWords(name: string, { title = name, unit = '' }: ValueModel): reado
 }
 
 function toWord(title: string): string {
-  return title.toLowerCase().replaceAll(/\((?:required|optional)\)|[\s_.*#()[\]-]/g, '');
+  return title
+    .normalize('NFKC')
+    .toLowerCase()
+    .replaceAll(/\((?:required|optional)\)|[\s_.*#()[\]-]/g, '');
 }
 
 /** Throws if a cell can mean two numbers. Where semicolons divide the cells, a comma is usual for decimals, and a point for thousands. */

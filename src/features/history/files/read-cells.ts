@@ -90,7 +90,8 @@ function findBoolean(text: string): boolean | undefined {
 
 function readNumber(text: string, isNeeded: boolean, hasDecimalComma: boolean): number | bigint | undefined {
   // The dot becomes a comma, which no number has.
-  const plain = hasDecimalComma ? text.replaceAll(/[.,]/g, (sign) => (sign === ',' ? '.' : ',')) : text;
+  const dotted = hasDecimalComma ? text.replaceAll(/[.,]/g, (sign) => (sign === ',' ? '.' : ',')) : text;
+  const plain = dotted.replaceAll('\u2212', '-');
   if (plain.length <= 400 && plainNumber.test(plain)) {
     const isLong = !isNeeded && /^-?\d{16,}$/.test(plain);
     return isLong ? BigInt(plain) : Number(plain);

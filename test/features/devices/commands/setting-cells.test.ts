@@ -43,10 +43,19 @@ describe('the settings in a file of devices', () => {
   });
 
   it('are found by name or title, with the unit of the product and no other', async () => {
-    for (const title of ['LIMIT', 'setting.Limit', 'Alarm limit', 'Limit (°C)', 'alarm_limit [Cel]']) {
+    for (const title of [
+      'LIMIT',
+      'setting.Limit',
+      'Alarm limit',
+      'Limit (°C)',
+      'Limit （°C）',
+      'Limit (℃)',
+      'alarm_limit [Cel]',
+    ]) {
       assert.deepEqual(await read(`id,${title}\na,90`), [{ limit: 90 }], title);
     }
     assert.match(String(await read('id,Limit (°F)\na,90')), /has no setting 'Limit \(°F\)'; it has limit, mail/);
+    assert.match(String(await read('id,Limit （°F）\na,90')), /has no setting/);
     assert.match(String(await read('id,limit,Alarm limit\na,90,80')), /mean the same/);
     assert.deepEqual(await read('id,label.limit\na,90'), [{}]);
     assert.deepEqual(await read('id,limit\na,90', 'pump'), [{}]);

@@ -110,6 +110,7 @@ describe('CSV files of readings', () => {
       {},
       { t: 1.5, on: true, mode: 'eco' },
     ],
+    ['a typographic minus', 'device,time,t\np/a,2026-01-31T08:00Z,\u22123.25', {}, { t: -3.25 }],
     [
       'a title, semicolons and commas',
       'Plant 1\n\nTime;t\n31.01.2026 09:00;1,5\n;\n',
