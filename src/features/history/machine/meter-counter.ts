@@ -153,6 +153,9 @@ export function isSwitch({ last }: Summary): boolean {
 
 /** Says whether the lowest reading of a summary is too high for a restart. One of the last steps may be the jump to a spike. */
 function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | undefined): boolean {
+  const start = Math.min(meter?.from ?? Infinity, Number(firstNumber));
+  // A meter that ends far below its start may have started again, however small its last steps were.
+  if (lastNumber > 0 && lastNumber < start && !isNear(start, Number(lastNumber))) return false;
   const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
   if (min > paceFactorMax * Math.min(...steps)) return true;
   const known = [meter?.from ?? 0, firstNumber, lastNumber];

@@ -307,6 +307,11 @@ describe('hours whose readings are gone', () => {
     }
   });
 
+  it('count the peak before a restart, also after a very small step', async () => {
+    const { store } = await open(spread(20 * minuteMs, [50, 50, 50.0625, 51, 55, 2, 3, 4, 5]));
+    assert.equal(await askHours(store, 0, 3), 10);
+  });
+
   it('do not book several spikes, wherever they are in their hour', async () => {
     for (let first = 12; first < 18; first += 1) {
       for (let second = first + 2; second < 24; second += 1) {
