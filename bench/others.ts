@@ -97,7 +97,8 @@ export const others: readonly Other[] = [
   },
   {
     name: 'wanted-state',
-    summary: 'writes and memory while one label brings 100,000 simulated devices, or a given number, to a wanted value',
+    summary:
+      'writes and memory while one label brings 100,000 simulated devices, or a given number, to a desired value',
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/devices/wanted.ts', args),

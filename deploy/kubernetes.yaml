@@ -95,7 +95,7 @@ spec:
           livenessProbe: { httpGet: { path: /livez, port: http }, timeoutSeconds: 5, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2, timeoutSeconds: 2 }
           lifecycle:
-            # Waits until the node that was restarted before has its copies, and DNS has its address. SIGTERM follows in any case.
+            # Waits until the node that was restarted before has its replicas in sync, and DNS has its address. SIGTERM follows in any case.
             preStop: { exec: { command: [sh, -c, 'scalebus drain $SCALEBUS_NAME --wait 1m'] } }
           # No CPU limit: a throttled node looks dead to the others.
           resources: { requests: { cpu: '1', memory: 2Gi }, limits: { memory: 2Gi } }

@@ -55,7 +55,7 @@ resources:
   requests: { cpu: '1', memory: 2Gi }
   limits: { memory: 2Gi }
 
-# How long a pod that is to stop waits until all data has a complete copy elsewhere, and the other voters can be dialed.
+# How long a pod that is to stop waits until all data has an in-sync replica elsewhere, and the other voters can be dialed.
 drainWaitSeconds: 60
 
 # ScheduleAnyway prefers to spread the pods. With DoNotSchedule, a pod waits rather than joins a fuller zone or machine.

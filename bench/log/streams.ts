@@ -82,7 +82,7 @@ export const roles: Roles = {
         appendCopied: async (count: number) => {
           const stream = await define('copied', { copies: 2 });
           const result = await append(stream, count);
-          if ((await stream.info()).copy === undefined) throw new Error('the stream has no copy');
+          if ((await stream.info()).copy === undefined) throw new Error('the stream has no other replica');
           return result;
         },
         read: async () => read(await define('readings', { sync: 'never' })),

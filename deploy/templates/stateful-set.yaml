@@ -95,7 +95,7 @@ spec:
           livenessProbe: { httpGet: { path: /livez, port: http, scheme: {{ $scheme }} }, timeoutSeconds: 5, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }, periodSeconds: 2, timeoutSeconds: 2 }
           lifecycle:
-            # Waits until the node that was restarted before has its copies, and DNS has its address. SIGTERM follows in any case.
+            # Waits until the node that was restarted before has its replicas in sync, and DNS has its address. SIGTERM follows in any case.
             preStop: { exec: { command: [sh, -c, 'scalebus drain $SCALEBUS_NAME --wait {{ int .Values.drainWaitSeconds }}s'] } }
           resources: {{ toJson .Values.resources }}
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }

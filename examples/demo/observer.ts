@@ -39,7 +39,7 @@ setInterval(() => void readBoiler(), 500).unref();
 setInterval(() => void reportView(), 500).unref();
 stopOnSignal(node);
 
-// The trials of rules and the page of a device read this stream.
+// The dry runs of rules and the page of a device read this stream.
 if (node.parts.storage !== undefined) {
   await node.streams.define('reports', {
     topics: ['/device/*/*/message/property/report'],

@@ -13,7 +13,7 @@ export interface RetryDefaults {
 
 type Pause = Field<number | Duration, number, 'usual'>;
 
-/** The one shape in which work is tried again: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
+/** The one shape in which work is retried: `{ attempts: 5, backoff: 500ms, backoffMax: 30s }`. */
 export function retry({
   attempts,
   backoff,

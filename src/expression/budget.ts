@@ -101,7 +101,7 @@ export class Budget {
     this.#earnedInTurn = undefined;
   };
 
-  /** Throws `overloaded` if the share is low, so that the sender of an event tries again. */
+  /** Throws `overloaded` if the share is low, so that the sender of an event retries. */
   checkRoom(what: keyof typeof stepsToBegin): void {
     const nowMs = this.#clock.wallMs();
     if (Math.abs(nowMs - this.#refusedAtMs[what]) >= refusalMs) {

@@ -14,13 +14,13 @@ export interface Concern {
   readonly remedy: string;
 }
 
-/** A concern as a node lists it. */
+/** A warning (`concerns` in the output) as a node lists it. */
 export interface RaisedConcern extends Concern {
   /** When it was first raised or found, in milliseconds since 1970. */
   readonly sinceMs: number;
 }
 
-/** Something that one failure can lose, because of how it is set up. Unlike a concern, it needs no fault to appear. */
+/** Something that one failure can lose, because of how it is set up. Unlike a warning, it needs no fault to appear. */
 export type WeakPoint = Omit<Concern, 'kind'>;
 
 const concernsMax = 200;

@@ -84,7 +84,7 @@ export interface ResourceKind {
     readonly kind: string;
     open(followed: ResourceDocument): Promise<(document: ResourceDocument) => Promise<string | undefined>>;
   };
-  /** After an error nothing may stay open: the start is tried again. The code `unavailable` means that it waits for something. */
+  /** After an error nothing may stay open: the start is retried. The code `unavailable` means that it waits for something. */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
 }
 

@@ -111,7 +111,7 @@ class LockedResource implements RunningResource {
       await this.#apply(document);
     } catch (error) {
       const fields = { resource: document.name, reason: withoutCode(errorText(error)) };
-      this.#parts.logger.error('this process could not take a resource over, and tries again', fields);
+      this.#parts.logger.error('this process could not take a resource over, and retries', fields);
       this.#retryAfter(retryAfterFailureMs);
     }
   }

@@ -57,7 +57,7 @@ async function start(): Promise<{
 describe('a browser client', () => {
   afterEach(() => mock.restoreAll());
 
-  it('tries again with pauses that grow to 10 seconds, and begins with a short one after a success', async () => {
+  it('retries with pauses that grow to 10 seconds, and begins with a short one after a success', async () => {
     const { client, node, endPause } = await start();
     node.answer = 'down';
     node.cut();

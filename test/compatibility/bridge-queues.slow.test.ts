@@ -105,7 +105,7 @@ describe(`the queue of a bridge and ${earlyRelease}`, function bridgeQueues() {
         ['bridge.up'],
       );
       const copied = first.resources.apply([{ file: 'f', text: `${text}queue: { copies: 2 }` }]);
-      await assert.rejects(copied, /f:3:1.*two copies.*node old, which has an earlier release/);
+      await assert.rejects(copied, /f:3:1.*two replicas.*node old, which has an earlier release/);
     } finally {
       await second.stop();
       await first.stop();

@@ -154,7 +154,7 @@ for (const release of recordedReleases) {
         });
 
         if (voterPort !== undefined) {
-          it('have wanted state, history, files, rollouts and encrypted secrets', () =>
+          it('have desired state, history, files, rollouts and encrypted secrets', () =>
             checkFleet(plant.b, written.fleet ?? assert.fail()));
         }
 

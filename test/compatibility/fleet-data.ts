@@ -1,4 +1,4 @@
-/** The stored data that 23bcc59 did not have: wanted state, history, files, rollouts and encrypted secrets. */
+/** The stored data that 23bcc59 did not have: desired state, history, files, rollouts and encrypted secrets. */
 import assert from 'node:assert/strict';
 import { textToBytes } from '../../src/core/text.js';
 import type { ClusterNode } from '../../src/index.js';

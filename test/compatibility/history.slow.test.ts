@@ -143,7 +143,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     // An old node that joins later does not replace a holder, so the history waits for the next new node.
     const late = await start(old, 'late', { registry });
     await stop(node);
-    await assert.rejects(readNumbers(upgraded), /has no complete copy on a second node/);
+    await assert.rejects(readNumbers(upgraded), /has no in-sync replica on a second node/);
     const next = await start(today, 'b', options);
     await eventually('b+old', async () => String(await listHolders(next).catch(String)) === 'b+old', 60_000);
     await report(old, late, 3);

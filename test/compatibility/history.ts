@@ -18,7 +18,7 @@ export type Release = (typeof releases)[number];
 /** The releases that have a folder in `records`. The first release had no console, YAML files or stored data. */
 export const recordedReleases: readonly Release[] = releases.slice(1);
 
-/** The releases that have the option `copies`, wanted state, history, files, rollouts and the data key. */
+/** The releases that have the option `copies`, desired state, history, files, rollouts and the data key. */
 export const releasesWithCopies: readonly Release[] = releases.slice(2);
 
 /** The last release without those features. Tests show with it what they do beside a node that lacks them. */

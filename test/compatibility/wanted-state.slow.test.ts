@@ -1,4 +1,4 @@
-/** Wanted state in a cluster that gets a node of the release 23bcc59. */
+/** Desired state in a cluster that gets a node of the release 23bcc59. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { loadPackage, loadSources, type Product, quiet } from './product.js';
 
 const names = Array.from({ length: 24 }, (_, at) => `p/d${at}`);
 
-describe(`wanted state beside a node of ${earlyRelease}`, function mixed() {
+describe(`desired state beside a node of ${earlyRelease}`, function mixed() {
   this.timeout(180_000);
   const running: ClusterNode[] = [];
   const label = drawLabel();

@@ -79,7 +79,7 @@ export class NodeProcess {
     return this.#ipc?.ask(what, body) ?? Promise.reject(new Error('the process does not run'));
   }
 
-  /** Runs the command `scalebus` on this machine, against its node. Like an operator, it tries again if a busy node is late. */
+  /** Runs the command `scalebus` on this machine, against its node. Like an operator, it retries if a busy node is late. */
   async command(...words: readonly string[]): Promise<void> {
     this.note(`scalebus ${words.join(' ')}`);
     const { entry, address } = this.machine;

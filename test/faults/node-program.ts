@@ -43,7 +43,7 @@ const openers = new Map(
   ]),
 );
 
-/** A program tries again to open what it needs, and so does this one. */
+/** A program retries to open what it needs, and so does this one. */
 function keepSuccess<Value>(attempt: () => Promise<Value>): () => Promise<Value> {
   let opening: Promise<Value> | undefined;
   return () =>

@@ -82,14 +82,14 @@ describe('nodes with the tag zone', function zones() {
     await cluster.pass(5000);
     assert.deepEqual(listZonePoints(cluster), [
       'registry: 2 of its 3 voters are in the zone x, so all strict data stops with that zone',
-      'objects of the type counter: all its copies are in the zone x',
+      'objects of the type counter: all its replicas are in the zone x',
     ]);
   });
 
   it('name all data once if there is one zone', async () => {
     const nodes = ['x1', 'x2', 'x3'];
     assert.deepEqual(listZonePoints(await startZones(nodes, nodes)), [
-      'all stored data: all its copies are in the zone x',
+      'all stored data: all its replicas are in the zone x',
     ]);
   });
 });

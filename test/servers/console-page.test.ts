@@ -77,7 +77,7 @@ describe('the page of the console in Chromium', function inChromium() {
     await page.getByLabel('Stream', { exact: true }).selectOption('reports');
     await tab.button('Load from a stream', page.getByRole('dialog')).click();
     await tab.button('Try').click();
-    await tab.row('Result of the trial', '/hot/r4').waitFor();
+    await tab.row('Result of the dry run', '/hot/r4').waitFor();
     assert.equal(hot.length, 0);
     const loaded = await page.getByLabel('Events, one').inputValue();
     await tab.button('Record live events').click();
@@ -128,7 +128,7 @@ describe('the page of the console in Chromium', function inChromium() {
   inPage('pauses and resumes a bridge and a rule', async () => {
     for (const place of ['bridges', 'rules?name=forward']) {
       await tab.open(place);
-      await tab.see(place === 'bridges' ? '/***' : 'Trial');
+      await tab.see(place === 'bridges' ? '/***' : 'Dry run');
       for (const action of ['Pause', 'Resume']) {
         await tab.button(action).click();
         await tab.button(action, page.getByRole('dialog')).click();

@@ -54,7 +54,7 @@ describe('the clients of ThingsBoard', function clients() {
     await shell.prints('written {"level":80}');
   });
 
-  it('finish a firmware update that a wanted value overlaps, and get the value then', async () => {
+  it('finish a firmware update that a desired value overlaps, and get the value then', async () => {
     await beginUpdate();
     await shell.type(`scalebus device want lamp/l1 '{"level":80}'`);
     await shell.shows(`curl --silent 127.0.0.1:${httpPort}/metrics`, /wanted-written".*\} [1-9]/);

@@ -23,7 +23,7 @@ export function NodeChecks({ node, session }: { node: string; session: SessionIn
         <Action
           label="Drain"
           isDangerous
-          question={`${node} waits up to 30 s for complete copies, hands over its work, and stops. The console cannot start it again.${own}`}
+          question={`${node} waits up to 30 s for in-sync replicas, hands over its work, and stops. The console cannot start it again.${own}`}
           run={drain}
         />
       )}

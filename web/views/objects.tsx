@@ -9,7 +9,7 @@ import { Table } from '../ui/table.js';
 export function Objects(): VNode {
   const loaded = useApi(address('objects'));
   return (
-    <Card title="Types" note="A slot without a complete copy would lose its last changes with its node.">
+    <Card title="Types" note="A slot without an in-sync replica would lose its last changes with its node.">
       <Show of={loaded}>
         {({ answers, missing }) => (
           <>
@@ -34,7 +34,7 @@ export function Objects(): VNode {
                     'right',
                   ],
                   ['Moving', ({ moving }) => moving, 'right'],
-                  ['Without a copy', ({ incomplete }) => <Losses of={incomplete} />, 'right'],
+                  ['Without a replica', ({ incomplete }) => <Losses of={incomplete} />, 'right'],
                 ]}
               />
             )}

@@ -32,7 +32,7 @@ export function Streams({ session }: ViewProps): VNode {
                   ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
                   ['Topics', ({ definition }) => <Code of={definition.topics?.join(' ') ?? ''} />, 'wide'],
                   ['Home', ({ home }) => home],
-                  ['Copy', ({ copy }) => copy],
+                  ['Replica', ({ copy }) => copy],
                   [
                     'Sequences',
                     ({ first = 0, next = 0 }) =>

@@ -8,7 +8,7 @@ export const projectCommands = [
     usage: 'init',
     summary: 'write a device platform that runs into this folder; it replaces no file',
     flags: fields({
-      nodes: flag('--nodes <N>', 'number of nodes; 3 keep three copies of all data', choice([1, 3], { usual: 1 })),
+      nodes: flag('--nodes <N>', 'number of nodes; 3 keep three replicas of all data', choice([1, 3], { usual: 1 })),
     }),
     noAddress: 'It needs no node.',
     run: async ({ terminal }, { nodes }) => {

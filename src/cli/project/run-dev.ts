@@ -45,7 +45,9 @@ export async function runDev(given: Terminal): Promise<void> {
   } catch (error) {
     if (!terminal.signal.aborted) throw error;
   } finally {
-    if (terminal.signal.aborted) terminal.line('stopping the nodes in order; a second Ctrl-C does not wait for them');
+    if (terminal.signal.aborted) {
+      terminal.line('shutting the nodes down gracefully; a second Ctrl-C does not wait for them');
+    }
     await project.stop();
     // Work that was interrupted may have started devices meanwhile.
     await Promise.allSettled([running]);

@@ -47,7 +47,7 @@ interface Way {
   receivedBytes: number;
   /** Looks since the link was heard, or since there is none. */
   quietLooks: number;
-  /** Looks until the direct way is tried again. */
+  /** Looks until the direct way is retried. */
   directLooks: number;
   /** The last trial has shown that this node can dial the member. */
   canDial: boolean;

@@ -4,7 +4,7 @@ import type { Logger } from '../../core/logger.js';
 import type { Member, Membership } from '../membership/api.js';
 import { Dial, type DialDeps } from './dial.js';
 
-/** If no datagram comes in this many looks, the node is cut off altogether, and gossip sees that by itself. */
+/** If no datagram comes in this many looks, the node is partitioned altogether, and gossip sees that by itself. */
 const quietLooksMax = 7;
 /** The dials that would end it may never work, for example behind a firewall that only lets connections in. */
 const looksMax = 120;
@@ -42,7 +42,7 @@ interface Absence {
 
 /**
  * A node that has lost all its links may still answer gossip. The others would then count on it, and no relay can help. So it ignores their
- * datagrams, and is removed like any node that is cut off. It listens again as soon as a connection works.
+ * datagrams, and is removed like any node that is partitioned. It listens again as soon as a connection works.
  *
  * Members that are all blocked have silent links too. So a datagram is dropped only with the proof that gossip works where links do not:
  * an earlier datagram came, and still no link has spoken.

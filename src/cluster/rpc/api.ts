@@ -8,7 +8,7 @@ export type MethodKind = 'call' | 'stream' | 'channel' | 'one-way';
 /** One method of a service, without its types. */
 export interface MethodDescription {
   readonly kind: MethodKind;
-  /** May be tried again even when it may have run already. */
+  /** May be retried even when it may have run already. */
   readonly idempotent: boolean;
   /** Input and output are bytes, sent without a codec. */
   readonly raw: boolean;

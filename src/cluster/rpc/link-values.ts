@@ -179,7 +179,7 @@ export class LinkCodec implements Codec, StreamSink {
     // As above.
   }
 
-  /** Sends the definitions that the peer has not confirmed. When the link is full, the next value tries again. */
+  /** Sends the definitions that the peer has not confirmed. When the link is full, the next value retries. */
   #offer(): void {
     const writer = new ByteWriter(1024);
     writer.varint(this.#confirmed);

@@ -1,6 +1,6 @@
 import { drawUnit, type Random } from '../random.js';
 
-/** Pauses that double after each failure. */
+/** Exponential backoff: pauses that double after each failure. */
 export interface Backoff {
   /** The first pause. */
   readonly backoffMs: number;

@@ -21,7 +21,7 @@ export interface Bridges {
   replay(name: string): Promise<number>;
   /** Moves the oldest message that has failed and waits again to the dead letters, one in each part. Resolves with their number. */
   skip(name: string): Promise<number>;
-  /** Adds an end on this node, for bridges with this `type` or scheme. */
+  /** Adds a connector (`BridgeEnd`) on this node, for bridges with this `type` or scheme. */
   defineEnd(type: string, end: BridgeEnd): void;
 }
 

@@ -63,7 +63,7 @@ function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: B
   if (earlier === undefined) return;
   throw new ClusterError(
     'invalid-options',
-    `nodes: a queue with two copies or more can move to node ${earlier.name}, which has an earlier release; update it, or remove this field`,
+    `nodes: a queue with two replicas or more can move to node ${earlier.name}, which has an earlier release; update it, or remove this field`,
   );
 }
 

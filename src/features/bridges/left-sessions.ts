@@ -58,7 +58,7 @@ export class LeftSessions {
     } catch (error) {
       // A backup that is down and was not in use is no news.
       const level = !link.cancelled && this.#used.delete(left) ? 'warn' : 'debug';
-      logger[level]('a bridge cannot end its session at a backup server, and tries again; old messages wait there', {
+      logger[level]('a bridge cannot end its session at a backup server, and retries; old messages wait there', {
         ...facts,
         error: secrets.describe(error),
       });

@@ -1,4 +1,4 @@
-/** The fields that every bridge has. Those of each end are in `ends/options.ts`. */
+/** The fields that every bridge has. Those of each connector are in `ends/options.ts`. */
 import type { Field, Group, Shape } from '../../config/field.js';
 import {
   boolean,
@@ -158,7 +158,7 @@ export const deliveryFields = fields({
   batch,
   /** Most messages in a second. @defaultValue no limit */
   rate: count({ most: 100_000_000 }),
-  /** How a message that the server refuses for now is tried again, before it becomes a dead letter. */
+  /** How a message that the server refuses for now is retried, before it becomes a dead letter. */
   retry: retry({ attempts: 10, backoff: '500ms', backoffMax: '30s' }),
   /** Where messages wait. */
   queue,
@@ -219,7 +219,7 @@ export const subscriptionFields = fields({
   ...affixFields.shape,
 });
 
-/** The fields of the kind `bridge`, with those of all built-in ends. An end that a program defines may have more. */
+/** The fields of the kind `bridge`, with those of all built-in connectors. A connector that a program defines may have more. */
 export const bridgeResource = fields({
   /** The kind of the other system. @defaultValue as the scheme of `server` says */
   type: anyText,

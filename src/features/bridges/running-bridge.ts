@@ -107,9 +107,9 @@ export class RunningBridge {
       kind: 'stopped',
       subject: `bridge ${name}`,
       message: `it cannot use its queue: ${withoutCode(errorText(failed.reason))}`,
-      remedy: 'check the disks and the nodes with a data folder; the bridge tries again by itself',
+      remedy: 'check the disks and the nodes with a data folder; the bridge retries by itself',
     });
-    log.warn('a bridge cannot use its queue, and tries again', { bridge: name, error: failed.reason });
+    log.warn('a bridge cannot use its queue, and retries', { bridge: name, error: failed.reason });
     this.#alarm.set(clock.now() + 2000);
   }
 

@@ -128,7 +128,7 @@ export class Sender {
       }
     } catch (error) {
       if (this.#isStopped) return;
-      log.error('a bridge cannot read its queue, and tries again', { bridge, error });
+      log.error('a bridge cannot read its queue, and retries', { bridge, error });
       this.#reader?.close();
       this.#reader = undefined;
       await sleep(clock, againMs);
@@ -222,7 +222,7 @@ export class Sender {
         this.window.drop(item, reason);
         this.#report([item], failure);
       } catch (error) {
-        log.error('a bridge cannot store a dead letter, and tries again', { bridge, error });
+        log.error('a bridge cannot store a dead letter, and retries', { bridge, error });
         await sleep(clock, againMs);
       }
     }

@@ -216,7 +216,7 @@ export class ServerLinks {
     try {
       if (link !== undefined) await within(this.#parts.clock, closeMs, link.close());
     } catch (error) {
-      this.#parts.logger.debug('a link of a bridge did not close in order', {
+      this.#parts.logger.debug('a link of a bridge did not close gracefully', {
         ...this.#describe(server),
         error: this.#file.secrets.describe(error),
       });

@@ -123,7 +123,7 @@ export class SharedDenyList {
         if (page.length < pageMax) return;
       }
     } catch (error) {
-      this.#node.parts.logger.info('the deny list of another broker was not copied; a later round tries again', {
+      this.#node.parts.logger.info('the deny list of another broker was not copied; a later round retries', {
         node,
         error,
       });

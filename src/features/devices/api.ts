@@ -74,7 +74,7 @@ export interface Devices extends SecretRotations {
    * removes one. Do not change `values` until the promise settles. Rejects with `invalid-value` if the model refuses a value, and with `not-found` for a device that nobody has seen or added.
    */
   want(target: string, values: Readonly<Record<string, unknown>>, options?: WantOptions): Promise<WantedValues>;
-  /** Removes all wanted values of a target. The devices keep what they have. Returns false if there were none. */
+  /** Removes all desired values of a target. The devices keep what they have. Returns false if there were none. */
   unwant(target: string): Promise<boolean>;
   /** What was set for one target, or else for all products and labels. `get` has what follows from it for a device. */
   wanted(target?: string): Promise<readonly WantedValues[]>;
@@ -128,7 +128,7 @@ export interface DeviceInfo extends DeviceStatus, Omit<DeviceEntry, 'secrets'> {
   readonly refused?: { readonly timeMs: number; readonly why: string };
   /** Commands that wait for it. */
   readonly kept?: readonly { readonly id: string; readonly name: string; readonly untilMs: number }[];
-  /** Missing if no value is wanted. When its `version` or `state` changes, the device has an event on `/device-state/{product}/{device}`. */
+  /** Missing if there is no desired value. When its `version` or `state` changes, the device has an event on `/device-state/{product}/{device}`. */
   readonly wanted?: DeviceWanted;
 }
 
@@ -164,7 +164,7 @@ export interface DeviceFilter {
   readonly devices?: readonly string[];
   /** Only devices that have this parent. */
   readonly parent?: string;
-  /** Only devices whose wanted values are in this state. */
+  /** Only devices whose desired values are in this state. */
   readonly wanted?: WantedState;
 }
 

@@ -4,13 +4,13 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 export const deviceMetrics = {
   /**
    * For the [state of devices](../guide/device-state.md): `changed`, `node-lost`, `repaired` (a record was wrong or lost), `retried`, `dropped`
-   * (above a limit, or a reply without a command), `refused`, `registered`, `kept`, `forgotten`, `wanted-written` (attempts to send [wanted
+   * (above a limit, or a reply without a command), `refused`, `registered`, `kept`, `forgotten`, `wanted-written` (attempts to send [desired
    * values](../guide/wanted-state.md)), `wanted-refused`.
    */
   events: declareCounter<'event'>('scalebus_devices_events_total', 'What the device directory did, by event'),
   wantedWaiting: declareGauge(
     'scalebus_devices_wanted_waiting',
-    'Online devices that this node has in memory because they wait for their wanted values',
+    'Online devices that this node has in memory because they wait for their desired values',
   ),
   unsent: declareGauge(
     'scalebus_devices_unsent',

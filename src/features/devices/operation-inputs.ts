@@ -14,7 +14,7 @@ export const service = {
   absent: { code: 'not-found', text: 'no node keeps devices: start one with --mqtt or with a listener' },
 } as const;
 
-/** The tag of a service whose node knows wanted state. */
+/** The tag of a service whose node knows desired state. */
 export const wantedTag = 'wanted-state';
 
 /** The method that counts devices. */
@@ -31,18 +31,18 @@ export async function findForFilter(
   return readField(input, 'wanted') === undefined ? undefined : findWithWanted(await instances());
 }
 
-/** The nodes that know wanted state; `undefined` if all do. Throws `incompatible` if none does. */
+/** The nodes that know desired state; `undefined` if all do. Throws `incompatible` if none does. */
 export function findWithWanted(instances: readonly ServiceInstance[]): readonly string[] | undefined {
   const able = instances.filter(({ tags }) => wantedTag in tags).map(({ node }) => node);
   if (able.length === instances.length) return undefined;
   if (able.length > 0) return able;
-  throw new ClusterError('incompatible', 'no node that keeps devices knows wanted state: upgrade the nodes first');
+  throw new ClusterError('incompatible', 'no node that keeps devices knows desired state: upgrade the nodes first');
 }
 
-/** The flag that chooses devices by their wanted state. */
+/** The flag that chooses devices by their desired state. */
 export const wanted = flag(
   '--wanted <STATE>',
-  'only devices in this wanted state',
+  'only devices in this sync state',
   choice(['in-sync', 'pending', 'refused']),
 );
 

@@ -74,7 +74,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),
       history: historySourcesOf(node, must(ofBridge, 'bridges that read history')),
-      loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of wanted state'),
+      loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of desired state'),
     },
   );
   const learnVersions = createVersionLearner(node, devices);
@@ -149,7 +149,7 @@ function historySourcesOf(node: FeatureHost, ofBridge: HistorySources['ofBridge'
   };
 }
 
-/** Loads wanted state if this node has had it before, or as soon as another node has it. */
+/** Loads desired state if this node has had it before, or as soon as another node has it. */
 function watchWanted(node: FeatureHost, { wantedGate }: NodeDevices): Unlisten {
   // The gate reports a failure.
   const open = (): void => void wantedGate.open();

@@ -8,7 +8,7 @@ import { noRecord } from './directory/device-record.js';
 import { roleName } from './directory/idle-records.js';
 import type { NodeDevices } from './directory/node-devices.js';
 
-/** The devices of tenants, with their secrets, values and kept commands, and the wanted values of their products and labels. */
+/** The devices of tenants, with their secrets, values and kept commands, and the desired values of their products and labels. */
 export function extend(host: FeatureHost): TenantPart {
   return async (search) => {
     const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);

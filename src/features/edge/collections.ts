@@ -61,7 +61,7 @@ export class Collections {
     });
   }
 
-  /** Begins what was defined, and ends what was removed. The rest tries again if it waits for its source. */
+  /** Begins what was defined, and ends what was removed. The rest retries if it waits for its source. */
   #update(): void {
     const wanted = new Map(this.#collections().map((one) => [JSON.stringify(one), one]));
     for (const [key, follower] of this.#followers) {

@@ -73,7 +73,7 @@ export class Follower {
     return this.#stoppage.reason;
   }
 
-  /** Begins, or tries again at once when the source may be back. */
+  /** Begins, or retries at once when the source may be back. */
   wake(): void {
     if (this.#isRunning || this.#isStopped) return;
     this.#cancelTimer();
@@ -95,7 +95,7 @@ export class Follower {
       await this.#copy();
     } catch (error) {
       if (!this.#isStopped && !this.#stoppage.report(error) && !this.#hasWarned) {
-        const text = 'a stream cannot collect its source now and tries again';
+        const text = 'a stream cannot collect its source now and retries';
         logger.warn(text, { stream: target, source: source.text, error });
       }
       this.#hasWarned = true;

@@ -25,7 +25,7 @@ const rememberMs = 60_000;
 
 /** Why an edge leaves its node of the hub, and what it logs then. */
 const moves = {
-  'cut-off': { level: 'warn', text: 'the node of the hub is cut off from its cluster, so this edge moves on' },
+  'cut-off': { level: 'warn', text: 'the node of the hub is partitioned from its cluster, so this edge moves on' },
   silent: { level: 'warn', text: 'the node of the hub does not answer, so this edge moves on' },
   stopping: { level: 'info', text: 'the node of the hub stops, so this edge moves on' },
 } as const;
@@ -51,8 +51,8 @@ interface Search {
 }
 
 /**
- * Chooses the node of the hub that an edge talks to. A node that is cut off from its cluster still answers the edge, but stores nothing in a
- * strict stream. The edge leaves it only for a node that is not cut off, so that live events go on while the whole registry is down.
+ * Chooses the node of the hub that an edge talks to. A node that is partitioned from its cluster still answers the edge, but stores nothing in a
+ * strict stream. The edge leaves it only for a node that is not partitioned, so that live events go on while the whole registry is down.
  * It also leaves a node that has fallen silent, long before the link would end by itself.
  */
 export class HubChoice {
@@ -82,7 +82,7 @@ export class HubChoice {
     return link;
   }
 
-  /** Calls `leave` when the node of this link is cut off, stops or cannot be reached, and another one works. */
+  /** Calls `leave` when the node of this link is partitioned, stops or cannot be reached, and another one works. */
   async watch({ client, address, hub, pulse }: HubLink, user: LinkUser): Promise<void> {
     const { logger, clock } = this.#deps;
     const { ended, leave } = user;
@@ -115,7 +115,7 @@ export class HubChoice {
       // Such a node soon refuses all records, but keeps the link for its whole `drain`.
       if (readField(error, 'code') === 'stopped') search('stopping', ended);
       // Otherwise the link has ended, which the agent reports, or the hub has a release without this method.
-      else logger.debug('the hub does not say whether it is cut off', { hub, error });
+      else logger.debug('the hub does not say whether it is partitioned', { hub, error });
     }
     onCutOff(false);
   }

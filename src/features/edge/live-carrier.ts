@@ -133,7 +133,7 @@ export class LiveCarrier {
     // If the whole connection was lost, this carrier is stopped before the time is over.
     const cancel = clock.setTimer(after(clock.now(), reopenMs), () => {
       this.#timers.delete(cancel);
-      logger.warn('events or calls did not cross to the hub; this edge tries again', { error });
+      logger.warn('events or calls did not cross to the hub; this edge retries', { error });
       void this.#run(channel, signal);
     });
     this.#timers.add(cancel);

@@ -106,7 +106,9 @@ async function dialHub(
     await link.close();
   };
   const close = (): void => {
-    closing ??= end().catch((error: unknown) => logger.error('the link to the hub did not close in order', { error }));
+    closing ??= end().catch((error: unknown) =>
+      logger.error('the link to the hub did not close gracefully', { error }),
+    );
   };
   void choice.watch(link, {
     ended: ended.signal,

@@ -14,11 +14,11 @@ export interface Files {
   list(prefix?: string): Promise<readonly FileInfo[]>;
   /** Returns false if there was no such file. */
   remove(name: string): Promise<boolean>;
-  /** Makes a ticket and an address that open the present content of the file for a limited time, without a login. */
+  /** Makes a signed URL and its `ticket`, which open the present content of the file for a limited time, without a login. */
   sign(
     name: string,
     options?: {
-      /** How long the ticket and the address are valid. */
+      /** How long the signed URL and its `ticket` are valid. */
       readonly expiresIn?: Duration;
     },
   ): Promise<SignedFile>;

@@ -123,7 +123,7 @@ export const operations = [
   }),
   defineOperation({
     ...manage,
-    summary: 'give an address and a ticket with which anybody can read the present content of a file',
+    summary: 'give a signed URL and its ticket, with which anybody can read the present content of a file',
     input: inputs.sign,
     wire: wires.sign,
     tenants: ofFile,

@@ -88,7 +88,7 @@ export class Sweeper {
     try {
       await work();
     } catch (error) {
-      this.#parts.logger.debug('the rest of a file could not be deleted; it is tried again', { error });
+      this.#parts.logger.debug('the rest of a file could not be deleted; it is retried', { error });
       this.wake();
     }
   }

@@ -32,12 +32,12 @@ export function readTicket(text: unknown): Ticket {
 export function checkTicket(secrets: Secrets, { bytes }: Ticket, key: Uint8Array, wallMs: number): void {
   if (!secrets.isEqual(sign(secrets, key, bytes), bytes.subarray(signedBytes))) throw noContent();
   if (wallMs < 1000 * new DataView(bytes.buffer).getUint32(contentBytes)) return;
-  throw new ClusterError('unauthorized', 'the ticket has expired: ask for a new one');
+  throw new ClusterError('unauthorized', 'the signed URL or ticket has expired: ask for a new one');
 }
 
 /** The one error for a wrong ticket and a missing content, so that a stranger learns nothing. */
 export function noContent(): ClusterError {
-  return new ClusterError('not-found', 'the ticket is wrong, or its file was replaced or removed');
+  return new ClusterError('not-found', 'the signed URL or ticket is wrong, or its file was replaced or removed');
 }
 
 function sign(secrets: Secrets, key: Uint8Array, ticket: Uint8Array): Uint8Array {

@@ -128,7 +128,7 @@ export interface ObjectView<State> {
   readonly state: Readonly<State>;
   /** The fencing token, for actions outside the cluster. Each later owner of a strict object has a higher one. */
   readonly token: number;
-  /** True if earlier state may be missing, because the owner and the copy were gone at the same time. */
+  /** True if earlier state may be missing, because the owner and its replica were gone at the same time. */
   readonly isPartial: boolean;
 }
 

@@ -9,7 +9,7 @@ export function findMissingCopies(keeping: Keeping): readonly Concern[] {
 function judgeHomes({ homeless }: Keeping): readonly Concern[] {
   if (homeless.length === 0) return [];
   const homes = listNames([...new Set(homeless.map(({ home }) => home))]);
-  const message = `Their home is away, and no copy has taken over: ${listNames(homeless.map(({ name }) => name))}.`;
+  const message = `Their home is away, and no replica has taken over: ${listNames(homeless.map(({ name }) => name))}.`;
   return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${homes}, or repair the network.` }];
 }
 
@@ -39,6 +39,8 @@ function judgeData({ streams, roles }: Keeping): readonly Concern[] {
     ...roles.flatMap(({ role, incomplete }) => (incomplete > 0 ? [describeRole(role)] : [])),
   ];
   if (names.length === 0) return [];
-  const remedy = 'Stop no node. If enough nodes run and their disks have room, the copies are made by themselves.';
-  return [{ kind: 'at-risk', subject: 'copies', message: `These lack a complete copy: ${listNames(names)}.`, remedy }];
+  const remedy = 'Stop no node. If enough nodes run and their disks have room, the replicas are made by themselves.';
+  return [
+    { kind: 'at-risk', subject: 'copies', message: `These lack an in-sync replica: ${listNames(names)}.`, remedy },
+  ];
 }

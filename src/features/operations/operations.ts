@@ -25,7 +25,7 @@ const manage = { right: ['manage', 'cluster'] } as const;
 /** What people and tools can ask to run a cluster. The addresses take names of members, and never the address of a server. */
 export const operations = [
   defineOperation({
-    summary: 'check the machine, the clock and the copies of a running node, and say what to do',
+    summary: 'check the machine, the clock and the replicas of a running node, and say what to do',
     input: fields({ node: optional('this one unless given') }),
     http: 'GET /api/doctor',
     right: ['view', 'cluster'],
@@ -39,7 +39,7 @@ export const operations = [
     input: fields({
       node: required('the node'),
       waitMs: optional(
-        'longest wait for complete copies; with 0 they are not checked',
+        'longest wait for in-sync replicas; with 0 they are not checked',
         duration({ least: 0, usual: '30s' }),
       ),
     }),
@@ -56,13 +56,13 @@ export const operations = [
     flags: fields({
       waitMs: flag(
         '--wait <TIME>',
-        'time to wait until all data has a complete copy',
+        'time to wait until all data has an in-sync replica',
         duration({ usual: '5m', least: 0 }),
       ),
-      force: flag('--force', 'do not wait for copies', toggle),
+      force: flag('--force', 'do not wait for replicas', toggle),
     }),
     run: async (work, { name, waitMs, force }) => {
-      // To the node, 0 means that it skips the check of the copies.
+      // To the node, 0 means that it skips the check of the replicas.
       if (waitMs === 0 && !force) throw new ClusterError('invalid-options', '--wait: give a time above 0, or --force');
       await (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs);
     },

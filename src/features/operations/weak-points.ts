@@ -108,7 +108,7 @@ function judgeZones({ dataNodes, streams, roles, voterZones = [] }: Keeping): re
   if (new Set(dataNodes.map(({ machine }) => machine)).size < 2) return [];
   const remedy = 'run nodes that can keep it in three zones, each with the tag `zone`';
   const judge = (subject: string, zone: string | undefined): readonly WeakPoint[] =>
-    zone === undefined ? [] : [{ subject, message: `all its copies are in the zone ${zone}`, remedy }];
+    zone === undefined ? [] : [{ subject, message: `all its replicas are in the zone ${zone}`, remedy }];
   const only = findOnlyZone(dataNodes.map(({ zone }) => zone));
   if (only !== undefined) return judge('all stored data', only);
   return [
@@ -138,16 +138,18 @@ function judgeStream({ name, definition, holders }: KeptStream, copies: Copies |
   if (name.startsWith(hubCopyStreamStart)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
-    const message = 'it has one copy, so its records are lost with the disk of its home';
+    const message = 'it has one replica, so its records are lost with the disk of its home';
     const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
     return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
   }
   if (awaitsStrict(definition)) {
-    const message = 'its first copy is not complete, so only the disk of its home has its records, also the new ones';
-    return [{ subject, message, remedy: 'stop no node until this line has gone; the copy is filled by itself' }];
+    const message =
+      'its second replica is not in sync, so only the disk of its home has its records, also the new ones';
+    return [{ subject, message, remedy: 'stop no node until this line has gone; the replica catches up by itself' }];
   }
   if (copies !== undefined && definition.strict !== true && holders === 1) {
-    const message = 'it has no complete copy and is not strict, so a receipt or an acknowledgement can mean one disk';
+    const message =
+      'it has no second in-sync replica and is not strict, so a receipt or an acknowledgement can mean one disk';
     const remedy =
       'start the other nodes, and stop none until this line has gone; or make it strict, so that writers wait';
     return [{ subject, message, remedy }];

@@ -24,7 +24,7 @@ export interface FirmwareDialect {
     readonly event: string;
     answer(send: SendCommand, data: unknown, order: FirmwareOrder): Promise<unknown>;
   };
-  /** Its devices forget their order at each write, so wanted values wait for the end of an update. */
+  /** Its devices forget their order at each write, so desired values wait for the end of an update. */
   readonly forgetsOrderAtWrite?: boolean;
   readonly habits?: DeviceHabits;
   /** The reported version in the form in which people write it. */

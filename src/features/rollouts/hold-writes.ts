@@ -8,7 +8,7 @@ import { memberWires } from './wires.js';
 
 const timeoutMs = 5000;
 
-/** Takes all rollouts of the cluster, and lets wanted values wait during the updates that a write would break. */
+/** Takes all rollouts of the cluster, and lets desired values wait during the updates that a write would break. */
 export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSettings>): void {
   const concerned = [...documents].filter(({ protocol }) => dialects[protocol].forgetsOrderAtWrite === true);
   const products = new Set(concerned.map(({ product }) => product));
@@ -17,8 +17,8 @@ export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSetting
     try {
       return await ask(host.rpc, memberWires.isUpdating, { device }, { node: host.name, timeoutMs });
     } catch (error) {
-      // Wanted state must work without a leader of the rollouts, and a leader of release 98126cf8 lacks the method.
-      host.parts.logger.debug('it is unknown whether a device updates, so it gets its wanted values', {
+      // Desired state must work without a leader of the rollouts, and a leader of release 98126cf8 lacks the method.
+      host.parts.logger.debug('it is unknown whether a device updates, so it gets its desired values', {
         device,
         error,
       });

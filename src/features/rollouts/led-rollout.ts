@@ -232,7 +232,7 @@ export class LedRollout {
     const { host, count, wake } = this.#deps;
     const facts = await this.#contact.look(row).catch((error: unknown) => {
       count('look-failed');
-      host.parts.logger.debug('a rollout has not read a device, and tries again', { device: row.device, error });
+      host.parts.logger.debug('a rollout has not read a device, and retries', { device: row.device, error });
       return undefined;
     });
     this.machine.onLook(row, facts);

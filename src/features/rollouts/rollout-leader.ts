@@ -312,7 +312,7 @@ export class RolloutLeader {
       for (const other of others) if (other !== rollout) other.listSoon();
     } catch (error) {
       rollout.listSoon();
-      if (!this.#isOver) this.#faults.warn('a rollout cannot list its devices; it tries again', name, { name, error });
+      if (!this.#isOver) this.#faults.warn('a rollout cannot list its devices; it retries', name, { name, error });
     }
     this.wake();
   }

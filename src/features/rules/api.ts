@@ -135,7 +135,7 @@ export interface RuleCounters {
   commands: number;
   /** Commands that a device carried out. */
   answered: number;
-  /** Actions that were tried again. */
+  /** Actions that were retried. */
   retried: number;
   /** Messages of `notify` that its repeat limit held back. */
   suppressed: number;

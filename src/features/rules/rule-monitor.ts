@@ -165,7 +165,7 @@ export class RuleMonitor {
     this.counters.lost += 1;
     this.#mayHaveLostLog ??= new LimitedLog(logger, clock, 1);
     this.#mayHaveLostLog.warn(
-      'a rule may have lost events: a node has gone, and may have had some to send; a strict rule in a cluster with copies misses no acknowledged report',
+      'a rule may have lost events: a node has gone, and may have had some to send; a strict rule in a cluster with replication misses no acknowledged report',
       { rule: this.#rule, peer },
     );
   }
@@ -173,13 +173,13 @@ export class RuleMonitor {
   /** Says that the rule lacks the present state, until the result is called. */
   lacksPresent(error: unknown): () => void {
     const { logger, host } = this.#deps;
-    const text = `the present state cannot be read, so alarms may be missing; the rule tries again: ${withoutCode(errorText(error))}`;
+    const text = `the present state cannot be read, so alarms may be missing; the rule retries: ${withoutCode(errorText(error))}`;
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: text };
-    logger.warn('a rule cannot read the present state, and tries again', { rule: this.#rule, error });
+    logger.warn('a rule cannot read the present state, and retries', { rule: this.#rule, error });
     const end = (findTenant(this.#rule) === undefined ? host?.concerns : undefined)?.raise({
       kind: 'at-risk',
       subject: `start of rule ${this.#rule}`,
-      message: 'It has not read the present state of all its devices yet, so alarms may be missing. It tries again.',
+      message: 'It has not read the present state of all its devices yet, so alarms may be missing. It retries.',
       remedy: 'Start the nodes that are away. The log of this node has the cause.',
     });
     return () => {
@@ -235,7 +235,7 @@ export class RuleMonitor {
     this.missingField = field;
   }
 
-  /** A stored message was tried again, and has failed again. */
+  /** A stored message was retried, and has failed again. */
   retried(error: unknown): void {
     this.counters.retried += 1;
     this.report(error);

@@ -19,7 +19,7 @@ export interface SharedData {
 export interface SharedCollection {
   /** Deletes everything, in steps of 2,000 entries. */
   clear(): Promise<void>;
-  /** True if entries may be missing, because the owner and its copy were both dead or cut off. */
+  /** True if entries may be missing, because the owner and its replica were both dead or partitioned. */
   isPartial(): Promise<boolean>;
 }
 

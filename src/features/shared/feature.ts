@@ -16,7 +16,7 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
     if (copiesOf(host) === undefined) return;
     host.use(shared).catch((error: unknown) => {
       const level = host.stopAsked.cancelled ? 'debug' : 'error';
-      host.environment.logger[level]('this node keeps no copies of shared data', { error });
+      host.environment.logger[level]('this node keeps no replicas of shared data', { error });
     });
   },
 });

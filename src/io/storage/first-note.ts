@@ -42,7 +42,7 @@ export class FirstNote {
     try {
       await this.#move(first);
     } catch (cause) {
-      logger.info('a log could not note where it begins, and tries again with its next file', { folder, cause });
+      logger.info('a log could not note where it begins, and retries with its next file', { folder, cause });
       // An old note would call the files missing that retention deletes next.
       await this.#move(undefined).catch((error: unknown) => {
         logger.error('a file of a log cannot be deleted', { folder, cause: error });

@@ -229,7 +229,7 @@ export interface NewBatch {
   readonly count: number;
   /** When they were appended first. @defaultValue now */
   readonly timeMs?: number;
-  /** A number for logs that several nodes write in turn (Raft, streams with copies); it never falls. @defaultValue the last one */
+  /** A number for logs that several nodes write in turn (Raft, replicated streams); it never falls. @defaultValue the last one */
   readonly term?: number;
   /** Where the records came from, when they were appended somewhere else first. */
   readonly origin?: BatchOrigin;

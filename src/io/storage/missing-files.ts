@@ -35,7 +35,7 @@ export class MissingFiles {
     return this.#from;
   }
 
-  /** Turns missing files into damaged ones. Never rejects: the next check tries again. */
+  /** Turns missing files into damaged ones. Never rejects: the next check retries. */
   check(): Promise<void> {
     const { name, shared } = this.#context;
     return this.#inTurn(() => this.#check()).catch((cause: unknown) => {

@@ -38,7 +38,7 @@ export class WatchedTls {
     this.#files = new WatchedFiles(parts);
   }
 
-  /** The options for a new connection. After a failure, the next call tries again. */
+  /** The options for a new connection. After a failure, the next call retries. */
   async current(): Promise<ConnectTls> {
     this.#watch ??= watchCertificates(this.#files, this.#tls, (read) => toConnectTls({ ...this.#tls, ...read }));
     try {

@@ -16,7 +16,7 @@ export function writeAtOnce(
     // The tests of a program may have replaced `node:fs` by functions that return nothing.
     return writeSync(descriptor, bytes) || 0;
   } catch {
-    // The stream tries again. It waits if the system is full, and reports the end if the connection is broken.
+    // The stream retries. It waits if the system is full, and reports the end if the connection is broken.
     return 0;
   }
 }

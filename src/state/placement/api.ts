@@ -2,7 +2,7 @@ import type { CancelToken } from '../../core/cancel.js';
 import type { ClusterError } from '../../core/errors.js';
 
 /**
- * Placement: for each key one node that owns it, and one or two that keep a copy. It hands keys over when nodes come and go, so that a module
+ * Placement: for each key one node that owns it, and one or two that keep a replica. It hands keys over when nodes come and go, so that a module
  * finds its records on whichever node owns them now.
  *
  * A *role* is one kind of keys, such as the objects of one type. The keys of a role fall into *slots*, and slots are what moves. Only nodes that
@@ -10,7 +10,7 @@ import type { ClusterError } from '../../core/errors.js';
  */
 export interface Placement {
   /**
-   * Lets this node own slots of a role, and keep copies. Slots arrive later, see `PlacementRole.loaded`. Throws `in-use` if this node has joined
+   * Lets this node own slots of a role, and keep replicas. Slots arrive later, see `PlacementRole.loaded`. Throws `in-use` if this node has joined
    * the role already, and `invalid-options`.
    */
   join(role: PlacementRole): PlacedRole;
@@ -54,7 +54,7 @@ export interface PlacementRole {
   readonly methods?: readonly string[];
   /** `false`: listeners for devices do not wait until every slot of the role has an owner. @defaultValue true */
   readonly delaysStartup?: boolean;
-  /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true, but false for stored copies on a node with the option `copies` */
+  /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true, but false for stored replicas on a node with the option `copies` */
   readonly confirmAlone?: boolean;
   /**
    * A key never has two owners, also in a partition. It needs a registry, and two nodes of the role. Keys stop where the registry has no
@@ -118,7 +118,7 @@ export interface PlacedRole {
    * roles that holds only without a partition. Throws `unavailable` like `read`.
    */
   tokenOf(slot: number): number;
-  /** True if an owned slot began without the records of its last owner, because that node and its copy were both gone. */
+  /** True if an owned slot began without the records of its last owner, because that node and its replica were both gone. */
   isPartial(slot: number): boolean;
   /** After a restart of all nodes: those that the data folder names, and that have not come back since; none if as many others came under new names. They may have later records of any slot. */
   readonly missingNodes: readonly string[];
@@ -141,7 +141,7 @@ export interface PlacedRole {
    */
   writeSlot(slot: number, changes: readonly (RecordChange & { readonly key: string })[]): Promise<WriteReceipt>;
   /**
-   * Like `write`, for values that are soon replaced. Only the newest value goes to the copy, within 200 ms. Nothing waits for it, and it is lost
+   * Like `write`, for values that are soon replaced. Only the newest value goes to the replica, within 200 ms. Nothing waits for it, and it is lost
    * if this node fails before. Throws `unavailable` and `too-large`.
    */
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void;
@@ -240,7 +240,7 @@ export interface KeyPlacement {
   readonly slot: number;
   /** The owner; `undefined` while there is none. */
   readonly owner: string | undefined;
-  /** The node that keeps the copy, as far as this node knows: the owner does. */
+  /** The node that keeps the replica, as far as this node knows: the owner does. */
   readonly copy: string | undefined;
   /** Nodes in the order in which they should own the slot. The first one gets it when it is ready. */
   readonly ranked: readonly string[];
@@ -257,11 +257,11 @@ export interface RoleInfo {
   readonly slots: number;
   /** Slots that this node owns. */
   readonly owned: number;
-  /** Of these, slots whose copy is not complete: the failure of this node would lose their last changes. */
+  /** Of these, slots whose replica is not in sync: the failure of this node would lose their last changes. */
   readonly incomplete: number;
   /** Owned slots that may lack records, see `PlacedRole.isPartial`. */
   readonly partial: number;
-  /** Slots of other owners of which this node keeps the copy. */
+  /** Slots of other owners of which this node keeps a replica. */
   readonly copies: number;
   /** Owned slots that belong on another node and will be handed over. */
   readonly moving: number;

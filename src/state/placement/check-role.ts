@@ -17,9 +17,13 @@ export function checkRole(role: PlacementRole): void {
   if (!areSlots(slots)) throw optionError('slots', `give a power of two up to ${slotsMax}`, slots);
   checkInteger('copies', copies, 1, 3);
   if (role.strict === true && (copies === 1 || role.lease === false)) {
-    throw optionError('strict', 'it needs two copies and a lease: remove `copies: 1` and `lease: false`', role.strict);
+    throw optionError(
+      'strict',
+      'it needs two replicas and a lease: remove `copies: 1` and `lease: false`',
+      role.strict,
+    );
   }
-  if (role.confirmAlone === false && copies === 1) throw optionError('confirmAlone', 'it needs two copies', false);
+  if (role.confirmAlone === false && copies === 1) throw optionError('confirmAlone', 'it needs two replicas', false);
   checkFunction('handle', Reflect.get(role, 'handle'));
 }
 

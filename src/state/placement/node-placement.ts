@@ -413,7 +413,7 @@ export class NodePlacement implements Placement {
 }
 
 function refuseCall(): never {
-  throw new ClusterError('unavailable', 'this node only keeps copies of the role', { ran: false });
+  throw new ClusterError('unavailable', 'this node only keeps replicas of the role', { ran: false });
 }
 
 function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlacement['state'] {

@@ -59,7 +59,7 @@ export class PresentNodes {
       this.#epochs.set(name, epoch);
       isChanged = true;
     }
-    // The last other node has just answered, so this one was not cut off.
+    // The last other node has just answered, so this one was not partitioned.
     if (found.size === 0 && gone.length > 0 && gone.length === stopped.length) {
       this.#aloneSince = Number.NEGATIVE_INFINITY;
     }

@@ -71,7 +71,7 @@ export class RoleConcerns {
     if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
     else if (isAlone && !settings.confirmAlone) {
       this.#raiseStopped(
-        'Changes wait, because no second node can keep a copy.',
+        'Changes wait, because no second node can keep a replica.',
         'Start another node that defines the same, or give this definition `copies: 1`.',
       );
     } else {
@@ -144,7 +144,7 @@ export class RoleConcerns {
       this.#clearOneDisk ??= this.#concerns.raise({
         kind: 'at-risk',
         subject: this.#subject,
-        message: 'No second node keeps a copy, so what this node confirms is lost with its disk.',
+        message: 'No second node keeps a replica, so what this node confirms is lost with its disk.',
         remedy: 'Start another node that defines the same.',
       });
       return;

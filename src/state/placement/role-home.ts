@@ -474,7 +474,7 @@ export class RoleHome implements PlacedRole {
     if (!isFree || this.#store?.isIdle === false) {
       if (this.#deps.clock.now() < this.#leaving.untilMs) return;
       const text =
-        'a handover did not end in time, so the other nodes go on from their copies, as after a crash: ' +
+        'a handover did not end in time, so the other nodes go on from their replicas, as after a crash: ' +
         'start this node again with its data folder, and stop no other until scalebus_placement_incomplete is 0';
       this.#deps.logger.warn(text, { role: this.name });
     }

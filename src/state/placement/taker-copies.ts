@@ -104,7 +104,7 @@ export class TakerCopies {
       if (placement.keepCopies(role)) this.#joined.set(name, role);
       else this.#due.add(id);
     } catch (error) {
-      logger.warn('this node cannot keep a copy for a rule of other nodes', { role: name, error });
+      logger.warn('this node cannot keep a replica for a rule of other nodes', { role: name, error });
     }
   }
 
@@ -116,7 +116,7 @@ export class TakerCopies {
       placement
         .findCopyOnly(role)
         ?.erase()
-        .catch((error: unknown) => logger.warn('the copy of a rule that is gone was not deleted', { role, error }));
+        .catch((error: unknown) => logger.warn('the replica of a rule that is gone was not deleted', { role, error }));
     }
     if (staying.length === 0) this.#kept.delete(id);
   }

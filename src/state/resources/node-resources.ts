@@ -18,7 +18,7 @@ export type ConfigSchema<Value> = StandardSchema & {
 export interface ClusterConfig {
   /**
    * Calls `apply` with the current value, with each new value, and with `undefined` when the document is deleted. The schema also refuses a
-   * wrong value before it is committed. If `apply` throws or rejects, the node reports the error and tries again. Returns what ends the watch.
+   * wrong value before it is committed. If `apply` throws or rejects, the node reports the error and retries. Returns what ends the watch.
    */
   watch<Value>(name: string, schema: ConfigSchema<Value>, apply: (value: Value | undefined) => unknown): Unlisten;
 }

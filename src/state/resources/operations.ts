@@ -221,7 +221,7 @@ export const operations = [
     cli: {
       usage: 'status',
       flags: fields({
-        check: flag('--check', 'fail also if a node has a concern, or a resource cannot do its work', toggle),
+        check: flag('--check', 'fail also if a node has a warning, or a resource cannot do its work', toggle),
       }),
       send: async (_input, work) => {
         await hintAtConcerns(work);

@@ -14,7 +14,7 @@ const contract = defineService('scalebus.data-keys', {
 
 /** The table of the state that has the keys `used` and `erased`. */
 export const secretsTable = 'secrets';
-/** A member that has gone may only be restarting or cut off. If it has had a link, its keys count for this time. */
+/** A member that has gone may only be restarting or partitioned. If it has had a link, its keys count for this time. */
 export const absenceMs = 3_600_000;
 const membersMax = 10_000;
 

@@ -82,7 +82,7 @@ export class SecretConverter {
     try {
       this.#report(await this.#advance());
     } catch (error) {
-      this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is tried again']);
+      this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is retried']);
     }
     this.#isRunning = false;
   }

@@ -21,7 +21,7 @@ export type { ConsumerOptions, StreamSettings } from './options.js';
 export interface Streams {
   /**
    * Defines a stream, or joins the one that has this name. Resolves when its home is known. A stream that exists takes what makes it keep more, such as a longer
-   * retention or more topics or copies. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the home must be asked and is away;
+   * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the home must be asked and is away;
    * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the home has no room for a new stream.
    */
   define(
@@ -100,7 +100,7 @@ export interface AppendReceipt {
   readonly sequence: number;
   /** True when the stream had a record of this id already. */
   readonly repeated: boolean;
-  /** For a stream with copies: the nodes that have the record. 1 if the home sees no other node with a data folder. */
+  /** For a replicated stream: the nodes that have the record. 1 if the home sees no other node with a data folder. */
   readonly copies?: number;
 }
 
@@ -212,7 +212,7 @@ export interface StreamInfo {
   readonly id?: string;
   /** The node that keeps the records. */
   readonly home: string;
-  /** The second node of a stream with copies, while it has every confirmed record. */
+  /** The second node of a replicated stream, while it has every confirmed record. */
   readonly copy?: string;
   /** For a stream with `copies: 3`: all nodes besides the home that have every confirmed record. */
   readonly copyNodes?: readonly string[];

@@ -94,7 +94,7 @@ export class AppendLine {
     this.#isSending = false;
   }
 
-  /** While a stream with copies changes its home, records are sent again if that cannot store them twice. */
+  /** While a replicated stream changes its home, records are sent again if that cannot store them twice. */
   async #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
     const { records, beatOf } = tries;
     const { clock, hostOf } = this.#parts;

@@ -37,7 +37,7 @@ export class ForeignTakers {
     this.#unlisten = [
       directory.listen((name) => this.#look(name)),
       directory.listenToNodes(() => this.#lookAtAll()),
-      // The directory tells nobody when it forgets a stream with copies.
+      // The directory tells nobody when it forgets a replicated stream.
       onGrid(clock, lookMs, () => {
         for (const name of this.#claims.keys()) this.#look(name);
       }),
@@ -57,7 +57,7 @@ export class ForeignTakers {
   #askHome(name: string, { home, term }: Pick<StreamPlace, 'home' | 'term'>): void {
     if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === home)) return;
     this.#asked.add(name);
-    // A stream with copies is gone only if somebody has removed it.
+    // A replicated stream is gone only if somebody has removed it.
     if (term === undefined) this.#missing.add(name);
     void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
   }

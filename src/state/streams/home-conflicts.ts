@@ -81,7 +81,7 @@ export class HomeConflicts {
       logger.info('the records of a stream moved to its older home', { stream: name, home });
     } catch (error) {
       if (this.#isStopped) return;
-      logger.warn('the records of a stream cannot move to its older home yet; it is tried again', {
+      logger.warn('the records of a stream cannot move to its older home yet; it is retried', {
         stream: name,
         home,
         error,

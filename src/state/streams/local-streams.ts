@@ -101,7 +101,7 @@ export class LocalStreams implements StreamHost {
     this.#metrics.start();
   }
 
-  /** Comes when the streams with copies are known too. */
+  /** Comes when the replicated streams are known too. */
   findLostDefinitions(): Promise<void> {
     return this.#lost.find((name) => this.usesLog(name) || this.holdsCopy(name));
   }
@@ -145,7 +145,7 @@ export class LocalStreams implements StreamHost {
     this.#copies = copies;
   }
 
-  /** Serves a stream with copies, until `unhost`. */
+  /** Serves a replicated stream, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
     this.#parts.hold?.(storage.log);
     const home = new StreamHome(name, definition, storage, this.homeParts);
@@ -167,7 +167,7 @@ export class LocalStreams implements StreamHost {
     this.#parts.directory.closed(name);
   }
 
-  /** True for a stream with copies of which this node has records. */
+  /** True for a replicated stream of which this node has records. */
   holdsCopy(name: string): boolean {
     return this.#copies?.has(name) === true;
   }
@@ -300,7 +300,7 @@ export class LocalStreams implements StreamHost {
     const { log } = stream.home;
     try {
       await this.#copies?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
-        const error = new ClusterError('unavailable', `stream ${name} gets its copies`);
+        const error = new ClusterError('unavailable', `stream ${name} gets its replicas`);
         if (this.#streams.get(name) !== stream) throw error;
         this.#parts.directory.claim(name, { definition, createdMs: stored.createdMs, term: 0 });
         this.unhost(name, error);

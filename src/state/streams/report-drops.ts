@@ -8,8 +8,8 @@ export function reportMissingFiles(log: Log, stream: string, concerns: Concerns)
     concerns.raise({
       kind: 'lost',
       subject: `files of stream ${stream}`,
-      message: `Files with records from sequence ${log.missingFrom} on were deleted or replaced, and the stream has no copy.`,
-      remedy: 'Find out what changes files in the data folder. Give the stream copies.',
+      message: `Files with records from sequence ${log.missingFrom} on were deleted or replaced, and the stream has no other replica.`,
+      remedy: 'Find out what changes files in the data folder. Replicate the stream with the option copies.',
     });
   });
 }

@@ -27,7 +27,7 @@ import type {
 } from './copies/copy-peer.js';
 import { markerWaitMs } from './copies/recording-handover.js';
 
-/** What streams with copies take from their node. */
+/** What replicated streams take from their node. */
 export interface CopiesDeps extends Omit<
   CopyParts,
   'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers' | 'fileWarnings' | 'arrivingFiles' | 'startedAtMs'

@@ -79,7 +79,7 @@ export interface NodeStreamParts {
 /** Where a home keeps consumers and positions. */
 export type StreamState = Pick<StateStore, 'table' | 'stored'>;
 
-/** What the home of a stream with copies works with. */
+/** What the home of a replicated stream works with. */
 export interface CopiedStorage {
   /** Its `stored` and its readers wait for the copy. So does `stored` of the state. */
   readonly log: Log;
@@ -109,13 +109,13 @@ export interface AdoptedStream {
   readonly createdMs: number;
 }
 
-/** Keeps the files of streams with copies, and decides when this node is their home. */
+/** Keeps the files of replicated streams, and decides when this node is their home. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
   /** True if this node has noted the removal of the stream with this id. */
   isRemoved(id: string): boolean;
   create(stream: string, definition: StreamDefinition): Promise<void>;
-  /** Makes a stream with copies of one without. `release` closes that one, and returns what must be stored together with the new row. */
+  /** Makes a replicated stream of one without. `release` closes that one, and returns what must be stored together with the new row. */
   adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;
   redefine(stream: string, definition: StreamDefinition): Promise<void>;
   remove(stream: string): Promise<void>;

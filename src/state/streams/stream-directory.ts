@@ -46,7 +46,7 @@ export interface StreamPlace extends CopyNames {
   readonly definition: StreamDefinition;
   /** When the home made it, by its wall clock: of two homes the older one keeps the stream. */
   readonly createdMs: number;
-  /** For a stream with copies: of two homes the one with the higher term goes on. */
+  /** For a replicated stream: of two homes the one with the higher term goes on. */
   readonly term?: number;
 }
 
@@ -79,7 +79,7 @@ export class StreamDirectory {
     this.#unlisten = table.listen((change) => {
       if (change.kind === 'gone' || isNodeRow(change.key)) return;
       const place = this.find(change.key);
-      // The home is there and has removed it. A stream with copies may only be moving.
+      // The home is there and has removed it. A replicated stream may only be moving.
       if (place?.present === false && place.home === change.node.name && place.term === undefined) {
         this.forgetHome(change.key);
       }

@@ -34,7 +34,7 @@ export class StreamHome {
   readonly definition: StreamDefinition;
   readonly log: Log;
   readonly #durability: Durability;
-  /** Set for a stream with copies. */
+  /** Set for a replicated stream. */
   readonly copied: CopiedStorage | undefined;
   readonly #room: IndexRoom | undefined;
   #watcher: RecordWatcher | undefined;
@@ -283,7 +283,7 @@ export class StreamHome {
       completeIndexes.add(index);
     } catch (error) {
       index.release();
-      // The next record tries again.
+      // The next record retries.
       if (this.#ids === index) this.#ids = undefined;
       if (this.#heads === index) this.#heads = undefined;
       throw error;

@@ -15,7 +15,10 @@ const streamMetrics = {
     'scalebus_stream_events_total',
     'What happened to the records of a stream, by event',
   ),
-  incomplete: declareGauge<'stream'>('scalebus_stream_incomplete', '1 while a stream with copies lacks a complete one'),
+  incomplete: declareGauge<'stream'>(
+    'scalebus_stream_incomplete',
+    '1 while a replicated stream lacks an in-sync replica',
+  ),
   bytes: declareGauge<'stream'>('scalebus_stream_bytes', 'Bytes of a stream on the disk'),
   /** `delivered`, of these `redelivered`, and `deadLettered`. */
   consumerEvents: declareCounter<'stream' | 'consumer' | 'event'>(

@@ -28,7 +28,7 @@ export interface RecorderParts {
   readonly takers?: Takers | undefined;
 }
 
-/** How soon a gap that could not be stored is tried again, if no event comes. */
+/** How soon a gap that could not be stored is retried, if no event comes. */
 const retryMs = 1000;
 /** All recorders share it, because a log copies a value at once. */
 const smallValues = new SmallValueWriter();

@@ -49,7 +49,7 @@ export class TopicCleaner {
       this.#log.trim(oldest);
       if (this.#fresh >= Math.max(lookEvery, count, this.#left)) await this.#clean();
     } catch (error) {
-      this.#logger.warn('old records of a stream could not be deleted; it is tried again', {
+      this.#logger.warn('old records of a stream could not be deleted; it is retried', {
         stream: this.#stream,
         error,
       });

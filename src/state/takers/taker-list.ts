@@ -10,7 +10,7 @@ import type { Registry } from '../registry/api.js';
 import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
 import { isEntryPath, type TakerEntry, takerId, takersRoot, textToEntry, toAwaited } from './taker-entry.js';
 
-/** A node acknowledges for this long after it has asked the registry. So a new taker waits at most this long for a node that is cut off. */
+/** A node acknowledges for this long after it has asked the registry. So a new taker waits at most this long for a node that is partitioned. */
 export const leaseMs = 5000;
 
 /** The time that the watch has to bring a change. After it the node reads all entries. */

@@ -96,7 +96,7 @@ export class ProgramNodes {
       const waiting = places.length === 0 ? '' : ` while it waits at ${places.join(', ')}`;
       if (kind === 'lose' || kind === 'refuse') this.#armed.push(fault);
       else if (kind === 'restart') void this.#stop(process, forMs);
-      else if (kind === 'cut') this.cut(name, 'is cut off from the other nodes', forMs);
+      else if (kind === 'cut') this.cut(name, 'is partitioned from the other nodes', forMs);
       else if (kind === 'pause') {
         this.#user.tell(name, `is paused for ${forMs / 1000} s${waiting}`, true);
         this.#cluster.network.machine(name).loop.pause(forMs);

@@ -305,7 +305,7 @@ export class ProgramRun implements Sandboxed {
       .catch((error: unknown) => this.#fail('test', 'the check "atEnd" fails', error));
   }
 
-  /** Tells of the calls that the program's services handle, and loses their answers. Data on a connection is never lost alone, so the node is cut off. */
+  /** Tells of the calls that the program's services handle, and loses their answers. Data on a connection is never lost alone, so the node is partitioned. */
   #watchCalls(node: string): ServerInterceptor {
     return (input, { service, method, caller }, next) => {
       if (isSystemService(service)) return next(input);
@@ -314,7 +314,11 @@ export class ProgramRun implements Sandboxed {
       const answer = (): void => {
         const fault = caller === node ? undefined : this.#nodes?.takeArmed(node, 'lose');
         if (fault !== undefined) {
-          this.#nodes?.cut(node, `answers ${service}.${method}, but the answer is held up: it is cut off`, fault.forMs);
+          this.#nodes?.cut(
+            node,
+            `answers ${service}.${method}, but the answer is held up: it is partitioned`,
+            fault.forMs,
+          );
         }
       };
       const result = next(input);

@@ -77,7 +77,7 @@ describe('link manager', () => {
       introduce(left, right);
       const both = (): boolean => left.links.findLink('b') !== undefined && right.links.findLink('a') !== undefined;
       assert.ok(await simulator.runUntil(both, 20_000), `seed ${seed}: no link`);
-      // A replaced link has 10 s to drain, and a dial that lost may be tried again within them.
+      // A replaced link has 10 s to drain, and a dial that lost may be retried within them.
       await simulator.runAsync(12_000);
       assert.deepEqual([left.events, right.events], [['up b@1'], ['up a@1']], `seed ${seed}`);
       const calls = [left, right].map((node) => {

@@ -33,7 +33,7 @@ describe('the delivery of a bridge', function () {
     assert.deepEqual([site, order], ['north', undefined]);
   });
 
-  it('lets only its key wait while a message is tried again', async () => {
+  it('lets only its key wait while a message is retried', async () => {
     const lab = await new BridgeLab().open({ retry: { attempts: 3, backoff: '1s' } });
     lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? 0x97 : 0);
     lab.publish(1, 2);

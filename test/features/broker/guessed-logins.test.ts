@@ -48,7 +48,7 @@ describe('wrong secrets at a broker', function suite() {
     assert.equal(await logIn('l1', 'right'), true);
   });
 
-  it('close the connection of the right password without a refusal, so that its client tries again', async () => {
+  it('close the connection of the right password without a refusal, so that its client retries', async () => {
     const site = await Site.open();
     await site.deploy('{ kind: account, name: ann, key: the right password }');
     await startBroker(site, { logins: [{ kind: 'accounts' }] });

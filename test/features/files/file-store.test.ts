@@ -144,7 +144,7 @@ describe('the store of files', function suite() {
     const warned: unknown[] = [];
     await startOne({ logger: { ...silentLogger, warn: (text) => void warned.push(text) } });
     for (const name of three) await put(name, small);
-    assert.equal(warned.filter((text) => String(text).includes('without its copy')).length, 1);
+    assert.equal(warned.filter((text) => String(text).includes('without its replica')).length, 1);
   });
 
   it('waits for a slow source', async () => {

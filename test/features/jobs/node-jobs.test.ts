@@ -358,7 +358,7 @@ describe('cancel and retry', () => {
     assert.deepEqual([(await status('x'))?.isCancelled, runs.length], [true, 1]);
   });
 
-  it('give a failed run all its tries again, once for two callers, and keep the fields of later releases', async () => {
+  it('give a failed run all its retries, once for two callers, and keep the fields of later releases', async () => {
     await startNodes('a');
     const { jobs, registry: keys } = sim.node('a');
     const record = { format: 1, id: 'x', input: 7, attempt: 0, failures: 0, handovers: 0, later: true };

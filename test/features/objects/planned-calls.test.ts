@@ -3,7 +3,7 @@ import { must } from '../../../src/core/assert.js';
 import { afterFailure } from '../../../src/features/objects/planned-calls.js';
 
 describe('a reminder that fails', () => {
-  it('is tried again after 1 s, 2 s, and so on up to a minute', () => {
+  it('is retried after 1 s, 2 s, and so on up to a minute', () => {
     let call: Parameters<typeof afterFailure>[1] = {
       name: 'r',
       method: 'm',

@@ -70,7 +70,7 @@ describe('what one failure can lose', () => {
       await cluster.pass(5000);
       return weakPointsToLines(await cluster.settle(resources.status())).join();
     };
-    const named = /stream bridge\.up.*one copy.*`queue: \{ copies: 3 \}` and `whenSplit: one`/;
+    const named = /stream bridge\.up.*one replica.*`queue: \{ copies: 3 \}` and `whenSplit: one`/;
     assert.equal(await apply(''), '');
     assert.match(await apply('queue: { copies: 1 }'), named);
     assert.match(await apply(''), named);
@@ -90,7 +90,7 @@ describe('what one failure can lose', () => {
       return seen.size > 0 && points.length === 0;
     };
     await cluster.until(look);
-    assert.match([...seen].join(), /stream old: its first copy is not complete/);
+    assert.match([...seen].join(), /stream old: its second replica is not in sync/);
     assert.equal((await cluster.settle(cluster.node('a').streams.list()))[0]?.definition.strict, true);
   });
 

@@ -86,7 +86,7 @@ describe('features/rollouts/firmware-dialects', function dialects() {
     assert.equal(await say(telemetry, { fw_state: 'UPDATED', current_fw_version: '2' }), 'd done');
   });
 
-  it('sends a device of ThingsBoard no wanted value during its update, and does so afterwards', async () => {
+  it('sends a device of ThingsBoard no desired value during its update, and does so afterwards', async () => {
     const { site, client, hear, say } = await startDownload();
     await site.plant.settle(site.plant.node('a').devices.want('lamp/d', { limit: 80 }));
     await site.plant.pass(20_000);

@@ -7,7 +7,7 @@ import { RealBrokers } from '../real-brokers.js';
 
 const commands = readNamedBlock('docs/guide/wanted-state.md', 'commands');
 
-describe('the guide to wanted state', function guide() {
+describe('the guide to desired state', function guide() {
   this.timeout(240_000);
   const brokers = new RealBrokers();
 
@@ -37,7 +37,7 @@ describe('the guide to wanted state', function guide() {
     await device.subscribeAsync('boiler/b1/command/+', { qos: 1 });
     assert.match(
       await type(commands),
-      /\n1 in sync, 0 pending, 0 away, 0 refused\nboiler\/\* +{"limit":80,"mode":"eco"}\nsite=north +{"limit":70}\nremoved the wanted.*no device matches/s,
+      /\n1 in sync, 0 pending, 0 away, 0 refused\nboiler\/\* +{"limit":80,"mode":"eco"}\nsite=north +{"limit":70}\nremoved the desired.*no device matches/s,
     );
     assert.match(
       await type('want boiler/b1 {"fan":1} --tolerance 0.5 --wait 1m'),
@@ -47,7 +47,7 @@ describe('the guide to wanted state', function guide() {
     assert.match(await type('info boiler/b1'), /wanted refused.*wanted +fan = 1.*refused .*no fan/s);
     assert.match(
       await type('want boiler/b1 fan\nunwant site=north\nwanted boiler/b1'),
-      /"fan":1.*JSON object.*has no wanted values/s,
+      /"fan":1.*JSON object.*has no desired values/s,
     );
   });
 });

@@ -70,7 +70,7 @@ describe('the commands for operators', () => {
     await eventually('the reason', () => terminal.notes.length > 0, 60_000);
     await real.start({}, { name: 'b', data: real.file('second'), seeds: [node.address] });
     assert.equal(await ended, 0);
-    assert.equal(terminal.notes[0], 'a waits, because on a stream s has no complete copy');
+    assert.equal(terminal.notes[0], 'a waits, because on a stream s has no in-sync replica');
     assert.deepEqual(terminal.lines, ['drained a']);
   });
 
@@ -117,7 +117,7 @@ describe('the commands for operators', () => {
     await node.streams.define('orders');
     assert.match(
       await scalebus(['doctor', '--seed', node.address]),
-      /warning +stream orders: it has one copy.*copies: 3/s,
+      /warning +stream orders: it has one replica.*copies: 3/s,
     );
   });
 });

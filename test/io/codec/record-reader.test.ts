@@ -85,7 +85,7 @@ describe('record reader', () => {
     }
   });
 
-  it('is tried again after many failures', () => {
+  it('is retried after many failures', () => {
     const reader = openReader(true);
     for (let round = 0; round < 1000; round += 1) assert.equal(read(reader, Uint8Array.of(0xc1)), notRead);
     let tries = 1;

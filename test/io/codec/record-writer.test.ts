@@ -141,7 +141,7 @@ describe('record writer', () => {
     assert.ok(records.write({ a: 1, b: 2 }, new ByteWriter(8)));
   });
 
-  it('is tried again after many failures', () => {
+  it('is retried after many failures', () => {
     const records = new RecordWriter();
     records.learn(['a']);
     const writer = new ByteWriter(8);

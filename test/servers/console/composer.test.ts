@@ -236,7 +236,7 @@ describe('the composer of rules in Chromium', function inChromium() {
     await page.getByLabel('Events, one').fill(JSON.stringify(event));
     await page.getByLabel('Seconds that pass').fill('61');
     await tab.button('Try').click();
-    await tab.row('Result of the trial', /\/new-rule\/b1.*"mean":75/).waitFor();
+    await tab.row('Result of the dry run', /\/new-rule\/b1.*"mean":75/).waitFor();
     await tab.button('Discard changes').click();
     await tab.button('Add window').waitFor();
   });

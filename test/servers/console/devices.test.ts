@@ -184,7 +184,7 @@ describe('the pages of devices and products in Chromium', function inChromium() 
 
   inPage('list the values in the order of names across pages', async () => {
     await tab.open('devices');
-    await tab.row('Devices', /Water temperature \(°C\).*Wanted/).waitFor();
+    await tab.row('Devices', /Water temperature \(°C\).*Desired/).waitFor();
     await tab.row('Devices', /b100.*64\.5.*in sync/).waitFor();
     await page.getByLabel('Select boiler/b101').check();
     await tab.look('devices');
@@ -310,7 +310,7 @@ describe('the pages of devices and products in Chromium', function inChromium() 
     assert.doesNotMatch(String(await buttons()), changes);
     for (const [place, text] of [
       ['devices?device=boiler/b100', '-P PASSWORD'],
-      ['products?product=boiler', 'Wanted of all'],
+      ['products?product=boiler', 'Desired state of all'],
     ] as const) {
       await tab.open(place);
       await tab.see(text);

@@ -63,7 +63,7 @@ describe('strict keys', () => {
   it('are refused with one copy', async () => {
     const role = { name: 'words', slots: 64, handle: () => ({ answer: new Uint8Array(0) }) };
     await nodes.cluster.settle(nodes.role('a').leave());
-    assert.throws(() => nodes.placement('a').join({ ...role, strict: true, copies: 1 }), /two copies/);
+    assert.throws(() => nodes.placement('a').join({ ...role, strict: true, copies: 1 }), /two replicas/);
   });
 });
 

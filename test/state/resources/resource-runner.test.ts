@@ -71,7 +71,7 @@ describe('resources on their nodes', function () {
     await plant.apply('{ kind: k, name: x }');
   });
 
-  it('are tried again at least every 30 seconds, however long they have failed', async () => {
+  it('are retried at least every 30 seconds, however long they have failed', async () => {
     const plant = await Plant.of({ a: {} });
     let tries = 0;
     plant.resources.define('k', recordingKind([], { start: () => assert.fail(`try ${(tries += 1)}`) }));

@@ -97,7 +97,7 @@ function damage(node: string, text: string): void {
   assert.fail(`node ${node} does not have ${text}`);
 }
 
-describe('the holders of a stream with copies', () => {
+describe('the holders of a replicated stream', () => {
   afterEach(() => stop(...cluster.running));
 
   describe('with damage', () => {
@@ -379,7 +379,7 @@ describe('the holders of a stream with copies', () => {
     await cluster.pass(8000);
     const { home, copy } = await info('b');
     assert.deepEqual([home, copy, files('c')], ['a', 'b', []]);
-    assert.doesNotMatch(warnings.join(), /goes on without its copy/);
+    assert.doesNotMatch(warnings.join(), /goes on without its replica/);
   });
 
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }, { syncFailPercent: 100 }]) {

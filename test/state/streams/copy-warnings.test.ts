@@ -15,7 +15,7 @@ async function start(seed: number) {
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
   await cluster.settle(cluster.node('a').registry.get('/any'));
   const lacks = (): unknown[] =>
-    warnings.filter(({ text }) => text.includes('lacks a copy')).map(({ stream, copy }) => ({ stream, copy }));
+    warnings.filter(({ text }) => text.includes('lacks a replica')).map(({ stream, copy }) => ({ stream, copy }));
   return { cluster, warnings, lacks };
 }
 

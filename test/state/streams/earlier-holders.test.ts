@@ -34,7 +34,7 @@ describe('a stream whose home has an earlier release', () => {
     pretendOnlyBIsUpdated();
     await nodes.start('b');
     await nodes.cluster.pass(2000);
-    assert.deepEqual(lines, ['info: an old copy of a stream stays until its holders are updated']);
+    assert.deepEqual(lines, ['info: an old replica of a stream stays until the nodes of the stream are upgraded']);
     assert.deepEqual(nodes.holders(), ['a', 'b', 'c']);
     mock.restoreAll();
     await nodes.cluster.pass(1000);

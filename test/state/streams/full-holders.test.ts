@@ -38,7 +38,7 @@ function hasLost(node: string): boolean {
     .some(({ kind }) => kind === 'lost');
 }
 
-describe('a stream with copies and drop-oldest', () => {
+describe('a replicated stream and drop-oldest', () => {
   afterEach(() => nodes.killAll());
 
   for (const freeShare of [0.04, 0]) {

@@ -76,7 +76,7 @@ class Recording {
   }
 }
 
-describe('a stream with copies that records topics @slow', () => {
+describe('a replicated stream that records topics @slow', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
     it(`has each event once and in order after its homes have stopped in turn (seed ${seed})`, async () => {
       const run = await new Recording(seed).begin(seed % 2 === 0);

@@ -43,7 +43,7 @@ function damageEnd(node: string): void {
   file.makeSafe(file.takeDirty());
 }
 
-describe('a stream with copies', () => {
+describe('a replicated stream', () => {
   afterEach(async () => {
     for (const name of cluster.running) await cluster.settle(cluster.stop(name));
   });

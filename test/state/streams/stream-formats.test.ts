@@ -72,7 +72,7 @@ describe('streams that an earlier release wrote', () => {
   });
 });
 
-describe('a stream with copies that an earlier release wrote', () => {
+describe('a replicated stream that an earlier release wrote', () => {
   it('goes on with its records', async () => {
     const disk = makeFolder();
     cpSync('test/fixtures/stream-copies-format-1', disk.path, { recursive: true });

@@ -129,7 +129,7 @@ describe('the entry of a stream among the takers', () => {
     assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
   });
 
-  it('ends without a warning when such a home removes a stream with copies', async () => {
+  it('ends without a warning when such a home removes a replicated stream', async () => {
     await beginWithPlainHome({ copies: 2 });
     const countWarnings = watchWarnings();
     await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));

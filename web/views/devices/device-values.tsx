@@ -44,7 +44,7 @@ export function Values({ info: { device, wanted }, product, mayChange }: DeviceP
   };
   return (
     <Card title="Properties" tools={tools}>
-      <Notice text={wanted?.why && `The wanted values were refused: ${wanted.why}`} />
+      <Notice text={wanted?.why && `The desired values were refused: ${wanted.why}`} />
       <Show of={values}>
         {({ properties, timesMs }) => (
           <Table
@@ -60,7 +60,7 @@ export function Values({ info: { device, wanted }, product, mayChange }: DeviceP
             columns={[
               ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
               ['Reported', (name) => toValue(findOwn(properties, name), modelOf(name))],
-              (isWritable || wanted !== undefined) && ['Wanted', toWanted],
+              (isWritable || wanted !== undefined) && ['Desired', toWanted],
               ['Reported at', (name) => findOwn(timesMs, name) && timeToText(timesMs[name]), 'wide'],
               mayChange &&
                 (isWritable || wanted !== undefined) && [

@@ -93,7 +93,7 @@ function List(props: ListProps): VNode {
                 hint: 'any',
                 choices: ['', 'online', 'disconnected', 'offline', 'silent', 'unknown', 'refused'],
               },
-              { name: 'wanted', label: 'Wanted values', hint: 'any', choices: ['', 'in-sync', 'pending', 'refused'] },
+              { name: 'wanted', label: 'Desired values', hint: 'any', choices: ['', 'in-sync', 'pending', 'refused'] },
             ]}
           />
         )}

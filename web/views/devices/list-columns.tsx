@@ -78,7 +78,7 @@ export function listColumns(
       ({ reportedMs, fault }) => (fault === undefined ? reportedMs && timeToText(reportedMs) : `Not read: ${fault}`),
     ],
     rows.some(({ wanted }) => wanted !== undefined) && [
-      'Wanted',
+      'Desired',
       ({ wanted }) => wanted && <WantedBadge of={wanted.state} />,
     ],
     rows.some(({ refused }) => refused !== undefined) && [

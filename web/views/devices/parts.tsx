@@ -178,7 +178,7 @@ export function StateFigures({ of }: { of: Readonly<Record<DeviceInfo['state'], 
 
 const wantedBadges = { 'in-sync': ['good', 'in sync'], pending: ['warn', 'pending'], refused: ['bad', 'refused'] };
 
-/** Says whether a device has its wanted values. */
+/** Says whether a device has its desired values. */
 export function WantedBadge({ of }: { of: keyof typeof wantedBadges }): VNode {
   const [tone, text] = wantedBadges[of];
   return <span class={`badge ${tone}`}>{text}</span>;

@@ -184,7 +184,7 @@ function Properties({
   const tools = mayChange && hasChoice(findWritable(product)) && (
     <Action
       label="Want a value"
-      question={`All devices of ${product.name} get this value, also later ones, unless a label or the device itself has another wanted value.`}
+      question={`All devices of ${product.name} get this value, also later ones, unless a label or the device itself has another desired value.`}
       run={async (typed) => post('devices/want', { target, values: readAnyValue(typed, product) })}
     >
       <AnyValueFields product={product} />
@@ -217,7 +217,7 @@ function Properties({
           ['Writable', (name) => (modelOf(name)?.write === true ? 'yes' : '')],
           ['Values', (name) => limitsToText(modelOf(name) ?? { type: 'any' }), 'wide'],
           wanted !== undefined && [
-            'Wanted of all devices',
+            'Desired state of all devices',
             (name) => valueWithUnit(findOwn(wanted, name), modelOf(name)),
           ],
           wanted !== undefined && mayChange && ['Actions', toTools, 'right'],

@@ -136,7 +136,7 @@ function listActions(product: ProductModel | undefined): readonly BulkAction[] {
   const want: BulkAction = {
     label: 'Want a value',
     question: 'Each device gets this value now, or when it connects, until it reports it.',
-    result: 'got the wanted value',
+    result: 'got the desired value',
     fields: <AnyValueFields product={product} />,
     prepare: (typed) => {
       const values = readAnyValue(typed, product);

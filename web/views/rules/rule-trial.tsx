@@ -54,7 +54,7 @@ export function RuleTrial({
     </>
   );
   return (
-    <Card title="Trial" note="Runs the text above on recorded events. Nothing is sent or stored." tools={tools}>
+    <Card title="Dry run" note="Runs the text above on recorded events. Nothing is sent or stored." tools={tools}>
       <div class="stack">
         <label class="field">
           Events, one JSON object on each line
@@ -93,7 +93,7 @@ function FromStream({ setLines }: { setLines: (lines: string) => void }): VNode 
     streams.length > 0 && (
       <Action
         label="Load from a stream"
-        question="The newest 200 records become the events of the trial."
+        question="The newest 200 records become the events of the dry run."
         fields={[{ name: 'stream', label: 'Stream', choices: streams.map(({ name }) => name) }]}
         run={load}
       />
@@ -108,9 +108,9 @@ function Result({ result: { activity, isCut, rules }, isOld }: { result: TrialRe
   const summary = `Events: ${count('in')}. Matched: ${count('matched')}. Outputs: ${activity.filter(({ kind }) => kind === 'output').length}. Failed: ${count('failed')}.${more}`;
   return (
     <>
-      <Notice tone={isOld ? 'warn' : 'info'} text={isOld ? 'The text has changed since this trial.' : summary} />
+      <Notice tone={isOld ? 'warn' : 'info'} text={isOld ? 'The text has changed since this dry run.' : summary} />
       <Table
-        name="Result of the trial"
+        name="Result of the dry run"
         rows={rows.slice(0, shownMax)}
         columns={[
           ['Time', ({ atMs }) => timeToText(atMs)],

@@ -7,7 +7,7 @@ import { deafMembersMin, type SwimParts } from './swim-parts.js';
  * Suspicions that a node does not spread. If nothing at all was heard while a probe waited (no answer, no nack, no
  * datagram of anyone), this node's own network is the likely cause. The member becomes suspect here, so that no work
  * is sent there, but no other node is told. The first datagram that arrives ends these suspicions, and the members
- * are probed again. A node that stays cut off spreads its result when the suspicions run out.
+ * are probed again. A node that stays partitioned spreads its result when the suspicions run out.
  */
 export class PrivateSuspicions {
   readonly #parts: SwimParts;

@@ -2,7 +2,7 @@ import type { MonotonicMs } from '../../../core/clock.js';
 
 /**
  * Members that returned in the same life after they had been removed. The verdict was wrong, so for ten minutes their
- * suspicions have the maximum length, up to `patientMaxMs`. A member that is cut off again and again for less than that is then
+ * suspicions have the maximum length, up to `patientMaxMs`. A member that is partitioned again and again for less than that is then
  * removed once instead of each time. The cost: if it really fails soon after its return, it is removed later.
  * It still becomes suspect at the usual time.
  */
@@ -28,5 +28,5 @@ export class WrongVerdicts {
   }
 }
 
-/** The length of Rapid's experiments, in which nodes are cut off every 40 seconds. */
+/** The length of Rapid's experiments, in which nodes are partitioned every 40 seconds. */
 const recentMs = 600_000;

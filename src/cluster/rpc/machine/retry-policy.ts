@@ -44,7 +44,7 @@ const retryableCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /**
- * Decides about retries. Only work that certainly did not run, or that may run twice, is tried again. Retries of work that did not run are
+ * Decides about retries. Only work that certainly did not run, or that may run twice, is retried. Retries of work that did not run are
  * outside of the budget, because they added no load, unless the peer was overloaded.
  */
 export class RetryPolicy {

@@ -9,16 +9,16 @@ import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
 export type { BridgeFailure } from './bridge-results.js';
 
-/** One kind of outside system. An end knows only its protocol. The bridge has the queue, the failover, the retries, the deadlines and the counters. */
+/** One kind of outside system. A connector knows only its protocol. The bridge has the queue, the failover, the retries, the deadlines and the counters. */
 export interface BridgeEnd {
   /**
-   * Reads the fields of this end, and MUST NOT open anything: it also runs to check a file. Fields that nobody reads are refused, so an end that
+   * Reads the fields of this end, and MUST NOT open anything: it also runs to check a file. Fields that nobody reads are refused, so a connector that
    * cannot receive throws if the plan has subscriptions.
    */
   configure(plan: BridgePlan): BridgeConnector | Promise<BridgeConnector>;
 }
 
-/** A bridge file, as its end gets it. */
+/** A bridge file, as its connector gets it. */
 export interface BridgePlan {
   readonly name: string;
   /** The field `type`, or else what the scheme of the first server says. */
@@ -29,7 +29,7 @@ export interface BridgePlan {
   readonly urls: readonly string[];
   /** The items of `forwards`. The bridge reads `from`, `localTopic`, `remoteTopic`, `prefix`, `suffix`, `where`, `value`, `key` and `headers`. */
   readonly forwards: readonly BridgeSettings[];
-  /** The items of `subscription`. The bridge reads `to`, `localTopic`, `prefix`, `suffix`, `where`, `value` and `decode`; the end reads `remoteTopic`. */
+  /** The items of `subscription`. The bridge reads `to`, `localTopic`, `prefix`, `suffix`, `where`, `value` and `decode`; the connector reads `remoteTopic`. */
   readonly subscriptions: readonly BridgeSettings[];
 }
 
@@ -61,7 +61,7 @@ export interface BridgeSettings {
   fault(name: string, todo: string): Error;
 }
 
-/** An end with its settings. */
+/** A connector with its settings. */
 export interface BridgeConnector {
   /** Resolves when the server has answered and has accepted the login. After a rejection nothing may stay open. */
   connect(server: BridgeServer, context: BridgeContext): Promise<BridgeLink>;
@@ -74,7 +74,7 @@ export interface BridgeConnector {
   test?(server: BridgeServer, context: BridgeContext): Promise<string | undefined>;
   /**
    * Ends what the backup server `left` collects for the subscriptions, and MUST NOT disturb the link to `active`. Resolves with true if there was
-   * such a session. After a rejection the bridge tries again.
+   * such a session. After a rejection the bridge retries.
    */
   endSession?(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean>;
   /** Selects the messages that the server will retain on topics of these filters, for another bridge that subscribes to them. */
@@ -119,9 +119,9 @@ export interface BridgeContext {
   readonly cancel: CancelToken;
   /** Reports that the link has broken. The bridge closes it and connects again. */
   readonly onLost: (error: unknown) => void;
-  /** Says what the end waits for from now on, such as a table. If a deadline of the connection or of a batch passes, its error has these words. */
+  /** Says what the connector waits for from now on, such as a table. If a deadline of the connection or of a batch passes, its error has these words. */
   readonly onWait?: ((words: string) => void) | undefined;
-  /** Counts messages that the end sends again by itself, as in the halves of a batch. */
+  /** Counts messages that the connector sends again by itself, as in the halves of a batch. */
   readonly onRepeated?: ((count: number) => void) | undefined;
   /** Finds the waiting messages that the server will retain. */
   readonly findRetained?: ((wanted: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
@@ -160,7 +160,7 @@ export interface BridgeLink {
    */
   send(batch: readonly BridgeMessage[]): Promise<readonly BridgeFailure[]>;
   /**
-   * Starts the subscriptions; called once, and only if there are some. The end MUST acknowledge messages only after `deliver` has resolved, and
+   * Starts the subscriptions; called once, and only if there are some. The connector MUST acknowledge messages only after `deliver` has resolved, and
    * MUST limit what it delivers until then. Calls are taken in order. After a rejection the bridge closes the link.
    */
   receive?(deliver: (batch: readonly ReceivedMessage[]) => Promise<void>): Promise<void>;
@@ -170,7 +170,7 @@ export interface BridgeLink {
 
 /** A message on its way out. */
 export interface BridgeMessage {
-  /** The same in each repetition and at each server. An end SHOULD send it, as the header `scalebus-id` if the protocol has no place for it. */
+  /** The same in each repetition and at each server. A connector SHOULD send it, as the header `scalebus-id` if the protocol has no place for it. */
   readonly id: string;
   /** Its position in the queue of its part. */
   readonly sequence: number;
@@ -187,7 +187,7 @@ export interface BridgeMessage {
   readonly payload: Uint8Array;
   /** Those of the event and of the field `headers`, and the marks against loops. */
   readonly headers: Readonly<Record<string, string>>;
-  /** The event before the mapping, for expressions and templates of the end. */
+  /** The event before the mapping, for expressions and templates of the connector. */
   readonly event: BusEvent;
 }
 
@@ -203,6 +203,6 @@ export interface ReceivedMessage {
   readonly key?: string;
   /** The same in each repetition, such as topic, partition and offset. The header `scalebus-id` goes before it. */
   readonly id?: string;
-  /** Why the end could not unpack `payload`. The message goes to the dead letters as it is, and a replay does not publish it. */
+  /** Why the connector could not unpack `payload`. The message goes to the dead letters as it is, and a replay does not publish it. */
   readonly unreadable?: string;
 }

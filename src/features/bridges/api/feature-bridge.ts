@@ -78,7 +78,7 @@ async function read({ name, ends, keyOf, endState, ...source }: FeatureBridgePla
   const tools = createFileTools(clock, {}, true);
   const file = await readBridge({ ...source, name: 'feature' }, new Map(Object.entries(ends)), tools);
   const forwards = file.forwards.map((forward) => ({ ...forward, key: keyOf, isFixedByTopic: false }));
-  // The feature knows why its end lets a key wait, and reports that itself.
+  // The feature knows why its connector lets a key wait, and reports that itself.
   return {
     ...file,
     name,

@@ -42,13 +42,13 @@ export interface FileReading extends FieldTools {
   readonly options: ReadOptions;
 }
 
-/** Reads the declared fields of a built-in end. */
+/** Reads the declared fields of a built-in connector. */
 export function take<G extends Group>(settings: BridgeSettings, group: G): Resolved<G> {
   assert(settings instanceof Fields, 'a built-in end gets the fields of a file');
   return settings.take(group);
 }
 
-/** A group of fields that the bridge and its end share. Each takes its own, and a field that nobody has taken is a mistake. */
+/** A group of fields that the bridge and its connector share. Each takes its own, and a field that nobody has taken is a mistake. */
 export class Fields implements BridgeSettings {
   /** The names that expressions in this group know. */
   captures: readonly string[] = [];

@@ -11,12 +11,12 @@ import { readServers, type ServerEntry } from './read-servers.js';
 import type { SecretKeeper } from './secret-keeper.js';
 import type { ReadOptions } from '../../../config/field.js';
 
-/** How an end is found and loaded. */
+/** How a connector is found and loaded. */
 export interface EndEntry {
   /** Schemes of addresses that select this end, without TLS and with it. */
   readonly schemes: readonly string[];
   readonly tlsSchemes: readonly string[];
-  /** Uses `import()`, so that a program pays only for the ends that it uses. */
+  /** Uses `import()`, so that a program pays only for the connectors that it uses. */
   load(): Promise<BridgeEnd>;
 }
 

@@ -33,7 +33,7 @@ interface Server {
   goodSinceMs: number;
 }
 
-/** A connection that ends sooner counts as a failed attempt, so a server that accepts and closes gets growing pauses too. */
+/** A connection that ends sooner counts as a failed attempt, so a server that accepts and closes gets exponential backoff too. */
 const stableMs = 5000;
 
 /** Decides which server of an ordered list is used. The driver calls `tick` after each other call, and at `nextMs`. */

@@ -39,7 +39,7 @@ export interface GivenUp<Item> {
   readonly text: string;
 }
 
-/** What is kept in memory. Above this, all keys wait behind those that are being tried again. */
+/** What is kept in memory. Above this, all keys wait behind those that are being retried. */
 const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
 /** The pause of a message that fails while others pass. */

@@ -94,7 +94,8 @@ export class MessagePace {
     this.#pause.cancel();
     this.#pause = undefined;
     holding.usage.spendMessage(holding.payer, -1);
-    const why = 'its connection ended while the message waited for messagesPerSecondMax, or for the turn of its tenant';
+    const why =
+      'its connection ended while the message waited for messagesPerSecondMax, or for the time slice of its tenant';
     for (const { bytes } of packets) {
       if ((bytes[0] ?? 0) >> 4 === 3) context.reports.add('messagesRefused', clientId, why);
     }

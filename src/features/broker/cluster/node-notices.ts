@@ -69,7 +69,7 @@ export class NodeNotices {
     for (const notice of notices) this.#deps.onNotice(notice);
   }
 
-  /** Tries again what has failed, and gives up on brokers that are gone. */
+  /** Retries what has failed, and gives up on brokers that are gone. */
   tick(): void {
     const { others } = this.#deps.peers;
     for (const node of this.#received.keys()) if (!others.has(node)) this.#received.delete(node);

@@ -122,7 +122,7 @@ export class SlotOutbox {
     this.#plan(queue);
   }
 
-  /** Tries again what has failed. */
+  /** Retries what has failed. */
   tick(): void {
     if (this.isEmpty) return;
     const now = this.#deps.clock.now();
@@ -277,5 +277,5 @@ const soonMs = 20;
 /** A message must fit into one write of its slot. */
 const messageBytesMax = 8 * 1024 * 1024;
 const waitingBytesMax = 128 * 1024 * 1024;
-/** Longer than a node needs to find out that it is cut off. */
+/** Longer than a node needs to find out that it is partitioned. */
 const answerMsMax = 60_000;

@@ -14,7 +14,7 @@ import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 export const sessionsScenario: SimScenario = {
   name: 'sessions',
   summary:
-    'MQTT clients roam while brokers are killed, restarted and cut off: nothing acknowledged is lost, QoS 2 arrives once, wills and retained values keep their order',
+    'MQTT clients roam while brokers are killed, restarted and partitioned: nothing acknowledged is lost, QoS 2 arrives once, wills and retained values keep their order',
   run: (seed) => new SessionsRun(seed).run(),
 };
 

@@ -16,7 +16,7 @@ export interface FilePart {
  * checked the types of the input. An answer rejects with a `ClusterError`, whose code and message the device may get.
  */
 export interface DeviceServices {
-  /** All wanted values. The version is 0 if there are none. */
+  /** All desired values. The version is 0 if there are none. */
   wanted(device: DeviceRef): Promise<{ readonly version: number; readonly values: Readonly<Record<string, unknown>> }>;
   /** A part of the file that a ticket opens. */
   file(

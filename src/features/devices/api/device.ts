@@ -380,7 +380,7 @@ export interface DeviceRef {
   readonly id: string;
 }
 
-/** `silent`: it sent nothing for too long. `unknown`: it was never seen, or its edge is cut off. */
+/** `silent`: it sent nothing for too long. `unknown`: it was never seen, or its edge is partitioned. */
 export type DeviceState = 'online' | 'offline' | 'silent' | 'unknown';
 
 /** A command to a device. */

@@ -19,7 +19,7 @@ export const devicesRef: FeatureRef<RunningDevices, Devices> = { name: 'devices'
 /** Its value reads the history of devices from the database that the named bridge writes. */
 export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory> = { name: 'history of devices' };
 
-/** Its value starts wanted state. So a cluster that wants nothing never loads that code. */
+/** Its value starts desired state. So a cluster that wants nothing never loads that code. */
 export const wantedCode: ExtensionPoint<(parts: WantedParts) => RunningWanted> = { name: 'wanted state' };
 
 /** What programs get as `node.devices`. */

@@ -77,7 +77,7 @@ class LabelFollower {
     if (selectors.length === 0) return;
     const read = (): void => {
       this.#read().catch((error: unknown) => {
-        parts.logger.info('the labels of devices were not read; a later round tries again', { error });
+        parts.logger.info('the labels of devices were not read; a later round retries', { error });
       });
     };
     const events = bus.subscribe('/device-state/*/*', (event) => this.#onEvent(event), { onGap: read });

@@ -137,7 +137,7 @@ class TopicFollower {
         this.#known.set(toHash(topics), compile(topics));
       } catch (error) {
         this.#failed.add(id);
-        logger.info('the topics of a broker were not read; a later round tries again', { node, error });
+        logger.info('the topics of a broker were not read; a later round retries', { node, error });
       }
       this.#apply();
     });

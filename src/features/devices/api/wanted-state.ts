@@ -1,4 +1,4 @@
-/** `in-sync`: the device has all wanted values. `refused`: the device, its protocol or its model has said no. */
+/** `in-sync`: the device has all desired values. `refused`: the device, its protocol or its model has said no. */
 export type WantedState = 'in-sync' | 'pending' | 'refused';
 
 /** When a device counts as having the values of one call of `want`. */

@@ -60,7 +60,7 @@ export function infoToLines(
   return [statusToLine(info), ...lines.map(escapeControls)];
 }
 
-/** The wanted values of one target. */
+/** The desired values of one target. */
 export function wishToLine({ target, values, options }: WantedValues): string {
   return escapeControls(`${target}  ${toJson(values)}${options === undefined ? '' : `  ${toJson(options)}`}`);
 }

@@ -89,6 +89,6 @@ export class CommandSender {
 
 function explainAbsence(name: string, { state, reason, edge, session }: Claim): DeviceCommandOutcome {
   if (session !== undefined) return failure('offline', `device ${name} has just disconnected`);
-  if (state === 'unknown') return failure('unreachable', `device ${name} is behind edge ${edge}, which is cut off`);
+  if (state === 'unknown') return failure('unreachable', `device ${name} is behind edge ${edge}, which is partitioned`);
   return failure(state === 'silent' ? state : 'offline', `device ${name} is ${state} (${reason})`);
 }

@@ -35,7 +35,7 @@ export interface KeptCommand extends Order {
 
 /** Everything that the cluster keeps of one device. At its owner, each `input` and `output` may be a `PackedValue`. */
 export interface DeviceRecord {
-  /** Grows with each change of the claim, the entry or the wanted state. */
+  /** Grows with each change of the claim, the entry or the desired state. */
   readonly revision: number;
   readonly entry?: DeviceEntry | undefined;
   /** The revision at which the entry was last changed or removed. */

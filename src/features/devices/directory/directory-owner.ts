@@ -51,7 +51,7 @@ export class DirectoryOwner implements Owners {
   onDrop: (name: string, why: string) => void = () => undefined;
   /** See `SweepHandlers.onOrphan`. */
   onOrphan: (name: string, claim: Claim) => void = () => undefined;
-  /** Wanted state sets it when it is loaded. */
+  /** Desired state sets it when it is loaded. */
   changeWish: (name: string, change: OwnerCalls['want'][0]) => Promise<OwnerCalls['want'][1]> = () =>
     Promise.reject(wishesOutOfReach());
   readonly #wanted: WantedGate;

@@ -131,7 +131,7 @@ export class EdgeDevices {
     this.#devices.set(name, attached);
   }
 
-  /** The edge is cut off: nobody here knows how its devices are. */
+  /** The edge is partitioned: nobody here knows how its devices are. */
   async end(isReplaced: () => boolean): Promise<void> {
     this.#isEnded = true;
     this.#waiting.clear();

@@ -170,7 +170,7 @@ export class HeldDevices {
       isConnected: false,
       isAdopted: true,
       ...(restMs === 0 && { silentSinceMs: Math.max(sinceMs, untilMs) }),
-      // A little older, because the other node may only be cut off, and then keeps the device.
+      // A little older, because the other node may only be partitioned, and then keeps the device.
       session: session - 2,
       sinceMs,
     };

@@ -124,7 +124,7 @@ export class Holders {
     return (await Promise.allSettled(asked)).every(({ status }) => status === 'fulfilled');
   }
 
-  /** The nodes that keep device records and do not know wanted state. */
+  /** The nodes that keep device records and do not know desired state. */
   listWithoutWishes(): readonly string[] {
     const able = new Set(this.#nodesWith('refreshWishes'));
     return this.#nodesWith('has').filter((node) => !able.has(node));

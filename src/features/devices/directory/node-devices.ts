@@ -83,7 +83,7 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly loadWanted: () => Promise<(parts: WantedParts) => RunningWanted>;
 }
 
-/** What wanted state gets of the directory. */
+/** What desired state gets of the directory. */
 export interface WantedParts {
   readonly context: DirectoryContext;
   readonly deps: OwnerDeps;

@@ -17,16 +17,16 @@ export interface RecordUpdate {
   readonly after: DeviceRecord;
 }
 
-/** Keeps the wanted state in the records up to date. */
+/** Keeps the desired state in the records up to date. */
 export interface RecordReviewer {
   /** Gets each record that is about to be written, and returns it with its present state. */
   revise(name: string, record: DeviceRecord): DeviceRecord;
-  /** The present wanted state, and whether the record has it already. It changes nothing. */
+  /** The present desired state, and whether the record has it already. It changes nothing. */
   describe(
     name: string,
     record: DeviceRecord,
   ): { readonly wanted: DeviceWanted | undefined; readonly isStored: boolean };
-  /** True if each record of the slot has its present wanted state. */
+  /** True if each record of the slot has its present desired state. */
   isCurrent(slot: number): boolean;
   /** The slot has other records now. */
   onLoaded(slot: number): void;
@@ -44,7 +44,7 @@ export class OwnedRecords {
   readonly names: SortedNames;
   /** Hears each change, also one that then fails. */
   onWrite: (update: RecordUpdate) => void = () => undefined;
-  /** Only in a cluster that has wanted values. */
+  /** Only in a cluster that has desired values. */
   reviewer: RecordReviewer | undefined;
   readonly #context: DirectoryContext;
   readonly #usage: Usage;

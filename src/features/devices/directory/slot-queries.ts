@@ -34,7 +34,7 @@ export class SlotQueries {
     this.#pacer = pacer;
   }
 
-  /** True if each owned record has its present wanted state. Until then, a filter by that state decodes records. */
+  /** True if each owned record has its present desired state. Until then, a filter by that state decodes records. */
   get hasWantedStates(): boolean {
     const { role, reviewer } = this.#records;
     return [...role.owned()].every((slot) => reviewer?.isCurrent(slot) === true);
@@ -163,7 +163,7 @@ export class SlotQueries {
     return this.#findState(query, name, record) && this.#toInfo(name, record);
   }
 
-  /** The stored wanted state is behind until a walk has reached the record, so a filter gets the present one. */
+  /** The stored desired state is behind until a walk has reached the record, so a filter gets the present one. */
   #findState(query: ScopedQuery, name: string, record: DeviceRecord): StateEvent | undefined {
     const state = toStateEvent(name, record);
     if (query.wanted === undefined) return matches(query, state) ? state : undefined;

@@ -74,7 +74,7 @@ export class ServiceAnswers {
   /** Settings and latest values must not depend on a service. What is missing here reaches the device as a command. */
   async #readAttributes(device: DeviceRef): Promise<DirectoryAnswer> {
     const skip = (error: unknown): undefined => {
-      this.#deps.reportDrop(device, `its attributes lack wanted values or an update: ${errorText(error)}`);
+      this.#deps.reportDrop(device, `its attributes lack desired values or an update: ${errorText(error)}`);
       return undefined;
     };
     const [wanted, firmware] = await Promise.all([

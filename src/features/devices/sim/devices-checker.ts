@@ -12,7 +12,7 @@ export interface CommandFacts {
   readonly received: number;
   /** The device kept one connection all the time. */
   readonly wasConnected: boolean;
-  /** No node had failed, stopped or been cut off by then. */
+  /** No node had failed, stopped or been partitioned by then. */
   readonly wasCalm: boolean;
   /** The cluster had been split by then. */
   readonly wasSplit: boolean;

@@ -13,7 +13,7 @@ const pauseMsMin = 500;
 /** The argument of `device want`. Throws `invalid-value`. */
 export function toValues(given: unknown): Values {
   if (hasFields(given)) return given;
-  throw new ClusterError('invalid-value', `give the wanted values as a JSON object, such as '{"limit":80}'`);
+  throw new ClusterError('invalid-value', `give the desired values as a JSON object, such as '{"limit":80}'`);
 }
 
 /** The warning for a property that no model has. */

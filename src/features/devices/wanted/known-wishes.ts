@@ -101,7 +101,7 @@ export class KnownWishes {
       ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
       ...used.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
     ];
-    const fault = labels.length > labelsMax ? `more than ${labelsMax} of its labels have wanted values` : undefined;
+    const fault = labels.length > labelsMax ? `more than ${labelsMax} of its labels have desired values` : undefined;
     const goal = joinLayers(layers, product, fault);
     if (this.#goals.size >= cachedMax) this.#goals.clear();
     this.#goals.set(key, { product, goal });
@@ -143,7 +143,7 @@ function joinLayers(
     }
     for (const [name, value] of added) size += sizeOfValue(name, value);
     if (!fitsLimits(values.size + added.length, size)) {
-      fault ??= 'its wanted values are more than the latest values of a device may be';
+      fault ??= 'its desired values are more than the latest values of a device may be';
       break;
     }
     for (const [name, value] of added) {

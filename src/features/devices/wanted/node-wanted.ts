@@ -31,7 +31,7 @@ export function extend(host: FeatureHost): (parts: WantedParts) => RunningWanted
 
 const restoredAtOnce = 64;
 
-/** Wanted state on one node: it takes changes, follows the table of wishes, and looks after its share of the devices. */
+/** Desired state on one node: it takes changes, follows the table of wishes, and looks after its share of the devices. */
 class NodeWanted implements RunningWanted {
   readonly known: Promise<void>;
   readonly #parts: WantedParts;
@@ -70,7 +70,7 @@ class NodeWanted implements RunningWanted {
     checkByModels(target, change.values, this.#products);
     const older = this.#parts.deps.holders.listWithoutWishes();
     if (older.length > 0) {
-      const text = `the devices of ${older.join(', ')} would not get wanted values: upgrade these nodes first`;
+      const text = `the devices of ${older.join(', ')} would not get desired values: upgrade these nodes first`;
       throw new ClusterError('incompatible', text);
     }
     if (target.kind === 'device') await this.#register(target.name);

@@ -6,7 +6,7 @@ import { type DirectoryContext, reportRetry } from '../directory/directory-conte
 /** The placement role that has the wishes for products and labels. A cluster that has never wanted anything does not have it. */
 export const wishRole = 'wanted-state';
 
-/** Wanted state on a node that has loaded it. */
+/** Desired state on a node that has loaded it. */
 export interface RunningWanted {
   /** Resolves when the wishes were read for the first time. It never rejects. */
   readonly known: Promise<void>;
@@ -23,7 +23,7 @@ export interface RunningWanted {
 /** Questions wait this long after a start for the wishes. */
 const startMs = 5000;
 
-/** Loads wanted state when this node or another one first uses it. */
+/** Loads desired state when this node or another one first uses it. */
 export class WantedGate {
   readonly #context: DirectoryContext;
   readonly #load: () => Promise<() => RunningWanted>;
@@ -83,5 +83,5 @@ export class WantedGate {
 
 /** The error of a question that needs the wishes before a node has read them. */
 export function wishesOutOfReach(): ClusterError {
-  return new ClusterError('unavailable', 'the wanted values are out of reach at the moment');
+  return new ClusterError('unavailable', 'the desired values are out of reach at the moment');
 }

@@ -36,7 +36,7 @@ const options = {
   ),
 };
 
-/** What people and tools can ask about wanted state. */
+/** What people and tools can ask about desired state. */
 export const wantedOperations = [
   defineOperation({
     right: ['manage', 'devices'],
@@ -71,7 +71,7 @@ export const wantedOperations = [
   }),
   defineOperation({
     right: ['manage', 'devices'],
-    summary: 'remove all wanted values of a device, a product or a label',
+    summary: 'remove all desired values of a device, a product or a label',
     input: fields({ target: required(about) }),
     wire: unwant,
     send: inScope<{ target: string }>,
@@ -83,15 +83,15 @@ export const wantedOperations = [
       usage: 'device unwant <target>',
       show: ({ print }, hadValues, { target }) => {
         if (!hadValues) {
-          throw new ClusterError('not-found', `${target} has no wanted values; see scalebus device wanted`);
+          throw new ClusterError('not-found', `${target} has no desired values; see scalebus device wanted`);
         }
-        print({ target, removed: true }, `removed the wanted values of ${target}`);
+        print({ target, removed: true }, `removed the desired values of ${target}`);
       },
     },
   }),
   defineOperation({
     right: ['view', 'devices'],
-    summary: 'list the wanted values of products and labels, or of one target',
+    summary: 'list the desired values of products and labels, or of one target',
     input: fields({ target: optional(about) }),
     wire: wanted,
     send: inScope<{ target?: string }>,
@@ -100,7 +100,7 @@ export const wantedOperations = [
     http: 'GET /api/devices/wanted',
     cli: {
       usage: 'device wanted [target]',
-      empty: 'no values are wanted here; set some with scalebus device want',
+      empty: 'there are no desired values here; set some with scalebus device want',
       lines: wishToLine,
     },
   }),

@@ -47,7 +47,7 @@ export function toChange(values: unknown, options: WantOptions): WishChange & { 
   // A change may remove each property and set as many others.
   if (hasFields(values)) checkSize(values, 2 * propertiesMax);
   if (!hasFields(values) || Object.keys(values).length === 0) {
-    throw new ClusterError('invalid-value', 'give the wanted values as an object, such as {"limit":80}');
+    throw new ClusterError('invalid-value', 'give the desired values as an object, such as {"limit":80}');
   }
   const fault = findJsonFault(values);
   if (fault !== undefined) throw new ClusterError('invalid-value', `values.${fault.path}: ${fault.why}`);
@@ -60,7 +60,7 @@ export function toChange(values: unknown, options: WantOptions): WishChange & { 
 export function checkSize(values: Wish['values'], countMax: number = propertiesMax): void {
   const names = Object.keys(values);
   if (names.length <= countMax && names.every(({ length }) => length <= 256) && isSmall('', values)) return;
-  const text = `a target has at most ${propertiesMax} wanted values, with 4 KiB together and names of 256 characters`;
+  const text = `a target has at most ${propertiesMax} desired values, with 4 KiB together and names of 256 characters`;
   throw new ClusterError('too-large', text);
 }
 

@@ -44,7 +44,7 @@ const removedMax = 200;
 /** A longer wish has values. */
 const removedBytesMax = 40;
 
-/** The wishes for products and labels. They are the records of a role with one slot, which only nodes that know wanted state join. */
+/** The wishes for products and labels. They are the records of a role with one slot, which only nodes that know desired state join. */
 export class WishTable {
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
@@ -164,11 +164,11 @@ export class WishTable {
     }
     const most = tenant === undefined ? ofOperator : ofTenant;
     if (used.targets > most.targets || used.bytes > most.bytes) {
-      const text = `at most ${most.targets} products and labels can have wanted values, with ${most.bytes / 1024} KiB together: remove some`;
+      const text = `at most ${most.targets} products and labels can have desired values, with ${most.bytes / 1024} KiB together: remove some`;
       throw new ClusterError('overloaded', text);
     }
     if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
-      throw new ClusterError('overloaded', 'the cluster has no room for more wanted values of tenants');
+      throw new ClusterError('overloaded', 'the cluster has no room for more desired values of tenants');
     }
     const fault = this.#role.findRoomFault?.(0);
     if (fault !== undefined) throw fault;

@@ -132,7 +132,7 @@ export class HeldDevices {
       this.#fault = undefined;
     } catch (error) {
       this.#fault = `it cannot write the later reports of ${ended[0]}: ${this.#parts.describe(error)}`;
-      this.#warn('a history cannot write the reports that have waited for a removal, and tries again', error);
+      this.#warn('a history cannot write the reports that have waited for a removal, and retries', error);
     }
     this.#writing = new Set();
     this.#isCatchingUp = false;

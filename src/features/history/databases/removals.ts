@@ -142,7 +142,7 @@ export class Removals {
     } catch (error) {
       if (cancel.cancelled) return;
       fault = this.#describe(error);
-      this.#log.warn('a history cannot remove a device, and tries again', { device: devices[0], error: fault });
+      this.#log.warn('a history cannot remove a device, and retries', { device: devices[0], error: fault });
     }
     for (const [device, removal] of group) {
       removal.stage = left.has(device) ? 'waiting' : 'done';

@@ -110,8 +110,8 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
       const skip = `scalebus bridge skip ${name}.history gives up the oldest removal, and leaves its rows in the database`;
       for (const link of links) {
         const fault = link.removals.findFault();
-        if (fault !== undefined) return `${fault}. It tries again, and records the other devices. ${skip}`;
-        if (link.held.fault !== undefined) return `${link.held.fault}. It tries again, and records the other devices`;
+        if (fault !== undefined) return `${fault}. It retries, and records the other devices. ${skip}`;
+        if (link.held.fault !== undefined) return `${link.held.fault}. It retries, and records the other devices`;
       }
       return expiryError === undefined ? undefined : `it cannot delete old rows: ${bridge.describe(expiryError)}`;
     },

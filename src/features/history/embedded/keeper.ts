@@ -25,7 +25,7 @@ const tickMs = 5000;
 const catchUpMs = 5000;
 /** An acknowledgement needs several turns, and waits for one slice in each. */
 const sliceMs = 0.5;
-/** `compact` tries this often for room. Streams with copies leave a full node one after the other, which takes some tries each. */
+/** `compact` tries this often for room. Replicated streams leave a full node one after the other, which takes some tries each. */
 const roomTries = { alone: 4, withCopies: 16 };
 const roomPauseMs = 500;
 const questionsMax = 64;

@@ -8,7 +8,7 @@ export type TypeRow = TypeInfo & { readonly node: string };
 /** A type on one node. */
 export function rowToLine(row: TypeRow): string {
   const { type, node, records, loaded, owned, slots, copies, moving, incomplete, partial } = row;
-  const notes = Object.entries({ moving, 'without a complete copy': incomplete, partial })
+  const notes = Object.entries({ moving, 'without an in-sync replica': incomplete, partial })
     .filter(([, count]) => count > 0)
     .map(([what, count]) => pc.yellow(`, ${count} ${what}`));
   return `${pc.cyan(type)} on ${node}: ${records} stored, ${loaded} loaded; owns ${owned} of ${slots} slots${notes.join('')}; copies ${copies}`;

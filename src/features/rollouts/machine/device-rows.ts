@@ -28,7 +28,7 @@ export interface DeviceRow {
   deadlineMs: number;
   /** Since when the device could have told us that it has its order. */
   quietSinceMs: number;
-  /** Looks or tries without a result, for the growing pauses. */
+  /** Looks or tries without a result, for the exponential backoff. */
   pauses: number;
   sends: number;
   /** It has come online since the last look began. */

@@ -20,7 +20,7 @@ export interface RolloutWorld extends DeviceHabits {
 /** An order that may not have arrived is repeated when its device was online and quiet for this time. */
 export const quietMs = 30_000;
 const sendsMax = 3;
-/** A device that tries again by itself says so within this time. */
+/** A device that retries by itself says so within this time. */
 const ownRetryMs = 10_000;
 const noReason = 'the device gave no reason';
 const looksAtOnce = 64;

@@ -39,7 +39,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
   // Apart from the room of the running rules, so that a full node still checks and tries.
   const pool = {
     freeBytes: (hostOf(node).environment.readHeap?.().limitBytes ?? Infinity) / 8,
-    remedy: 'wait for other checks and trials, or raise --max-old-space-size',
+    remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',
   };
   const readInfo = (name: string): Promise<RuleInfo> => gatherInfo(node, { name });
   const runPast = async (request: PastRequest, cancel: CancelToken, fills: boolean): Promise<PastResult> => {

@@ -48,7 +48,7 @@ interface Entry {
   /** The state and the node after the last change that was announced. */
   place: string;
   version: number;
-  /** The wanted values can change in one write with the connection. */
+  /** The desired values can change in one write with the connection. */
   readonly wantedVersion: unknown;
   /** Its entry in the directory has changed since it was read. */
   isOutdated: boolean;
@@ -134,7 +134,7 @@ export class DeviceCache {
   prepare(name: string, needsValues: boolean): void {
     if (this.#readings.has(name) || this.#turns.size > 16 * readingsMax) return;
     this.#begin(name, (own, reading) => this.#read(own, reading, needsValues)).catch((error: unknown) => {
-      this.#deps.logger.debug('a device was not read for the rules; its next event tries again', { error });
+      this.#deps.logger.debug('a device was not read for the rules; its next event retries', { error });
     });
   }
 

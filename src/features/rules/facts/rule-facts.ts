@@ -155,7 +155,7 @@ export class RuleFacts {
 
   async #load(device: string): Promise<KnownDevice> {
     const known = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
-    if (this.#lacksWanted(known)) throw new ClusterError('unavailable', 'its wanted values are out of reach');
+    if (this.#lacksWanted(known)) throw new ClusterError('unavailable', 'its desired values are out of reach');
     return known;
   }
 

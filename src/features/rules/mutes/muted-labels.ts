@@ -34,7 +34,7 @@ export class MutedLabels {
     return this.#devices.get(device)?.includes(label) === true;
   }
 
-  /** Follows these labels. Resolves when they are read, or when that has failed; `repair` then tries again. */
+  /** Follows these labels. Resolves when they are read, or when that has failed; `repair` then retries. */
   follow(labels: readonly string[]): Promise<void> {
     const hasNew = labels.some((label) => !this.#labels.includes(label));
     this.#labels = labels;
@@ -71,7 +71,7 @@ export class MutedLabels {
       await outsideCalls(() => this.#readExcept(newer));
     } catch (error) {
       this.doubt();
-      parts.logger.info('the labels of mutes were not read; a later round tries again', { error });
+      parts.logger.info('the labels of mutes were not read; a later round retries', { error });
     }
     if (this.#newer === newer) this.#newer = undefined;
   }

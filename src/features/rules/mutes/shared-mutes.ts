@@ -232,7 +232,7 @@ export class SharedMutes {
         await client.tellMutes(lacking.slice(at, at + pageMax), options);
       }
     } catch (error) {
-      this.#node.parts.logger.info('the mutes of another node were not compared; a later round tries again', {
+      this.#node.parts.logger.info('the mutes of another node were not compared; a later round retries', {
         node,
         error,
       });

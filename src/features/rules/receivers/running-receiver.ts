@@ -90,7 +90,7 @@ export class RunningReceiver {
     this.#compareTimer.set(clock.now() + compareMs);
     if (isSuspended) return;
     outsideCalls(() => compareAlarms(this.#host, this.queue, findTenant(this.#name))).catch((error: unknown) =>
-      logger.debug('a receiver has not compared its alarms, and tries again later', { receiver: this.#name, error }),
+      logger.debug('a receiver has not compared its alarms, and retries later', { receiver: this.#name, error }),
     );
   }
 

@@ -361,7 +361,7 @@ export class StoredQueue {
       {
         kind: 'stopped',
         subject: kind === 'receiver' ? `receiver ${name}` : `messages of rule ${name}`,
-        message: 'Sending keeps failing, so people are not told. The messages wait, and are tried again.',
+        message: 'Sending keeps failing, so people are not told. The messages wait, and are retried.',
         remedy: `Read the error with \`scalebus ${command}\`, and correct the ${kind} or its server.`,
       },
     ];

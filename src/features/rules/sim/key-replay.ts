@@ -163,7 +163,7 @@ export class KeyReplay {
     return Math.max(hasWaited(this.#history.outages, taken) ? taken.takenMs : taken.arrivedMs, usedMs) + tieMs;
   }
 
-  /** The node that is cut off goes on with what it had of the key: the state from just before the cut, or nothing. */
+  /** The node that is partitioned goes on with what it had of the key: the state from just before the cut, or nothing. */
   #split(replay: Replay): Replay[] {
     const { taken } = this.#history;
     const fromMs = this.#partition?.fromMs;

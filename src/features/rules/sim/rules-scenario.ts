@@ -173,7 +173,7 @@ class RulesRun {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
     const forMs = 200 + this.#random.below(7000);
-    // A node that is cut off takes over only after half a minute. Then both halves change keys, and a merge follows. Events that it passes
+    // A node that is partitioned takes over only after half a minute. Then both halves change keys, and a merge follows. Events that it passes
     // on would not wait so long, so this is for a node that takes none.
     const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findTaker();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));

@@ -44,7 +44,7 @@ export class MissedRemovals {
     try {
       await this.#clear(this.#takeNext());
     } catch (error) {
-      this.#deps.logger.info('a rule could not look for removed devices; a later round tries again', { error });
+      this.#deps.logger.info('a rule could not look for removed devices; a later round retries', { error });
     }
     this.#isRunning = false;
   }

@@ -144,7 +144,7 @@ export class PresentState {
       if (this.#isStopped) return true;
       this.#failureCount += 1;
       if (this.#failureCount > quietFailuresMax) this.#endTrouble ??= monitor.lacksPresent(error);
-      else logger.debug('a rule could not read the present state, and tries again', { rule: rule.name, error });
+      else logger.debug('a rule could not read the present state, and retries', { rule: rule.name, error });
       return false;
     }
   }

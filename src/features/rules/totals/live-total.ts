@@ -176,7 +176,7 @@ export class LiveTotal {
     } catch (error) {
       this.#failureCount += 1;
       nextMs = Math.min(this.#failureCount * readAfterMs.doubt, readAfterMs.settled);
-      const text = `the total cannot read the directory, and tries again: ${withoutCode(errorText(error))}`;
+      const text = `the total cannot read the directory, and retries: ${withoutCode(errorText(error))}`;
       if (this.#failureCount > quietFailuresMax) this.#report(new ClusterError('unavailable', text));
       else logger.debug('a total could not read the directory', { rule: this.#version.rule.name, error });
     }

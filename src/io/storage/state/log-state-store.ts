@@ -240,7 +240,7 @@ export class LogStateStore implements StateStore, TableOwner {
     try {
       while (!this.#isClosed && !this.#isShort()) await this.#cleanSome();
     } catch (cause) {
-      // The next look tries again. Nothing was deleted that is not stored elsewhere.
+      // The next look retries. Nothing was deleted that is not stored elsewhere.
       this.#logger.error('the state log could not be cleaned', { cause });
     } finally {
       this.#cleaning = undefined;

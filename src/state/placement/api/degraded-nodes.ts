@@ -22,7 +22,7 @@ const lookMs = 250;
 const nobody: readonly string[] = [];
 const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
   'slow-disk': { fault: 'has a slow disk', remedy: 'Check its disk, and what else uses that disk or the processor.' },
-  'cut-off': { fault: 'was cut off from all other nodes', remedy: 'Check its network.' },
+  'cut-off': { fault: 'was partitioned from all other nodes', remedy: 'Check its network.' },
 };
 
 /**
@@ -139,7 +139,7 @@ export class DegradedNodes {
     this.#clearConcern = concernsOf(this.#host).raise({
       kind: 'at-risk',
       subject: `node ${name}`,
-      message: `Node ${name} ${fault}. The others do not wait for it, so strict data may have one copy less.`,
+      message: `Node ${name} ${fault}. The others do not wait for it, so strict data may have one replica less.`,
       remedy: `${remedy} The node counts again by itself when it has been well for some time.`,
     });
   }

@@ -17,7 +17,7 @@ export interface Symptoms {
 
 /** Peers that are all quiet for this time are asked for a sign of life. */
 export const askPeersMs = 1000;
-/** A node that hears no peer for this time is cut off. */
+/** A node that hears no peer for this time is partitioned. */
 const cutOffMs = 2000;
 /** A longer time between two updates is a pause of this process, in which it could hear nobody. */
 const pauseMs = 1000;

@@ -56,7 +56,7 @@ function chooseCopies(context: RoleContext, ownership: Ownership): readonly Foll
   return isSafe ? copies : [];
 }
 
-/** An owner that is cut off may still reach the registry. Where changes must go on, it keeps the slot only to fill a new copy. */
+/** An owner that is partitioned may still reach the registry. Where changes must go on, it keeps the slot only to fill a new copy. */
 function mayServeAlone({ settings, holderLeases }: RoleContext, { followers }: Ownership): boolean {
   if (settings.needsTwoHosts !== true) return true;
   return followers.values().some(({ node, transfer }) => transfer !== undefined && !holderLeases.isLapsed(node));

@@ -66,7 +66,7 @@ export class LeaderService {
   tick(): void {
     const ended = this.#deadlines.check(this.#deps.clock.now());
     const commands = ended.map((session): Command => ({ type: 'close', id: 0, session }));
-    // If the log takes nothing now, the next tick tries again.
+    // If the log takes nothing now, the next tick retries.
     for (const bytes of encodeCommands({ client: '', lowestId: 0, sinceIndex: 0, commands })) {
       this.#machine.propose(bytes);
     }

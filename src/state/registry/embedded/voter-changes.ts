@@ -113,7 +113,7 @@ export class VoterChanges {
     }
   }
 
-  /** The list no longer has the address, so nobody tries again after a failure. */
+  /** The list no longer has the address, so nobody retries after a failure. */
   async #admitDropped(voter: Voter): Promise<void> {
     try {
       await this.#repeat(() => !this.#hasAddressTwice() && this.#admit(voter));

@@ -32,7 +32,7 @@ const patienceMs = 60_000;
 export class RegistryTest {
   readonly fixture: RegistryFixture;
   readonly clock: Clock;
-  /** The calls for the sessions of these clients fail, as if their processes were cut off. */
+  /** The calls for the sessions of these clients fail, as if their processes were partitioned. */
   readonly silent: Set<string> = new Set();
   readonly #clients: RegistryClient[] = [];
   readonly #closed = new AbortController();

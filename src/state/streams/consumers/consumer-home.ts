@@ -274,7 +274,7 @@ export class ConsumerHome {
     try {
       changeSettings(given);
     } catch (error) {
-      logger.warn('a consumer cannot store its new options; it is tried again', { stream, consumer: this.name, error });
+      logger.warn('a consumer cannot store its new options; it is retried', { stream, consumer: this.name, error });
       return;
     }
     this.#machine.setRules(toRules(settings()));
@@ -359,7 +359,7 @@ export class ConsumerHome {
 
   #raise(fault: string, error: ClusterError): () => void {
     const { concerns, logger, stream } = this.#parts;
-    logger.warn(`a consumer ${fault}; it is tried again`, { stream, consumer: this.name, error });
+    logger.warn(`a consumer ${fault}; it is retried`, { stream, consumer: this.name, error });
     return concerns.raise({
       kind: 'stopped',
       subject: consumerSubject(stream, this.name),
@@ -458,7 +458,7 @@ export class ConsumerHome {
       });
       if (this.#isRunning()) await this.settle([{ kind: 'done', sequence }]);
     } catch (error) {
-      logger.error('an event could not go to the dead-letter stream; it is tried again', {
+      logger.error('an event could not go to the dead-letter stream; it is retried', {
         stream,
         consumer: this.name,
         sequence,

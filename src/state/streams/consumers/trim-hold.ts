@@ -24,7 +24,7 @@ export class TrimHold {
       try {
         table.delete(trimHoldKey);
       } catch (error) {
-        logger.warn('a stream cannot store that no program waits; it is tried again', { error });
+        logger.warn('a stream cannot store that no program waits; it is retried', { error });
         return this.#alarm.set(clock.now() + holdMs);
       }
       return onEnd();

@@ -63,7 +63,7 @@ export class Confirmations {
   expire(): void {
     const nowMs = this.#clock.now();
     for (const { reject } of this.#take(({ untilMs }) => untilMs <= nowMs)) {
-      const text = `stream ${this.#stream} has no complete copy on a second node; the change may still be stored`;
+      const text = `stream ${this.#stream} has no in-sync replica on a second node; the change may still be stored`;
       reject(new ClusterError('deadline-exceeded', text));
     }
   }

@@ -25,7 +25,7 @@ const reliefCheckMs = 500;
 /** How often a home that gets records notes how far they are confirmed. */
 const markMs = 5000;
 
-/** Runs a stream with copies while this node is its home: serves it, takes the records of merges, and watches the disk. */
+/** Runs a replicated stream while this node is its home: serves it, takes the records of merges, and watches the disk. */
 export class CopiedHome {
   readonly confirmations: Confirmations;
   readonly copies: CopySet;
@@ -128,7 +128,7 @@ export class CopiedHome {
     try {
       await handOverRecording(this.#hosted, copy, this.#parts);
     } catch (error) {
-      const text = 'the copy of a stream has not taken over the recording, so the stream will show a gap';
+      const text = 'the replica of a stream has not taken over the recording, so the stream will show a gap';
       this.#parts.logger.warn(text, { stream: this.#held.row.stream, error });
     }
   }
@@ -151,7 +151,7 @@ export class CopiedHome {
       return undefined;
     }
     if (successor === this.room.refuge) {
-      logger.warn('the disk is nearly full, so a stream moves to a copy that has room', { stream, copy: successor });
+      logger.warn('the disk is nearly full, so a stream moves to a replica that has room', { stream, copy: successor });
       await this.handOverRecording(successor);
     } else if (successor === this.copies.relief) await this.handOverRecording(successor);
     await this.drain(this.#movedError());
@@ -232,7 +232,7 @@ export class CopiedHome {
         if (this.#trouble.isBlocked) this.#betterCopy = name;
         break;
       } catch (error) {
-        this.#parts.logger.debug('a stream cannot move to its copy', { stream, error });
+        this.#parts.logger.debug('a stream cannot move to its replica', { stream, error });
       }
     }
     this.#trouble.forget();

@@ -34,7 +34,7 @@ import { RemovedStreams } from './removed-streams.js';
 import { StreamHolder } from './stream-holder.js';
 import { StrictEntry } from './strict-entry.js';
 
-/** How often failed steps are tried again. One timer serves all streams, and runs only while there are any. */
+/** How often failed steps are retried. One timer serves all streams, and runs only while there are any. */
 const lookMs = 250;
 /** How long `create` waits for the home of a stream that exists already. */
 const homeWaitMs = 9000;
@@ -45,7 +45,7 @@ const settleMsMax = 3000;
 /** The request of a new home may be faster than its claim. */
 const claimWaitMs = 500;
 
-/** The streams with copies of which this node has records. */
+/** The replicated streams of which this node has records. */
 export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   readonly #parts: CopyParts;
   readonly #holders = new Map<string, StreamHolder>();
@@ -65,7 +65,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { store, directory, ownCopies } = this.#parts;
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
     const removed = [...this.#holders.values()].filter(({ row }) => this.#removed.has(row.id));
-    // A deletion that fails is reported and tried again.
+    // A deletion that fails is reported and retried.
     await Promise.allSettled(removed.map((holder) => holder.discard()));
     this.#unlisten = [
       directory.listen((stream) => void this.#holders.get(stream)?.look()),
@@ -232,7 +232,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   #find(stream: string, id?: string): StreamHolder {
     const holder = this.#holders.get(stream);
     if (holder !== undefined && (id === undefined || id === holder.row.id)) return holder;
-    throw new ClusterError('unavailable', `node ${this.#parts.self} has no copy of stream ${stream}`);
+    throw new ClusterError('unavailable', `node ${this.#parts.self} has no replica of stream ${stream}`);
   }
 
   #addNew(facts: StreamFacts, format?: 2): StreamHolder {
@@ -243,7 +243,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   #busyError(stream: string): ClusterError {
-    return new ClusterError('unavailable', `node ${this.#parts.self} cannot keep a copy of stream ${stream} now`);
+    return new ClusterError('unavailable', `node ${this.#parts.self} cannot keep a replica of stream ${stream} now`);
   }
 
   /** Stays a holder until the streams can go on without this node, so that no receipt waits for a new copy. */

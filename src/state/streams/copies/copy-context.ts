@@ -10,7 +10,7 @@ import type { LocalStreamsParts } from '../stream-context.js';
 import type { DataNode } from '../stream-directory.js';
 import type { CopyPeer } from './copy-peer.js';
 
-/** What streams with copies are built on. */
+/** What replicated streams are built on. */
 export interface CopyParts extends Pick<
   LocalStreamsParts,
   'self' | 'bus' | 'logs' | 'store' | 'directory' | 'clock' | 'logger'

@@ -13,7 +13,7 @@ export interface DropAnswer {
   readonly isDeleted: boolean;
 }
 
-/** Names a stream with copies. If it is removed and defined again, it has another id. */
+/** Names a replicated stream. If it is removed and defined again, it has another id. */
 export interface StreamIdentity {
   readonly stream: string;
   readonly id: string;
@@ -161,7 +161,7 @@ export interface RecordingEnd extends StandbyRequest {
   readonly members: readonly string[];
 }
 
-/** What nodes with a data folder ask of each other for streams with copies. */
+/** What nodes with a data folder ask of each other for replicated streams. */
 export interface CopyPeer {
   status(request: StatusRequest): Promise<HolderStatus>;
   /** The node first hands in what only it has. */

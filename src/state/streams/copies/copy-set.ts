@@ -391,7 +391,7 @@ export class CopySet {
     if (this.#lack === undefined || this.#parts.clock.now() < this.#lack.warnAtMs) return;
     const { copy, error } = this.#lack;
     this.#lack = undefined;
-    this.#warn('a stream lacks a copy and looks for a node that keeps it', { copy, error });
+    this.#warn('a stream lacks a replica and looks for a node that keeps it', { copy, error });
   }
 
   #warn(text: string, fields: LogFields): void {
@@ -406,7 +406,7 @@ export class CopySet {
       await change();
     } catch (error) {
       this.#resting.add('agreeing');
-      if (!this.#isOver) this.#warn('a stream cannot store which nodes keep it, and tries again', { error });
+      if (!this.#isOver) this.#warn('a stream cannot store which nodes keep it, and retries', { error });
     }
     this.#isAgreeing = false;
     this.#review();
@@ -433,7 +433,7 @@ export class CopySet {
     this.#dismissOthers(kept);
     this.#hasWarned &&= !this.isFull;
     onChange();
-    logger.info('the copy of a stream is complete', { stream: held.row.stream, copy: this.names.join(', ') });
+    logger.info('the replica of a stream is in sync', { stream: held.row.stream, copy: this.names.join(', ') });
   }
 
   /** Ends the copies that the stream does not need any more. The registry lists none of them. */
@@ -457,8 +457,8 @@ export class CopySet {
     if (this.#wanted === 0 || isGrowing === true) return;
     const { logger, fileWarnings, clock } = this.#parts;
     const why = 'no other node has a data folder that works';
-    if (!isFileStream(stream)) logger.warn(`a stream goes on without its copy: ${why}`, { stream });
-    else if (fileWarnings.take(why, clock.now())) logger.warn(`each file is kept without its copy: ${why}`);
+    if (!isFileStream(stream)) logger.warn(`a stream goes on without its replica: ${why}`, { stream });
+    else if (fileWarnings.take(why, clock.now())) logger.warn(`each file is kept without its replica: ${why}`);
   }
 
   async #beginTerm(copies: readonly Copy[]): Promise<void> {
@@ -510,7 +510,7 @@ export class CopySet {
 
   #check(copies: readonly Copy[]): void {
     if (!this.#isOver && copies.every((copy) => this.#has(copy))) return;
-    throw new ClusterError('unavailable', `stream ${this.#home.held.row.stream} has changed its home or its copies`);
+    throw new ClusterError('unavailable', `stream ${this.#home.held.row.stream} has changed its home or its replicas`);
   }
 }
 

@@ -92,8 +92,8 @@ export class SuccessorCheck {
   #tellOfEarlier(holder: string): void {
     const { lacksFiles, row } = this.#held;
     const text = lacksFiles
-      ? 'a copy of a stream has lost files, and a home of an earlier release cannot fill it again: update the home'
-      : 'an old copy of a stream stays until its holders are updated';
+      ? 'a replica of a stream has lost files, and a home of an earlier release cannot fill it again: update the home'
+      : 'an old replica of a stream stays until the nodes of the stream are upgraded';
     if (text !== this.#told) this.#parts.logger[lacksFiles ? 'warn' : 'info'](text, { stream: row.stream, holder });
     this.#told = text;
   }

@@ -26,7 +26,7 @@ import { type Repair, Repairs } from './repairs.js';
 /** So much free space is room for a stream of any size. */
 const regainedBytes = 0x4000_0000;
 
-/** What a node stores about a stream with copies. */
+/** What a node stores about a replicated stream. */
 export interface HeldRow extends StreamFacts {
   /** 2 once the stream is kept in a way that earlier releases do not know. They then get no copy, and do not open the folder. */
   readonly format: 1 | 2;
@@ -66,7 +66,7 @@ export function describeChange(
   return { format: 2, isGrowing: grows ? true : undefined };
 }
 
-/** The records, terms and positions of a stream with copies, on the disk of this node. */
+/** The records, terms and positions of a replicated stream, on the disk of this node. */
 export class HeldStream {
   /** Random. It names the time from the start of this holder to its stop. */
   readonly run: string;
@@ -327,7 +327,10 @@ export class HeldStream {
     else if (changes.length > 0) store.write(changes, 'exempt');
     for (const batch of batches) {
       if (batch.first !== this.log.next) {
-        throw new ClusterError('conflict', `the copy of stream ${stream} ends at ${this.log.next}, not ${batch.first}`);
+        throw new ClusterError(
+          'conflict',
+          `the replica of stream ${stream} ends at ${this.log.next}, not ${batch.first}`,
+        );
       }
       if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) await this.cut(batch.next);
       else {

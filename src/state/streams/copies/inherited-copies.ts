@@ -51,13 +51,13 @@ export class InheritedCopies {
     const isPossible = !this.#isStopped && others.length > 0 && usual !== undefined;
     try {
       if (isPossible && (await local.raiseCopies(stream, usual))) {
-        logger.info('a stream gets the copies that the nodes ask for', { stream, copies: usual });
+        logger.info('a stream gets the replicas that the nodes ask for', { stream, copies: usual });
       }
       this.#concerns.get(stream)?.();
       this.#concerns.delete(stream);
     } catch (error) {
-      const message = `The stream cannot get the copies that the nodes ask for: ${String(error)}`;
-      const remedy = 'Check the registry and the disk of this node. The change is tried again.';
+      const message = `The stream cannot get the replicas that the nodes ask for: ${String(error)}`;
+      const remedy = 'Check the registry and the disk of this node. The change is retried.';
       this.#concerns.set(stream, concerns.raise({ kind: 'at-risk', subject: `stream ${stream}`, message, remedy }));
     }
   }

@@ -19,7 +19,7 @@ export async function keepFileReserve(
   try {
     const room = bytes === 0 ? undefined : await readRoom?.();
     if (room !== undefined && roomForFiles(room) < neededBytes) {
-      const text = `the disk of node ${self} has no room for a copy, because files leave a reserve`;
+      const text = `the disk of node ${self} has no room for a replica, because files leave a reserve`;
       throw new ClusterError('disk-full', text);
     }
     await write();

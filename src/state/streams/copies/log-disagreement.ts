@@ -7,7 +7,7 @@ export function logDisagreement(stream: string, error: unknown, lastFault: strin
   const { clock, logger, startedAtMs } = parts;
   const level = isStartWait(error, clock.now() - startedAtMs) ? 'debug' : 'warn';
   const fault = `${level} ${ClusterError.from(error, 'internal').code}`;
-  const text = 'the nodes of a stream with copies have not agreed on its home yet';
+  const text = 'the nodes of a replicated stream have not agreed on its home yet';
   if (fault !== lastFault) logger[level](text, { stream, error });
   return fault;
 }

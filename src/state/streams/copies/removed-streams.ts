@@ -13,7 +13,7 @@ import { StrictEntry } from './strict-entry.js';
 /** Above this, the oldest note is deleted. A holder that has been away since then brings its stream back. */
 const notesMax = 10_000;
 
-/** The ids of removed streams with copies. Without them, a node that was away would bring such a stream back. */
+/** The ids of removed replicated streams. Without them, a node that was away would bring such a stream back. */
 export class RemovedStreams {
   readonly #parts: CopyParts;
   readonly #table: StateTable;

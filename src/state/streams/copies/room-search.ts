@@ -85,7 +85,7 @@ export class RoomSearch {
       await peer(node).tryDisk({ stream, id, needsRoom: true });
       return true;
     } catch (error) {
-      logger.debug('a stream cannot move to its copy', { stream, error });
+      logger.debug('a stream cannot move to its replica', { stream, error });
       return isDiskError(error) ? false : undefined;
     }
   }

@@ -145,7 +145,7 @@ export class StreamHolder {
     return Promise.all([replaced, hosted]).then(() => undefined);
   }
 
-  /** Compares the role of this node with what the cluster says. Never rejects: the next look tries again. */
+  /** Compares the role of this node with what the cluster says. Never rejects: the next look retries. */
   async look(): Promise<void> {
     this.#home?.tick();
     const isSettled = this.#isSettled();
@@ -418,7 +418,7 @@ export class StreamHolder {
     if (this.#home === undefined) return;
     this.#hasDiskFailed = this.#home.mustHandOver;
     if (this.#hasDiskFailed) {
-      const text = 'the disk is full, hangs or has failed, so a stream moves to its copy: check the disk';
+      const text = 'the disk is full, hangs or has failed, so a stream moves to its replica: check the disk';
       this.#parts.logger.error(text, { stream: this.row.stream });
     }
     this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its home`));

@@ -252,7 +252,7 @@ export class StrictEntry {
   }
 
   #unlistedError({ home }: Entry): ClusterError {
-    return this.#refusal(`start node ${home} or its copy`, { home });
+    return this.#refusal(`start node ${home} or its replica`, { home });
   }
 
   /**
@@ -319,7 +319,7 @@ export class StrictEntry {
     concerns.raise({
       kind: 'at-risk',
       subject: `end of stream ${this.#stream}`,
-      message: `Node ${others.missing.join(' and ')} has lost its copy, and the registry is new. Node ${self} goes on at record ${history.next}, because no node seems to be away.`,
+      message: `Node ${others.missing.join(' and ')} has lost its replica, and the registry is new. Node ${self} goes on at record ${history.next}, because no node seems to be away.`,
       remedy: `If a node is away, start it: the records that only it has are added with new sequences. A restart of node ${self} clears this notice.`,
     });
     return true;

@@ -11,7 +11,7 @@ import type { StrictEntry } from './strict-entry.js';
 const tailTexts = {
   unconfirmed: 'records that never got a receipt were taken back',
   forked: 'a stream had two homes; the records of this node were added with new sequences',
-  lost: 'the disk of the home of a stream had lost records; they were added again from this copy',
+  lost: 'the disk of the home of a stream had lost records; they were added again from this replica',
 } as const;
 
 /** Says why the home lacks the records of this node from `fork` on. */

@@ -26,7 +26,7 @@ const retryMs = 2000;
 /** The storage writes again within 5 s after the disk has got room, and the next try follows. */
 const roomWaitMs = 5000 + retryMs;
 
-/** The streams that were closed for a change or a removal. What the disk refuses is tried again. */
+/** The streams that were closed for a change or a removal. What the disk refuses is retried. */
 export class ClosedStreams {
   readonly listed: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
@@ -82,7 +82,7 @@ export class ClosedStreams {
       !isUsed(name) && (await this.#isRemovedLog(name, bytesToText(logId)))
         ? this.delete(name)
         : this.#removals.delete(name);
-    // A deletion that fails is reported and tried again.
+    // A deletion that fails is reported and retried.
     await Promise.allSettled([...this.#removals.entries()].map(resume));
   }
 
@@ -148,12 +148,12 @@ export class ClosedStreams {
     const { clock, concerns, logger } = this.#parts;
     const earlier = this.#waiting.get(name);
     earlier?.cancel();
-    if (earlier?.goal !== goal) logger.error(`a stream cannot be ${goal}, and is tried again`, { stream: name, error });
+    if (earlier?.goal !== goal) logger.error(`a stream cannot be ${goal}, and is retried`, { stream: name, error });
     const clear = concerns.raise({
       kind: 'stopped',
       subject: `stream ${name}`,
       message: `The stream cannot be ${goal}: ${ClusterError.from(error, 'internal').message}`,
-      remedy: 'Check the disk and the limit of open files. The node tries again by itself.',
+      remedy: 'Check the disk and the limit of open files. The node retries by itself.',
     });
     const cancel = clock.setTimer(after(clock.now(), retryMs), () => {
       again().then(
@@ -175,6 +175,6 @@ export class ClosedStreams {
 
 /** For a removal that has freed the room, but that a restart could still undo. */
 export function unstoredRemovalError(name: string, cause: unknown): ClusterError {
-  const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free more room. The node tries again by itself`;
+  const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free more room. The node retries by itself`;
   return new ClusterError(ClusterError.from(cause, 'disk-failed').code, text, { cause, ran: true });
 }

@@ -6,7 +6,7 @@ import type { StreamDefinition } from '../api.js';
 /** The table with a `StoredStream` for each stream without copies. */
 export const streamsTable = 'streams';
 
-/** The table with a `HeldRow` for each stream with copies; see docs/reference/formats.md. */
+/** The table with a `HeldRow` for each replicated stream; see docs/reference/formats.md. */
 export const heldTable = 'stream copies';
 
 /** What is stored of a stream without copies that lives here. */

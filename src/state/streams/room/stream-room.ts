@@ -12,7 +12,7 @@ type RoomParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readH
 
 /** Rough bytes of the heap. Of a stream that lives elsewhere, a node keeps only the definition and the routes. */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
-/** The row of a stream with copies also names their nodes. */
+/** The row of a replicated stream also names their nodes. */
 const copyNamesBytes = 512;
 
 /** The heap that the streams of one node take. It limits only new streams and larger definitions, so that stored ones always open. */

@@ -1,6 +1,6 @@
 import type { StreamEvent } from '../api.js';
 
-/** Knows each receipt of a stream with copies and what its consumer got, and judges what a reader finds. */
+/** Knows each receipt of a replicated stream and what its consumer got, and judges what a reader finds. */
 export class CopiesChecker {
   /** The sequence of each value that got a receipt or was handled. */
   readonly #promised = new Map<unknown, number | undefined>();

@@ -11,7 +11,7 @@ import { ChaosRun } from '../../../testing/chaos-run.js';
 import { beginGrayFailure, type GrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 
 /**
- * Nodes and an edge write to a stream with copies, and faults come while records are on their way. Seeds take turns between the kinds of runs in
+ * Nodes and an edge write to a replicated stream, and faults come while records are on their way. Seeds take turns between the kinds of runs in
  * `plans`.
  */
 export const copiesScenario: SimScenario = {

@@ -19,7 +19,7 @@ export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
   summary:
-    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, flaps, or has a wrong clock or a full, slow or hanging disk: each alarm changes exactly when the reports of its device do, and in the end alarms and latest values agree with the newest reports',
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, partitioned or stopped, flaps, or has a wrong clock or a full, slow or hanging disk: each alarm changes exactly when the reports of its device do, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new AlarmsRun(seed).run(),
 };
 
@@ -140,7 +140,7 @@ class AlarmsRun {
     const awayMs = pickRandom(this.#random, [1000, 7000]);
     addCount(this.#counts, kind);
     let repair: (() => void) | undefined;
-    // Devices still reach a node that is cut off or has no working disk.
+    // Devices still reach a node that is partitioned or has no working disk.
     if (kind === 'cut') cluster.network.faults.isolate(name);
     else if (kind === 'clock') repair = jumpClock(cluster, name, this.#random);
     else if (kind === 'full' || kind === 'hanging' || kind === 'noFiles') {

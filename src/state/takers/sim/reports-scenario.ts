@@ -19,7 +19,7 @@ export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,
   summary:
-    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped, flaps, loses its files, or has a wrong clock or a full, slow or hanging disk: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, partitioned or stopped, flaps, loses its files, or has a wrong clock or a full, slow or hanging disk: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new ReportsRun(seed).run(),
 };
 

@@ -150,7 +150,7 @@ describe('the search of a node for a page of devices', function search() {
       await cluster.pass(3000);
     });
 
-    it('decodes only the records that match a short label, a parent or a wanted state', async () => {
+    it('decodes only the records that match a short label, a parent or a desired state', async () => {
       await cluster.settle(devices.put('p/1', { parent: 'hub/1' }));
       const reading = mock.method(OwnedRecords.prototype, 'read');
       for (const query of [{ labels: { floor: '1' } }, { parent: 'hub/1' }, { wanted: 'pending' }] as const) {
@@ -160,20 +160,20 @@ describe('the search of a node for a page of devices', function search() {
       assert.deepEqual(new Set(reading.mock.calls.map(({ arguments: [name] }) => name)), new Set(['p/1']));
     });
 
-    it('gives the present wanted state before the records have it', async () => {
+    it('gives the present desired state before the records have it', async () => {
       mock.method(OwnedRecords.prototype, 'walk', () => new Promise(() => undefined));
       await cluster.settle(devices.want('floor=2', { on: 5 }));
       assert.deepEqual(await list({ wanted: 'pending' }), ['p/1', 'p/2']);
     });
 
-    it('gives the present wanted state after a walk has failed', async () => {
+    it('gives the present desired state after a walk has failed', async () => {
       const reviewing = mock.method(WantedRecords.prototype, 'revise', () => assert.fail('no review'));
       await cluster.settle(devices.want('floor=2', { on: 5 }));
       await cluster.until(() => reviewing.mock.callCount() >= 8);
       assert.deepEqual(await list({ wanted: 'pending' }), ['p/1', 'p/2']);
     });
 
-    it('gives the present wanted state directly after a model has changed', async () => {
+    it('gives the present desired state directly after a model has changed', async () => {
       addProduct(cluster, { name: 'p', properties: { on: { type: 'integer', max: 1 } } });
       assert.deepEqual(await list({ wanted: 'refused' }), ['p/1']);
     });

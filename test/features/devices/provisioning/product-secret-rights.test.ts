@@ -40,7 +40,7 @@ describe('a client with only the secret of a product', function suite() {
     assert.deepEqual([first.state, device.state, second.state], ['connected', 'connected', 'connected']);
   });
 
-  it('reads no commands or wanted values, and writes nothing into the log of another device', async () => {
+  it('reads no commands or desired values, and writes nothing into the log of another device', async () => {
     const site = await openSite();
     await site.deploy(product());
     await site.listen({ listen: 'http://a:7000', authenticate: 'directory' });

@@ -55,7 +55,7 @@ async function openCoap(site: Site): Promise<(path: string, body: object) => Pro
 describe('a device with the real services', function suite() {
   this.timeout(120_000);
 
-  it('is provisioned, gets its wanted values, and fetches its update by MQTT', async () => {
+  it('is provisioned, gets its desired values, and fetches its update by MQTT', async () => {
     const site = await openWithFile();
     const node = site.node('a');
     await site.deploy(product());

@@ -18,7 +18,7 @@ async function startOne(): Promise<SimFleet> {
   return fleet;
 }
 
-describe('the cost of wanted state', function costs() {
+describe('the cost of desired state', function costs() {
   this.timeout(120_000);
   const usual = { ...wantedLimits };
   afterEach(() => {

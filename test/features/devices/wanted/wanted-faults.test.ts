@@ -12,7 +12,7 @@ import { stateOf, Thing } from './wanted-fixture.js';
 const nodes = ['n1', 'n2', 'n3'];
 const names = Array.from({ length: 24 }, (_, at) => `p/d${at}`);
 
-describe('wanted state under failures', function faults() {
+describe('desired state under failures', function faults() {
   this.timeout(120_000);
 
   for (const [how, options] of [

@@ -46,7 +46,7 @@ export function addProduct(cluster: SimCluster, model: ProductModel): void {
   }
 }
 
-/** The wanted state of a device after some time, as the first running node sees it. */
+/** The desired state of a device after some time, as the first running node sees it. */
 export async function stateOf(cluster: SimCluster, device: string, afterMs = 2500): Promise<string | undefined> {
   await cluster.pass(afterMs);
   const [node = ''] = cluster.running;

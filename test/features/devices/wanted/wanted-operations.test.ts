@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { key, TenantSite } from '../../../cluster/access/tenant-site.js';
 
-describe('the wanted values of accounts', function accounts() {
+describe('the desired values of accounts', function accounts() {
   this.timeout(120_000);
   let site: TenantSite;
   const want = async (user: string, target: string): Promise<number> =>

@@ -23,7 +23,7 @@ function sentTo({ sent }: FakeClient): readonly string[] {
   return sent.map(({ topic, text }) => `${topic} ${text}`);
 }
 
-describe('wanted state in other protocols', function protocols() {
+describe('desired state in other protocols', function protocols() {
   this.timeout(120_000);
 
   it('is a shared attribute of ThingsBoard, which may count by its delivery', async () => {

@@ -101,7 +101,7 @@ describe('an embedded history under the switch copies', () => {
     await plant.settle(plant.stop(home));
     await plant.pass(5000);
     await assert.rejects(plant.settle(plant.node(other).history.points({}), 30_000), {
-      message: /stream history\.all\.inbox has no complete copy on a second node/,
+      message: /stream history\.all\.inbox has no in-sync replica on a second node/,
     });
   });
 });

@@ -394,7 +394,7 @@ describe('a rule that reads its device in a cluster', () => {
     ['wanted.?target', [], [[20]]],
     ['settings.?limit', [[90]], [[90]]],
   ] as const) {
-    it(`gives ${name} its value although the owner of the record reads the wanted values late`, async () => {
+    it(`gives ${name} its value although the owner of the record reads the desired values late`, async () => {
       const { cluster, got, fill } = await start(`${head}select: '[${name}]'\nto: /out/x`, {}, ['a']);
       await fill();
       const node = cluster.node('a');

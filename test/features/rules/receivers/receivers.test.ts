@@ -85,7 +85,7 @@ describe('a receiver', () => {
     );
   });
 
-  it('tries again with growing pauses, and shows that in the status and on the alarm @slow', async () => {
+  it('retries with growing pauses, and shows that in the status and on the alarm @slow', async () => {
     const site = await ReceiverSite.start();
     await site.apply(receiverOf('ops'), ruleOf('leak'));
     site.answer = () => 503;

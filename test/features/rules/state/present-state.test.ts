@@ -55,7 +55,7 @@ describe('a rule that begins', () => {
     assert.deepEqual([await alarmsAfter(cluster, 2000), listConcerns()], [['p/a'], []]);
   });
 
-  it('tries again soon if it cannot read the present state, and says so meanwhile', async () => {
+  it('retries soon if it cannot read the present state, and says so meanwhile', async () => {
     const open = new Set<string>();
     let isAway = true;
     const rule = await LocalRule.start(`${reports}alarm: { raise: value.t > 80 }`, {

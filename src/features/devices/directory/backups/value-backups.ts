@@ -160,7 +160,7 @@ export class ValueBackups {
     const untilMs = clock.now() + patienceMs;
     for (let timeoutMs = answerMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
-      // A node that the others have left meanwhile may be cut off.
+      // A node that the others have left meanwhile may be partitioned.
       if (leftMs <= 0 || (timeoutMs > answerMs && this.#choose(new Set()).length === 0)) break;
       if (await this.#sendToAny(changed, Math.min(timeoutMs, leftMs))) return true;
       await sleep(clock, retryMs);

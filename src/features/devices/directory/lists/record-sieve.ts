@@ -85,7 +85,7 @@ export class RecordSieve {
     return this.#scopeValues.length > 0 || this.#isNamedByScope(name);
   }
 
-  /** `isCurrent` says that the record has its present wanted state. */
+  /** `isCurrent` says that the record has its present desired state. */
   passesRecord(name: string, bytes: ValuePlace, isCurrent: boolean): boolean {
     if (!this.needsRecords) return true;
     const state = this.#state;

@@ -175,6 +175,6 @@ const texts: Readonly<Record<Refusal, string>> = {
   timedOut: 'a device took too long',
   notAuthorized: 'a device was not admitted',
   overloaded: 'a listener is full',
-  dialsFailed: 'a connection to devices failed, and is tried again',
+  dialsFailed: 'a connection to devices failed, and is retried',
   requestsFailed: 'a request to a device failed',
 };

@@ -22,7 +22,7 @@ export interface DialTarget {
   readonly converse: Converse;
 }
 
-/** A component that keeps one outgoing connection, with growing pauses after failures. While it is paused it has none. */
+/** A component that keeps one outgoing connection, with exponential backoff after failures. While it is paused it has none. */
 export class Redialer implements NetworkComponent {
   readonly kind: string;
   readonly local: Address;

@@ -20,7 +20,7 @@ function orderToAttributes({ title, version, size, sha256 }: FirmwareFacts): Bod
   };
 }
 
-/** The shared attributes of a device: its settings, its wanted values and its open update. The later ones count. */
+/** The shared attributes of a device: its settings, its desired values and its open update. The later ones count. */
 export function toSharedAttributes({ settings, wanted, firmware }: DirectoryAnswer = {}): Body {
   return { ...settings, ...wanted?.values, ...(firmware && orderToAttributes(firmware)) };
 }

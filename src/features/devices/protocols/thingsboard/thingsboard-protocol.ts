@@ -138,7 +138,7 @@ export class ThingsBoardProtocol implements DeviceProtocol {
     return answerWith(this.#topicOf(client, 'rpcResponse', form) + id, { error: 'this server names no limits' });
   }
 
-  /** Shared attributes are the settings, the wanted values and the update of the device, and client attributes are its latest values. */
+  /** Shared attributes are the settings, the desired values and the update of the device, and client attributes are its latest values. */
   #onAsk(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
     const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
     const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];

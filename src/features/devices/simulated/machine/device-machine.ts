@@ -123,7 +123,7 @@ export class DeviceMachine {
   /** The connection has failed or ended. */
   lost(nowMs: number, why: string, isLoginRefused = false): void {
     if (nowMs - this.#onlineSinceMs >= steadyMs) this.#failures = 0;
-    // The cluster may have forgotten the device. If it has not, it refuses the secret, and the password is tried again.
+    // The cluster may have forgotten the device. If it has not, it refuses the secret, and the password is retried.
     if (isLoginRefused && this.#plan.productSecret !== undefined && this.#password !== undefined) {
       this.#usesSecret = !this.#usesSecret;
     }

@@ -8,7 +8,7 @@ import { isReached, optionsOf, type Values, type Wish } from './wish.js';
 export interface Goal extends Pick<Wish, 'values' | 'options'> {
   /** Differs when anything else here differs. Never 0. */
   readonly digest: number;
-  /** Why some wanted values are left out. */
+  /** Why some desired values are left out. */
   readonly fault?: string | undefined;
 }
 

@@ -5,7 +5,7 @@ import type { WantOptions } from '../../api/wanted-state.js';
 /** Properties with their values. */
 export type Values = Readonly<Record<string, unknown>>;
 
-/** The wanted values of one device, product or label. One without values stays, so that an older one from a partition does not come back. */
+/** The desired values of one device, product or label. One without values stays, so that an older one from a partition does not come back. */
 export interface Wish {
   readonly values: Values;
   readonly options?: Readonly<Record<string, WantOptions>>;

@@ -262,7 +262,7 @@ export class RaftMachine {
 
   #onVote(from: string, request: VoteRequest, now: MonotonicMs): void {
     const { isPreVote, isTransfer } = request;
-    // A voter that was cut off must not end a leadership that works.
+    // A voter that was partitioned must not end a leadership that works.
     if (this.#hearsLeader(now) && !isTransfer && request.term > this.#term) return;
     const isAsGood = this.#isAsGood(request);
     if (isPreVote) {

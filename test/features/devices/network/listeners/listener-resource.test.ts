@@ -37,7 +37,7 @@ describe('a listener', function suite() {
     await assert.rejects(site.dial('b:7001'));
   });
 
-  it('fails only on the node whose port is occupied, keeps its old port there, and tries again', async () => {
+  it('fails only on the node whose port is occupied, keeps its old port there, and retries', async () => {
     const site = await Site.open('b');
     const rival = await site.listen({ listen: 'tcp://b:7001' }, 'b');
     await site.deploy(document(7000));

@@ -19,7 +19,7 @@ const usual: DeviceServices = {
   firmware: async ({ id }) => (id === 'none' ? undefined : order),
   file: async (_device, { ticket, offset, length }) => {
     if (ticket === 'bug') throw new TypeError('a secret of the node');
-    if (ticket !== 'T') throw new ClusterError('unauthorized', 'the ticket is wrong');
+    if (ticket !== 'T') throw new ClusterError('unauthorized', 'the signed URL or ticket is wrong');
     return { bytes: file.subarray(offset, offset + length), offset, fileBytes: file.length };
   },
 };
@@ -56,7 +56,7 @@ describe('the questions of devices', function suite() {
     const part = { id: '2', ticket: 'T', offset: 599_990, length: 100 };
     assert.deepEqual(await answers('p/d/ask/file', part), [`p/d/answer/file/599990 ${bytes(599_990)}`]);
     for (const [change, code, message] of [
-      [{ ticket: 'x' }, 'unauthorized', 'the ticket is wrong'],
+      [{ ticket: 'x' }, 'unauthorized', 'the signed URL or ticket is wrong'],
       [{ ticket: 'bug' }, 'internal', 'the node failed'],
       [{ length: 300_000 }, 'too-large', 'ask for at most 262144 bytes at a time'],
     ] as const) {
@@ -134,7 +134,7 @@ describe('the questions of devices', function suite() {
     const part = (ticket: string, length: number): string => JSON.stringify({ ticket, offset: 0, length });
     assert.equal(await request(site, 'POST /p/d/ask/wanted', '{"id":"1"}'), `200 ${wanted('p/d')}`);
     assert.equal(await request(site, 'POST /p/d/ask/file', part('T', 300)), `200 ${bytes(0, 300)}`);
-    assert.match(await request(site, 'POST /p/d/ask/file', part('x', 300)), /^403 .*the ticket is wrong/);
+    assert.match(await request(site, 'POST /p/d/ask/file', part('x', 300)), /^403 .*the signed URL or ticket is wrong/);
     const socket = await site.bind();
     const options = 'p/d/ask/file'.split('/').map((level) => ({ name: 'Uri-Path', value: Buffer.from(level) }));
     for (const [messageId, length] of [300, 20_000].entries()) {
@@ -160,7 +160,7 @@ describe('the updates of devices of ThingsBoard', function suite() {
   this.timeout(120_000);
   const announced = { fw_title: 'fw.bin', fw_version: '2', fw_tag: 'fw.bin 2', fw_size: 600_000 };
 
-  it('are in their attributes with the wanted values, and come in chunks by MQTT', async () => {
+  it('are in their attributes with the desired values, and come in chunks by MQTT', async () => {
     const site = await open();
     const devices = { protocol: await loadDeviceProtocol('thingsboard') };
     await startBrokers(site, { devices, logins: [{ kind: 'thingsboard' }] });
