@@ -8,7 +8,7 @@ import { rename, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { writeAtOnce } from '../../src/io/transport/write-at-once.js';
-import { beatMs } from '../../src/state/takers/beat.js';
+import { beatMs } from '../../src/state/sinks/beat.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
 import { BareLog, batchSizeAt, createFramer, packetSizeAt, readBatch } from './bare-log.js';

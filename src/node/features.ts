@@ -17,14 +17,14 @@ import { registry } from '../state/registry/feature.js';
 import { resources } from '../state/resources/feature.js';
 import { secrets } from '../state/secrets/feature.js';
 import { streams } from '../state/streams/feature.js';
-import { takers } from '../state/takers/feature.js';
+import { sinks } from '../state/sinks/feature.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 
 /** All features of a node. Each may import only those before it. */
 export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOptions>[] = [
   secrets,
   registry,
-  takers,
+  sinks,
   placement,
   streams,
   resources,

@@ -72,7 +72,7 @@ export const workloads: Readonly<Record<string, WorkloadKind>> = {
   latest: { open: openLatest, isAtLeastOnce: true, needsCopies: true, isHeavy: true },
 };
 
-/** A report without an acknowledgement may have reached only some takers, and a device repeats it. */
+/** A report without an acknowledgement may have reached only some sinks, and a device repeats it. */
 function reports(way: ReportWay): WorkloadKind {
   const open = (context: WorkloadContext): Promise<Workload> => openReports(context, way);
   return {

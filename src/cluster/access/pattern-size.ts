@@ -8,7 +8,7 @@ export const patternsMax = 1000;
 /** What a refusal asks for. */
 export const patternsAdvice = `at most ${patternsMax} patterns, where a,b/c,d counts as 4; use wildcards`;
 
-/** Rough bytes of the heap. Each segment of a pattern with wildcards can be a node in the index of the bus and in that of the takers. */
+/** Rough bytes of the heap. Each segment of a pattern with wildcards can be a node in the index of the bus and in that of the sinks. */
 const costs = { pattern: 500, character: 4, wideSegment: 150 };
 
 /** The number of patterns after their expansion. Throws `invalid-topic`. */

@@ -23,7 +23,7 @@ export const awaitedHandler: unique symbol = Symbol.for('scalebus.awaitedHandler
 export const reportsFailures: unique symbol = Symbol.for('scalebus.reportsFailures');
 
 /** The options that have `awaitedHandler` and `reportsFailures`. */
-export interface TakerOptions {
+export interface SinkOptions {
   readonly [reportsFailures]?: true;
   readonly [awaitedHandler]?: EventHandler;
 }

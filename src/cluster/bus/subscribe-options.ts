@@ -20,12 +20,12 @@ import {
 } from './api.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 import { hasTopic } from './answers.js';
-import { awaitedHandler, reportsFailures, type TakerOptions } from './bypass.js';
+import { awaitedHandler, reportsFailures, type SinkOptions } from './bypass.js';
 
 /** An option that marks a subscription, responder or consumer of scalebus itself. `createBuiltInBus` gives it. */
 export const builtIn: unique symbol = Symbol.for('scalebus.builtIn');
 
-type InternalOptions = TakerOptions & {
+type InternalOptions = SinkOptions & {
   readonly [hasTopic]?: (topic: string) => boolean;
   readonly [builtIn]?: boolean;
 };

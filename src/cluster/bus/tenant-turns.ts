@@ -51,7 +51,7 @@ export class TenantTurns {
     this.#counts.set(tenant, (this.#counts.get(tenant) ?? 0) + deliveries);
   }
 
-  /** Counts deliveries that another node or a taker has to answer. Returns what MUST be called once, when it has answered or never will. */
+  /** Counts deliveries that another node or a sink has to answer. Returns what MUST be called once, when it has answered or never will. */
   countRemote(tenant: string, deliveries: number): () => void {
     const remote = this.#remote.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
     this.#remote.set(tenant, remote);

@@ -11,7 +11,7 @@ import type { Concerns } from '../../host/concerns.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';
-import type { Takers } from '../../state/takers/api.js';
+import type { Sinks } from '../../state/sinks/api.js';
 
 /** A record for a queue or its dead letters. */
 export interface QueueRecord {
@@ -109,9 +109,9 @@ export interface BridgeDeps {
   /** Until the result is called, a home that does not run the bridge hands this queue to a node that does. */
   readonly wishForHome: (queue: string) => () => void;
   /** Only under the switch `copies`. */
-  readonly takers?: Takers | undefined;
+  readonly sinks?: Sinks | undefined;
   /** Also without the switch, because other nodes may have it. */
-  readonly claims?: Pick<Takers, 'claim' | 'remove'>;
+  readonly claims?: Pick<Sinks, 'claim' | 'remove'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

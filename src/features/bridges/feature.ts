@@ -4,7 +4,7 @@ import { checkFunction, optionError } from '../../core/option-checks.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { takers } from '../../state/takers/feature.js';
+import { sinks } from '../../state/sinks/feature.js';
 import { broker } from '../broker/feature.js';
 import { bridgeHistory } from '../devices/api/directory.js';
 import { devices } from '../devices/feature.js';
@@ -15,7 +15,7 @@ import { bridgesRef, loadBridges, ownEndsOf } from './load-bridges.js';
 export const bridges = defineFeature({
   ...bridgesRef,
   needs: [streams],
-  uses: [takers, resources, devices, broker],
+  uses: [sinks, resources, devices, broker],
   stops: 'storage',
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),

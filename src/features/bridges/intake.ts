@@ -6,7 +6,7 @@ import { endsInTime, within } from '../../core/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
-import type { Claim, KeptEvent } from '../../state/takers/api.js';
+import type { Claim, KeptEvent } from '../../state/sinks/api.js';
 import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
 import { Deliveries } from './deliveries.js';
 import { Echoes } from './echoes.js';
@@ -230,10 +230,10 @@ export class Intake {
 
   /** The bus reports a gap for each lost node, also if nothing was on its way. Kept reports do not depend on the bus. */
   #onGap(node: string): void {
-    const { log, takers, name: bridge } = this.#parts;
+    const { log, sinks, name: bridge } = this.#parts;
     const doubt = `events of node ${node} may have been lost on their way to this node`;
     const kept = ', but no acknowledged report of a device if all nodes have a data folder and the option copies';
-    log.warn('a bridge may miss events', { bridge, reason: takers === undefined ? doubt : doubt + kept });
+    log.warn('a bridge may miss events', { bridge, reason: sinks === undefined ? doubt : doubt + kept });
   }
 
   #miss(count: number, reason: string): void {

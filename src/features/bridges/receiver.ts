@@ -25,7 +25,7 @@ import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
 import type { ReceivedMessage } from './api/bridge.js';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
-import type { Keeper } from '../../state/takers/api.js';
+import type { Keeper } from '../../state/sinks/api.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
@@ -144,9 +144,9 @@ export class Receiver {
     const plain = topic.startsWith('/mqtt/') ? payload : decoded;
     const value = route.value === undefined ? plain : route.value(event);
     const options = key === undefined ? { headers } : { headers, key };
-    const { takers } = this.#parts;
-    if (takers !== undefined && this.#file.ack !== 'received') {
-      return (await this.#keep(takers, { topic, value, options })) > 0 ? 'published' : 'unheard';
+    const { sinks } = this.#parts;
+    if (sinks !== undefined && this.#file.ack !== 'received') {
+      return (await this.#keep(sinks, { topic, value, options })) > 0 ? 'published' : 'unheard';
     }
     const { local, nodes, groups } = await this.#confirm(topic, value, options);
     return local + nodes + groups > 0 ? 'published' : 'unheard';
@@ -158,12 +158,12 @@ export class Receiver {
   }
 
   /** Under the switch `copies`, only a final failure makes a dead letter. Returns the number of receivers. */
-  async #keep(takers: Keeper, { topic, value, options }: Draft): Promise<number> {
+  async #keep(sinks: Keeper, { topic, value, options }: Draft): Promise<number> {
     const { clock, newId } = this.#parts;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;
     const id = newId();
     for (let attempt = 0; ; attempt += 1) {
-      const outcome = await takers.keep(topic, value, { ...options, id, level: 'handled', timeoutMs });
+      const outcome = await sinks.keep(topic, value, { ...options, id, level: 'handled', timeoutMs });
       if (outcome.kind === 'kept') return outcome.reached;
       if (outcome.kind === 'refused') throw outcome.error;
       await sleep(clock, Math.min(keepRetryMaxMs, retryDelayMs(sending, attempt)));

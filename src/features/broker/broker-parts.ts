@@ -1,6 +1,6 @@
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Logger } from '../../core/logger.js';
-import type { Keeper } from '../../state/takers/api.js';
+import type { Keeper } from '../../state/sinks/api.js';
 import { BrokerSessions } from './broker-sessions.js';
 import { BusRoutes } from './bus-routes.js';
 import { ClientEvents } from './client-events.js';

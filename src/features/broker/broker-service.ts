@@ -5,7 +5,7 @@ import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
 import { addReadinessCheck } from '../../host/readiness.js';
-import { nodeTakersOf } from '../../state/takers/api/keeper-of.js';
+import { nodeSinksOf } from '../../state/sinks/api/keeper-of.js';
 import { brokerContract } from './operations.js';
 
 /** The service of a running broker. */
@@ -25,7 +25,7 @@ export function serveBroker(node: HostNode, broker: Broker): BrokerService {
     if (findRights !== undefined) changed.add(user);
   });
   const removeCheck = addReadinessCheck(node.startup, () => broker.findOutage());
-  const unlistenOutages = nodeTakersOf(node).onOutage(() => broker.releasePublishers());
+  const unlistenOutages = nodeSinksOf(node).onOutage(() => broker.releasePublishers());
   const handlers = createHandlers(broker, changed);
   let known = new Map<string, string | undefined>();
   let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });

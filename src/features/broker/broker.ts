@@ -12,7 +12,7 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqtt/packet-owner.js';
 import type { Placement } from '../../state/placement/api.js';
-import type { Keeper } from '../../state/takers/api.js';
+import type { Keeper } from '../../state/sinks/api.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';

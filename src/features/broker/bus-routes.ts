@@ -16,8 +16,8 @@ import type {
   PublishOptions,
   Receipt,
 } from '../../cluster/bus/api.js';
-import { awaitedHandler, type TakerOptions } from '../../cluster/bus/bypass.js';
-import type { Keeper, KeepOutcome } from '../../state/takers/api.js';
+import { awaitedHandler, type SinkOptions } from '../../cluster/bus/bypass.js';
+import type { Keeper, KeepOutcome } from '../../state/sinks/api.js';
 import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.js';
@@ -79,7 +79,7 @@ export class BusRoutes {
   /** Begins to take the messages of programs. A node with a broker always chooses its own. */
   start(): void {
     // The bus logs each error of a handler, so only a publisher that waits gets a refusal as one.
-    const awaited: TakerOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
+    const awaited: SinkOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
     this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
       ...withoutQueue,
       ...awaited,
@@ -100,7 +100,7 @@ export class BusRoutes {
     return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
   }
 
-  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for takers that are away; a will has none. */
+  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for sinks that are away; a will has none. */
   publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
     const plain = messageToOptions(message, this.#deps.clock.now());

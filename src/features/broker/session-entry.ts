@@ -40,7 +40,7 @@ export interface SessionDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
-  /** The acknowledgement of a stored QoS 2 message waits until its takers have it too. */
+  /** The acknowledgement of a stored QoS 2 message waits until its sinks have it too. */
   readonly awaitsJobs: boolean;
   /** `level` is that of the client's protocol. */
   readonly publish: (message: Message, level: number) => Outcome;
@@ -107,7 +107,7 @@ export class SessionEntry implements OfConnection {
     const { clientId, connection } = this;
     return cluster
       .ask(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
-      .then((answer) => this.#awaitTakers(answerToCode(answer)));
+      .then((answer) => this.#awaitSinks(answerToCode(answer)));
   }
 
   /** The id of the QoS 2 message with this packet identifier, which its repetitions have too. Only a strict stored session gives one. */
@@ -242,7 +242,7 @@ export class SessionEntry implements OfConnection {
     }
   }
 
-  #awaitTakers(code: number): Outcome {
+  #awaitSinks(code: number): Outcome {
     const { cluster, awaitsJobs } = this.#deps;
     if (code >= 0x80 || !awaitsJobs) return code;
     return new Promise((resolve) => {

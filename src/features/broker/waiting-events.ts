@@ -36,7 +36,7 @@ interface Waiting {
   readonly payload: Uint8Array | undefined;
   readonly bytes: number;
   readonly arrivedAt: MonotonicMs;
-  readonly takers: Take[];
+  readonly takes: Take[];
   taken?: Taken;
 }
 
@@ -77,7 +77,7 @@ export class WaitingEvents {
   add(event: BusEvent, topic: string, take: Take): Taken {
     const last = this.#lastOfTopic.get(event.topic);
     if (last?.event === event && last.taken !== undefined) {
-      last.takers.push(take);
+      last.takes.push(take);
       return last.taken;
     }
     const refusal = this.#refusals.get(event);
@@ -107,7 +107,7 @@ export class WaitingEvents {
     const payload = kind === 'ready' ? valueToPayload(event.value) : undefined;
     const bytes = eventBytes + (payload?.length ?? toHeapBytes(event.value));
     const arrivedAt = this.#deps.clock.now();
-    const waiting: Waiting = { event, topic, kind, payload, bytes, arrivedAt, takers: [take] };
+    const waiting: Waiting = { event, topic, kind, payload, bytes, arrivedAt, takes: [take] };
     this.#lastOfTopic.set(event.topic, waiting);
     this.#lastOfPublisher.set(publisherOf(event), waiting);
     this.#bytes[kind] += bytes;
@@ -125,7 +125,7 @@ export class WaitingEvents {
       if (payload instanceof ClusterError) resolve(payload);
       else {
         const message = eventToMessage(event, waiting.topic, waiting.arrivedAt, payload);
-        for (const take of waiting.takers) take(message);
+        for (const take of waiting.takes) take(message);
         resolve();
       }
     } catch (error) {

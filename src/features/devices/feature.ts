@@ -6,7 +6,7 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { takers } from '../../state/takers/feature.js';
+import { sinks } from '../../state/sinks/feature.js';
 import type { Devices } from './api.js';
 import { devicesOf, devicesRef, loadDevices, secretPutsOf, wantedCode } from './api/directory.js';
 import { deviceServices } from './api/device-services.js';
@@ -18,7 +18,7 @@ import { removeDevice } from './remove-device.js';
 export const devices = defineFeature({
   ...devicesRef,
   needs: [placement],
-  uses: [registry, streams, resources, takers],
+  uses: [registry, streams, resources, sinks],
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),

@@ -19,7 +19,7 @@ import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { keeperOf } from '../../state/takers/api/keeper-of.js';
+import { keeperOf } from '../../state/sinks/api/keeper-of.js';
 import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf, wantedCode } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
 import { messageHoldOf } from './api/message-hold.js';

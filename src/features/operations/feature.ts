@@ -2,7 +2,7 @@ import { defineFeature } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { takers } from '../../state/takers/feature.js';
+import { sinks } from '../../state/sinks/feature.js';
 import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
 import { withdrawOwnLoss } from './lose-node.js';
@@ -11,7 +11,7 @@ import { logWrongSwitch } from './read-keeping.js';
 /** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
 export const operations = defineFeature({
   name: 'operations',
-  uses: [takers, registry, placement, streams, files],
+  uses: [sinks, registry, placement, streams, files],
   operations: () => import('./operations.js'),
   onLinked: serveOperations,
   onRunning: (host) => {

@@ -7,7 +7,7 @@ import { findOnlyZone } from '../../core/zone-spread.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { nodeTakersOf } from '../../state/takers/api/keeper-of.js';
+import { nodeSinksOf } from '../../state/sinks/api/keeper-of.js';
 import { findMissingCopies } from './missing-copies.js';
 import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js';
 
@@ -73,6 +73,6 @@ function readKeeping(node: FeatureHost): Keeping {
     ),
     homeless: places.flatMap(({ name, place: { home } }) => (members.has(home) ? [] : { name, home })),
     roles: node.find(placement)?.placement.info() ?? [],
-    unlisted: nodeTakersOf(node).unlisted,
+    unlisted: nodeSinksOf(node).unlisted,
   };
 }

@@ -3,7 +3,7 @@ import { tenantParts } from '../../host/tenant-part.js';
 import { resources } from '../../state/resources/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { takers } from '../../state/takers/feature.js';
+import { sinks } from '../../state/sinks/feature.js';
 import { bridges } from '../bridges/feature.js';
 import { broker } from '../broker/feature.js';
 import { devices } from '../devices/feature.js';
@@ -13,7 +13,7 @@ import { shared } from '../shared/feature.js';
 /** Rules in YAML. They come from `startRules` or from resources. */
 export const rules = defineFeature({
   name: 'rules',
-  uses: [takers, resources, placement, streams, shared, devices, broker, bridges, history],
+  uses: [sinks, resources, placement, streams, shared, devices, broker, bridges, history],
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),

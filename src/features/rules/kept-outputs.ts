@@ -4,21 +4,21 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../core/errors.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { RuleMessage } from '../../expression/api.js';
-import type { Takers } from '../../state/takers/api.js';
+import type { Sinks } from '../../state/sinks/api.js';
 
 /** Steps copy a message with all its fields, so this one reaches each of them. */
 const outputsKey = Symbol('kept outputs');
 
 /** What the outputs of a rule need. */
 export interface KeptOutputsDeps {
-  readonly takers: Pick<Takers, 'keepOutput' | 'mayBeListed'>;
+  readonly sinks: Pick<Sinks, 'keepOutput' | 'mayBeListed'>;
   readonly clock: Clock;
   readonly cancel: CancelToken;
   /** Gets an output that can never be stored. */
   readonly refused: (error: ClusterError) => void;
 }
 
-/** The taker is away or full. */
+/** The sink is away or full. */
 const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'unavailable',
   'not-executed',
@@ -58,7 +58,7 @@ export class KeptOutputs {
 
   /** Throws like `publish`. Returns the number of receivers. */
   publish(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): number {
-    const { reached, outcome } = this.#deps.takers.keepOutput(topic, value, options);
+    const { reached, outcome } = this.#deps.sinks.keepOutput(topic, value, options);
     this.#waits.push(
       outcome.then((end) => {
         if (end.kind === 'refused') this.#deps.refused(end.error);
@@ -98,7 +98,7 @@ export class KeptOutputs {
 
   #passes({ kind, name }: StepTarget, { code }: ClusterError): boolean {
     // A bridge is not found while all its nodes are away.
-    if (code === 'not-found') return this.#deps.takers.mayBeListed(kind, name);
+    if (code === 'not-found') return this.#deps.sinks.mayBeListed(kind, name);
     // A bridge misses its deadline only for a delivery from its queue. A stream may lack the record, and stores an id once.
     return passingCodes.has(code) || (kind === 'stream' && code === 'deadline-exceeded');
   }

@@ -16,7 +16,7 @@ import type { KeyedRule } from './state/keyed-rule.js';
  * When that node is suspect, leaves or dies, the next event goes to another one. There is no election, so nothing waits for one.
  *
  * A rule with state passes each event on to the owner of its key. Events on their way to a node, or in its queue, can be lost with it.
- * That does not hold for events that wait for their acknowledgement: see `RuleTaker`.
+ * That does not hold for events that wait for their acknowledgement: see `RuleSink`.
  */
 export class RuleRunner implements Startable {
   readonly partName = 'rules';

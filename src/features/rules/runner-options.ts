@@ -3,14 +3,14 @@ import { count, duration, fields } from '../../config/kinds.js';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi } from '../../cluster/bus/api.js';
-import type { Takers } from '../../state/takers/api.js';
+import type { Sinks } from '../../state/sinks/api.js';
 import type { RuleServices } from './api/rule-services.js';
 import type { RuleCounters } from './api.js';
 import type { RuleFailure } from './rule-monitor.js';
 import type { RuleHost } from './state/rule-host.js';
 
-/** The part of the takers that rules use. */
-export type RuleTakers = Pick<Takers, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'>;
+/** The part of the sinks that rules use. */
+export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'>;
 
 /** What running rules needs. */
 export interface RuleRunnerDeps {
@@ -21,7 +21,7 @@ export interface RuleRunnerDeps {
   /** Only rules with state or with `with` need it. */
   readonly host?: RuleHost;
   /** Missing outside a node. */
-  readonly takers?: RuleTakers | undefined;
+  readonly sinks?: RuleSinks | undefined;
   /** The node runs without the switch `copies`. Its rules take the reports of nodes that have it, and keep nothing more for that. */
   readonly isPlain?: boolean;
 }

@@ -17,7 +17,7 @@ import { findFillMax } from './rule-hops.js';
 import { RuleMonitor } from './rule-monitor.js';
 import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
-import { groupOf, RuleTaker } from './rule-taker.js';
+import { groupOf, RuleSink } from './rule-sink.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
 import { Backlog } from './share/backlog.js';
 import { messageToHeapBytes } from './share/heap-bytes.js';
@@ -57,7 +57,7 @@ export class RunningRule {
   readonly #running = new Set<Promise<void>>();
   /** By a text that changes when the subscription must change. */
   readonly #subscriptions = new Map<string, Pick<BusSubscription, 'stop'>>();
-  readonly #taker: RuleTaker | undefined;
+  readonly #sink: RuleSink | undefined;
   /** Only under the switch `copies`. */
   readonly #createOutputs: (() => KeptOutputs) | undefined;
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
@@ -93,7 +93,7 @@ export class RunningRule {
     this.#options = options;
     this.rule = rule;
     this.#removed = new RemovedDevices(rule);
-    const { takers, clock } = deps;
+    const { sinks, clock } = deps;
     this.#share = rule.budget && TenantShare.of(rule.budget);
     this.monitor = new RuleMonitor(rule.name, deps, this.#share);
     this.pause(false);
@@ -103,11 +103,11 @@ export class RunningRule {
     this.#backlog = this.#share && this.#createBacklog(this.#share);
     const gate = { clock, cancel: this.#cancel, monitor: this.monitor, isFull: this.#isFull, take: this.#complete };
     this.#gate = rule.meter && new EventGate(gate, rule.meter);
-    if (takers === undefined) return;
+    if (sinks === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
-    this.#taker = new RuleTaker(takers, rule.name, this.#admit, this.#share?.idTables.create());
+    this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#share?.idTables.create());
     if (deps.isPlain === true) return;
-    this.#createOutputs = () => new KeptOutputs({ takers, clock, cancel: this.#cancel, refused });
+    this.#createOutputs = () => new KeptOutputs({ sinks, clock, cancel: this.#cancel, refused });
   }
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
@@ -124,7 +124,7 @@ export class RunningRule {
     await this.#switchTo(next, run, joins, cluster);
     await this.messages.use(notifySteps);
     const roles = this.#createOutputs === undefined ? [] : [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
-    await this.#taker?.use(
+    await this.#sink?.use(
       next,
       roles.map(({ role }) => role),
     );
@@ -184,7 +184,7 @@ export class RunningRule {
   unsubscribe(reason: string | undefined): void {
     this.#present?.stop();
     this.#total?.stop();
-    this.#unlisted = this.#taker && Promise.all([this.#unlisted, this.#taker.stop(reason)]);
+    this.#unlisted = this.#sink && Promise.all([this.#unlisted, this.#sink.stop(reason)]);
     for (const subscription of this.#subscriptions.values()) subscription.stop();
   }
 

@@ -13,7 +13,7 @@ import { findCodecQueue } from './codec-queue.js';
 const longValueBytes = 262_144;
 
 /** Gets the values of one stream. The methods MUST NOT throw. */
-export interface ValueTaker {
+export interface ValueReceiver {
   take(value: unknown): void;
   fail(error: ClusterError): void;
 }
@@ -65,13 +65,13 @@ export function toLineDecoder(codec: LaneCodec): LineDecoder {
 export class LongValueLine implements ValueLine {
   readonly #held: HeldWorks;
   readonly #decoder: LineDecoder;
-  readonly #taker: ValueTaker;
+  readonly #receiver: ValueReceiver;
   #isOpen = true;
 
-  constructor(clock: Clock, decoder: LineDecoder, taker: ValueTaker) {
+  constructor(clock: Clock, decoder: LineDecoder, receiver: ValueReceiver) {
     this.#held = new HeldWorks(findCodecQueue(clock));
     this.#decoder = decoder;
-    this.#taker = taker;
+    this.#receiver = receiver;
   }
 
   add(payload: PayloadView): void {
@@ -101,9 +101,9 @@ export class LongValueLine implements ValueLine {
       if (isLong) yield* rememberBytes(value, bytes, false);
     } catch (error) {
       this.close();
-      this.#taker.fail(ClusterError.from(error, 'invalid-value'));
+      this.#receiver.fail(ClusterError.from(error, 'invalid-value'));
       return;
     }
-    this.#taker.take(value);
+    this.#receiver.take(value);
   }
 }

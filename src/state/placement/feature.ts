@@ -5,7 +5,7 @@ import type { HostNode } from '../../host/host-node.js';
 import { hostOf } from '../../host/host-of.js';
 import type { HostParts } from '../../host/host-parts.js';
 import { registry } from '../registry/feature.js';
-import { takers } from '../takers/feature.js';
+import { sinks } from '../sinks/feature.js';
 import type { Placement } from './api.js';
 import { hasStoredRole } from './api/stored-roles.js';
 import { folderContract } from './folder-contract.js';
@@ -14,7 +14,7 @@ import type { PlacementHostOptions, RunningPlacement } from './start.js';
 /** One owner and one copy for each key. */
 export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions> = defineFeature({
   name: 'placement',
-  uses: [registry, takers],
+  uses: [registry, sinks],
   startsWhileDraining: true,
   load: () => import('./start.js'),
   onJoined: async (host) => {

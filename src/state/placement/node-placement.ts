@@ -17,7 +17,7 @@ import type { Links } from '../../cluster/link/api.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, RoleInfo } from './api.js';
 import type { Registry } from '../registry/api.js';
-import type { TakerRole } from '../takers/api.js';
+import type { SinkRole } from '../sinks/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
 import type { Startup } from '../../host/startup.js';
@@ -156,8 +156,8 @@ export class NodePlacement implements Placement {
     return this.#counts;
   }
 
-  /** See `TakerCopiesDeps.placement`. */
-  keepCopies({ name, slots, strict }: TakerRole): boolean {
+  /** See `SinkCopiesDeps.placement`. */
+  keepCopies({ name, slots, strict }: SinkRole): boolean {
     if (this.#homes.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
     // Its owners merge, so only they can say what a merge loses.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });

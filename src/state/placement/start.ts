@@ -6,10 +6,10 @@ import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
-import { nodeTakersOf } from '../takers/api/keeper-of.js';
+import { nodeSinksOf } from '../sinks/api/keeper-of.js';
 import { degradedNodesOf } from './api/degraded-nodes.js';
 import { hasStoredRole } from './api/stored-roles.js';
-import { TakerCopies } from './taker-copies.js';
+import { SinkCopies } from './sink-copies.js';
 import { folderContract, type SlotEnd } from './folder-contract.js';
 import { readSlotEnds } from './stored/read-slot-ends.js';
 import { placementMetrics } from './placement-metrics.js';
@@ -53,17 +53,17 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     registry: () => host.api(registry),
   });
   const isStored = (role: string): boolean => state !== undefined && hasStoredRole(state, role);
-  const takerCopies =
+  const sinkCopies =
     copiesOf(host) === undefined
       ? undefined
-      : new TakerCopies({ self: host.name, clock, logger, takers: nodeTakersOf(host), placement, isStored });
+      : new SinkCopies({ self: host.name, clock, logger, sinks: nodeSinksOf(host), placement, isStored });
   const stop = (): Promise<void> => {
-    takerCopies?.stop();
+    sinkCopies?.stop();
     return placement.stop();
   };
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
   const close = (): void => {
-    takerCopies?.stop();
+    sinkCopies?.stop();
     placement.close();
     metrics.stop();
   };

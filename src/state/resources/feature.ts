@@ -2,14 +2,14 @@ import { defineFeature, extend, type Feature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { registry } from '../registry/feature.js';
 import { streams } from '../streams/feature.js';
-import { takers } from '../takers/feature.js';
+import { sinks } from '../sinks/feature.js';
 import { NodeResources, type RunningResources } from './node-resources.js';
 import type { ResourcesHostOptions } from './start.js';
 
 /** Documents that change a running cluster. */
 export const resources: Feature<RunningResources, NodeResources, ResourcesHostOptions> = defineFeature({
   name: 'resources',
-  uses: [registry, takers, streams],
+  uses: [registry, sinks, streams],
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),

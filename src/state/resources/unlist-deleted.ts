@@ -1,4 +1,4 @@
-import type { Takers } from '../takers/api.js';
+import type { Sinks } from '../sinks/api.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { kindOf } from './stored-resource.js';
 
@@ -6,7 +6,7 @@ import { kindOf } from './stored-resource.js';
  * Reports must not wait for a bridge or rule that was deleted. Its nodes see to that, but they may all be away. So every node does it too.
  * One that a new registry lacks was deleted by nobody, so it still counts and keeps its state. `forgotten` gets the ids of these.
  */
-export function unlistDeleted(mirror: ResourceMirror, takers: Takers, forgotten: Set<string>): void {
+export function unlistDeleted(mirror: ResourceMirror, sinks: Sinks, forgotten: Set<string>): void {
   let known = mirror.log;
   mirror.changes.add(() => {
     const { resources, revision } = mirror.log;
@@ -14,11 +14,11 @@ export function unlistDeleted(mirror: ResourceMirror, takers: Takers, forgotten:
       const kind = kindOf(id);
       if ((kind !== 'bridge' && kind !== 'rule') || resources.has(id) !== forgotten.has(id)) continue;
       const name = id.slice(kind.length + 1);
-      if (forgotten.delete(id)) takers.setForgotten(kind, name, false);
-      else if (revision > known.revision) void takers.removeListed(kind, name);
+      if (forgotten.delete(id)) sinks.setForgotten(kind, name, false);
+      else if (revision > known.revision) void sinks.removeListed(kind, name);
       else {
         forgotten.add(id);
-        takers.setForgotten(kind, name, true);
+        sinks.setForgotten(kind, name, true);
       }
     }
     known = mirror.log;

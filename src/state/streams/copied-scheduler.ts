@@ -5,7 +5,7 @@ import { Alarm } from '../../core/time/alarm.js';
 import { TimerQueue } from '../../core/time/timer-queue.js';
 import { dueNowMs } from '../../core/time/cautious-time.js';
 import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.js';
-import type { Takers } from '../takers/api.js';
+import type { Sinks } from '../sinks/api.js';
 import {
   type LaterEvent,
   laterEventToBytes,
@@ -22,7 +22,7 @@ export const laterRole = '$later';
 /** What a `CopiedScheduler` needs. */
 export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
   readonly placement: Placement;
-  readonly takers: Pick<Takers, 'keepOutput'>;
+  readonly sinks: Pick<Sinks, 'keepOutput'>;
   /** Unique for this life of the node. */
   readonly life: string;
 }
@@ -31,7 +31,7 @@ export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'cod
 const scheduleMs = 15_000;
 const retryMs = 100;
 
-/** Under the switch `copies`: keeps the events of `publishAt` as strict keys. An event stays until the takers of its topic have it. */
+/** Under the switch `copies`: keeps the events of `publishAt` as strict keys. An event stays until the sinks of its topic have it. */
 export class CopiedScheduler {
   readonly #parts: CopiedSchedulerParts;
   readonly #alarm: Alarm;
@@ -108,10 +108,10 @@ export class CopiedScheduler {
   }
 
   async #publish(role: PlacedRole, key: string): Promise<void> {
-    const { takers, codec, logger } = this.#parts;
+    const { sinks, codec, logger } = this.#parts;
     const { topic, encoded, headers } = readLaterEvent(role.read(key) ?? emptyBytes);
     try {
-      const outcome = await takers.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
+      const outcome = await sinks.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
       if (outcome.kind === 'retry') return;
       if (outcome.kind === 'refused') throw outcome.error;
     } catch (error) {

@@ -3,14 +3,14 @@ import { defineFeature, extend, type Feature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
-import { takers } from '../takers/feature.js';
+import { sinks } from '../sinks/feature.js';
 import type { Streams } from './api.js';
 import type { RunningStreams, StreamsHostOptions } from './start.js';
 
 /** Recorded events and their consumers. */
 export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = defineFeature({
   name: 'streams',
-  uses: [takers, registry, placement],
+  uses: [sinks, registry, placement],
   stops: 'storage',
   startsWhileDraining: true,
   load: () => import('./start.js'),

@@ -133,7 +133,7 @@ export class HostedStream {
 
   /** Resolves when every node knows whether this one records. */
   async ready(): Promise<void> {
-    await (this.recorder?.ready() ?? this.#parts.takers?.removeListed('stream', this.home.name));
+    await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.home.name));
   }
 
   /** The home was away since then, so events may be missing. */

@@ -1,4 +1,4 @@
-import type { ServedStreams } from '../takers/api.js';
+import type { ServedStreams } from '../sinks/api.js';
 import { AppendLine } from './append-line.js';
 import type { NodeStreamParts } from './stream-context.js';
 

@@ -471,7 +471,7 @@ export class LocalStreams implements StreamHost {
 
   async #openNow(name: string, { definition, createdMs, stoppedMs }: StoredStream, old?: Log): Promise<HostedStream> {
     await old?.close();
-    const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.takers !== undefined));
+    const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.sinks !== undefined));
     reportMissingFiles(log, name, this.#parts.concerns);
     this.#parts.hold?.(log);
     const home = new StreamHome(name, definition, log, this.homeParts);

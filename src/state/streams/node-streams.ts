@@ -9,7 +9,7 @@ import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
 import { AloneTurns } from './consumers/alone-turns.js';
 import { isDiskError } from './copies/disk-trouble.js';
-import type { Takers } from '../takers/api.js';
+import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
 import { createKeptAppends } from './kept-appends.js';
@@ -32,7 +32,7 @@ export interface NodeStreamsParts
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
   /** Only under the switch `copies`. */
-  readonly takers?: Takers | undefined;
+  readonly sinks?: Sinks | undefined;
   /** Missing on a node without a data folder: its streams live on other nodes. */
   readonly local: LocalStreams | undefined;
   /** The streams of another node; `undefined` while it has no link. */
@@ -112,7 +112,7 @@ export class NodeStreams implements Streams {
       canMerge: (stream) => hasCopies(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
     };
-    parts.takers?.serveStreams({
+    parts.sinks?.serveStreams({
       append: createKeptAppends(this.#streamParts),
       holdersOf: (stream) => parts.directory.holdersOf(stream),
       isRemoved: (stream, id) => parts.local?.isRemoved(stream, id) === true && !parts.directory.find(stream),
@@ -303,14 +303,14 @@ export class NodeStreams implements Streams {
       const listed = await this.#findListedNode(name);
       // Nodes without the switch may have removed it, and reports still wait for it then.
       if (this.#parts.directory.find(name) === undefined) {
-        await this.#parts.takers?.removeListed('stream', name);
+        await this.#parts.sinks?.removeListed('stream', name);
         if (listed !== undefined) throw unservedError(name, listed);
       }
       await this.hostOf(name).remove(name);
     }
     this.#parts.directory.forget(name);
     this.#streams.delete(name);
-    await this.#parts.takers?.remove('stream', name);
+    await this.#parts.sinks?.remove('stream', name);
   }
 
   /** A stream gets no home while its holders are full, or if it is strict and a new registry does not know it. Then a holder removes it. Returns false if none did. */

@@ -14,12 +14,12 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.js';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
-import { keeperOf } from '../takers/api/keeper-of.js';
+import { keeperOf } from '../sinks/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { CopiedScheduler, laterRole } from './copied-scheduler.js';
 import { areHoldersLost, findListedNode } from './copies/strict-entry.js';
-import { ForeignTakers } from './foreign-takers.js';
+import { ForeignSinks } from './foreign-sinks.js';
 import { findUsualCopies } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
@@ -81,11 +81,10 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
-  const takers = keeperOf(host);
-  const foreignTakers =
-    takers && new ForeignTakers(directory, takers, environment, (name) => streams.forgetRemoved(name));
+  const sinks = keeperOf(host);
+  const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const stop = async (): Promise<void> => {
-    foreignTakers?.stop();
+    foreignSinks?.stop();
     scheduler?.stop();
     extension.stop();
     try {
@@ -101,11 +100,11 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
   const { name: self, environment, storage, stopAsked } = host;
   const { clock, logger, secrets } = environment;
-  const takers = keeperOf(host);
-  if (takers === undefined || storage === undefined) return undefined;
+  const sinks = keeperOf(host);
+  if (sinks === undefined || storage === undefined) return undefined;
   const life = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
-  const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, takers, placement: running.placement });
+  const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, sinks, placement: running.placement });
   const join = (): void => (stopAsked.cancelled ? undefined : scheduler.join());
   if (hasStoredRole(storage.state, laterRole)) join();
   // Placement reads the same row first.
@@ -141,7 +140,7 @@ function createStreams(
     bus,
     concerns: concernsOf(host),
     usualCopies,
-    takers: keeperOf(host),
+    sinks: keeperOf(host),
   };
   const findHome = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);

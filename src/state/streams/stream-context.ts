@@ -10,7 +10,7 @@ import type { Codec } from '../../io/codec/api.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { StateChange, StateStore } from '../../io/storage/state-store.js';
-import type { Takers } from '../takers/api.js';
+import type { Sinks } from '../sinks/api.js';
 import type { StreamDefinition } from './api.js';
 import type { ReadingRoom } from './reading/reading-room.js';
 import type { ValueDecoder } from './reading/event-reader.js';
@@ -43,7 +43,7 @@ export interface LocalStreamsParts {
   /** The copies of a stream that is defined without its own. */
   readonly usualCopies?: () => Copies | undefined;
   /** Only under the switch `copies`. */
-  readonly takers?: Takers | undefined;
+  readonly sinks?: Sinks | undefined;
   /** Without it, the number of streams has no limit. */
   readonly readHeap?: (() => HeapReading) | undefined;
   /** True until the node has looked at all streams in its data folder. */

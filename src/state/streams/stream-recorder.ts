@@ -9,7 +9,7 @@ import type { Codec } from '../../io/codec/api.js';
 import { FastPathGate } from '../../io/codec/fast-path-gate.js';
 import { SmallValueWriter } from '../../io/codec/small-value-writer.js';
 import type { Pace } from '../../io/storage/log.js';
-import type { Claim, Takers } from '../takers/api.js';
+import type { Claim, Sinks } from '../sinks/api.js';
 import type { RecordHead } from './machine/record-head.js';
 import { heldGapHeaders } from './reading/held-gaps.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
@@ -25,7 +25,7 @@ export interface RecorderParts {
   readonly logger: Logger;
   readonly concerns: Concerns;
   readonly counts: StreamCounts;
-  readonly takers?: Takers | undefined;
+  readonly sinks?: Sinks | undefined;
 }
 
 /** How soon a gap that could not be stored is retried, if no event comes. */
@@ -71,7 +71,7 @@ export class StreamRecorder {
       miss: (sinceMs) => this.#miss(sinceMs),
     };
     this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, home.name, topics, sink);
-    this.#claim = parts.takers?.claim({ kind: 'stream', name: home.name, patterns: topics, streamId: home.log.id });
+    this.#claim = parts.sinks?.claim({ kind: 'stream', name: home.name, patterns: topics, streamId: home.log.id });
     this.#tryWriteMissed();
   }
 

@@ -1,6 +1,6 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError, mayHaveRun, readField } from '../../core/errors.js';
-import type { Takers } from '../takers/api.js';
+import type { Sinks } from '../sinks/api.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import { findPackedRecords } from './machine/packed-records.js';
 import type { LocalStreams } from './local-streams.js';
@@ -9,7 +9,7 @@ import { PushQueue } from '../../core/collections/push-queue.js';
 import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */
-export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHandlers<StreamMethods> {
+export function streamHandlers(local: LocalStreams, sinks?: Sinks): ServiceHandlers<StreamMethods> {
   return {
     append: async ({ stream, records, packed, beatOf }) => {
       const given = packed === undefined ? records : findPackedRecords(packed);
@@ -30,7 +30,7 @@ export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHan
     remove: async ({ stream }) => {
       await local.remove(stream);
       // The caller does that too, but it may be gone, or run without the switch.
-      void takers?.remove('stream', stream);
+      void sinks?.remove('stream', stream);
     },
   };
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
 import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
-import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const voters = ['a', 'b', 'c'];
@@ -30,8 +30,8 @@ async function apply(nodes: string, fields = ''): Promise<void> {
 }
 
 async function report(value: number): Promise<void> {
-  const takers = must(keeperOf(cluster.node('b')), 'takers');
-  assert.equal((await cluster.settle(takers.keep('/in/x', value))).kind, 'kept');
+  const sinks = must(keeperOf(cluster.node('b')), 'takers');
+  assert.equal((await cluster.settle(sinks.keep('/in/x', value))).kind, 'kept');
 }
 
 async function queue(): Promise<StreamInfo> {
@@ -99,8 +99,8 @@ describe('a bridge that only some nodes run', function () {
     const { faults, names } = cluster.disk('c');
     const { totalBytes } = faults;
     faults.totalBytes = names.usedBytes;
-    const takers = must(keeperOf(cluster.node('b')), 'takers');
-    assert.equal((await cluster.settle(takers.keep('/in/x', 'x'.repeat(100_000), { timeoutMs: 3000 }))).kind, 'retry');
+    const sinks = must(keeperOf(cluster.node('b')), 'takers');
+    assert.equal((await cluster.settle(sinks.keep('/in/x', 'x'.repeat(100_000), { timeoutMs: 3000 }))).kind, 'retry');
     assert.equal((await queue()).home, 'c');
     faults.totalBytes = totalBytes;
     assert.equal((await receive(1))[0], '1 from c');

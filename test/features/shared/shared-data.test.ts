@@ -118,12 +118,12 @@ describe('shared data', () => {
     assert.deepEqual(await all(map.get('written'), map.get('read')), [1, undefined]);
   });
 
-  it('wakes waiting takers at once, and loses no item to a cancelled one', async () => {
+  it('wakes waiting sinks at once, and loses no item to a cancelled one', async () => {
     const queue = on('a').queue('q');
-    const takers = ['b', 'c'].map((name) => on(name).queue('q').take({ waitMs: 60_000 }));
+    const sinks = ['b', 'c'].map((name) => on(name).queue('q').take({ waitMs: 60_000 }));
     await sim.pass(12_300);
     await all(queue.push(1), queue.push(2));
-    assert.deepEqual(new Set(await sim.settle(Promise.all(takers), 50)), new Set([1, 2]));
+    assert.deepEqual(new Set(await sim.settle(Promise.all(sinks), 50)), new Set([1, 2]));
     const abort = new AbortController();
     const cancelled = queue.take({ waitMs: 60_000, signal: abort.signal });
     await sim.pass(100);

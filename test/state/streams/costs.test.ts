@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
 import { writeTickMs } from '../../../src/io/storage/machine/write-pace.js';
 import { joinMs } from '../../../src/state/streams/copies/beat-join.js';
-import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const count = 500;

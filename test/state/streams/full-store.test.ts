@@ -59,7 +59,7 @@ describe('a full state store', () => {
     nodes.killAll();
   });
 
-  it('remembers the home of a stream and the takers', async () => {
+  it('remembers the home of a stream and the sinks', async () => {
     const nodes = new HolderCluster(['a', 'b'], { copies: 2 });
     await nodes.start('a', 'b');
     fillStore(nodes.cluster.node('b'));

@@ -3,7 +3,7 @@ import { after, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { isLongValue, LongValueLine, type ValueTaker } from '../../../io/codec/long-value-line.js';
+import { isLongValue, LongValueLine, type ValueReceiver } from '../../../io/codec/long-value-line.js';
 import type { Timing } from '../../../io/metrics/latency.js';
 import {
   type Link,
@@ -273,14 +273,14 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   /** The call may end meanwhile, by its deadline or its signal. */
   #readLong(payload: PayloadView, codec: LinkCodec): void {
     this.#isDecoding = true;
-    const taker: ValueTaker = {
+    const receiver: ValueReceiver = {
       take: (value) => this.line !== undefined && this.#succeed(value),
       fail: (error) => {
         this.#isDecoding = false;
         if (this.line !== undefined) this.#failed(error, false, false);
       },
     };
-    new LongValueLine(this.#method.shared.clock, codec, taker).add(payload);
+    new LongValueLine(this.#method.shared.clock, codec, receiver).add(payload);
   }
 
   /** The link of an earlier attempt may still send the input. */

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
-import type { ValueLine, ValueTaker } from '../../../io/codec/long-value-line.js';
+import type { ValueLine, ValueReceiver } from '../../../io/codec/long-value-line.js';
 import type { StreamFault, StreamSink } from '../../link/api.js';
 import type { AccountCall } from './link-accounts.js';
 import type { ServedCall } from './served-call.js';
@@ -11,7 +11,7 @@ export function beyondCredit(): ClusterError {
 }
 
 /** Stands before the sink of a call from an account, or with a long input that another node has passed on. Its values may be decoded later, so the call begins and its input ends only after them. */
-export class AccountSink implements StreamSink, ValueTaker {
+export class AccountSink implements StreamSink, ValueReceiver {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
   readonly #counted: AccountCall | undefined;
@@ -22,7 +22,7 @@ export class AccountSink implements StreamSink, ValueTaker {
     port: StreamSink,
     call: ServedCall,
     counted: AccountCall | undefined,
-    openLine: (taker: ValueTaker) => ValueLine,
+    openLine: (receiver: ValueReceiver) => ValueLine,
   ) {
     this.#counted = counted;
     this.#port = port;

@@ -3,7 +3,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
-import type { ValueLine, ValueTaker } from '../../../io/codec/long-value-line.js';
+import type { ValueLine, ValueReceiver } from '../../../io/codec/long-value-line.js';
 import type { LinkCodec } from '../link-values.js';
 
 /** A shorter value is decoded in one step, by the fastest way. */
@@ -38,7 +38,7 @@ export class LongInputs {
     this.#queue = new SliceQueue(clock);
   }
 
-  open(account: string, codec: LinkCodec, taker: ValueTaker, prepare?: Preparation): ValueLine {
+  open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueLine {
     /** Each takes one value out of the queue. */
     const waiting = new Set<() => void>();
     let last: (() => void) | undefined;
@@ -48,14 +48,14 @@ export class LongInputs {
     };
     const fail = (error: unknown): void => {
       close();
-      taker.fail(ClusterError.from(error, 'invalid-value'));
+      receiver.fail(ClusterError.from(error, 'invalid-value'));
     };
     function* decodeLater(bytes: Uint8Array, leave: () => void): Sliced<void> {
       try {
         const value = yield* codec.decodeInSlices(bytes);
         if (bytes.length >= longInputBytes && prepare !== undefined) yield* prepare(value);
         leave();
-        taker.take(value);
+        receiver.take(value);
         if (waiting.size === 0) last?.();
       } catch (error) {
         fail(error);
@@ -76,12 +76,12 @@ export class LongInputs {
       add: (payload) => {
         try {
           if (waiting.size === 0 && payload.dataLength < longInputBytes) {
-            taker.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
+            receiver.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
             return;
           }
           // Chunks of streams are long, but have few parts. They must not wait behind other values.
           const first = waiting.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
-          if (first?.done === true) taker.take(first.value);
+          if (first?.done === true) receiver.take(first.value);
           else wait(payload);
         } catch (error) {
           fail(error);

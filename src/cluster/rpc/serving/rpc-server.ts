@@ -195,8 +195,8 @@ export class RpcServer {
       const port = new StreamPort(stream, codec, this.#deps.origin, counted);
       const { shared } = this.#deps;
       port.call = new ServedCall(counted?.toContext(shared) ?? shared, method, request, port);
-      const sink = new AccountSink(port, port.call, counted, (taker) =>
-        this.#longInputs.open(account, codec, taker, method.prepare),
+      const sink = new AccountSink(port, port.call, counted, (receiver) =>
+        this.#longInputs.open(account, codec, receiver, method.prepare),
       );
       sink.start(hasInput ? payload : undefined);
       return sink;
@@ -210,7 +210,7 @@ export class RpcServer {
         port,
         port.call,
         undefined,
-        (taker) => new LongValueLine(shared.clock, codec, taker),
+        (receiver) => new LongValueLine(shared.clock, codec, receiver),
       );
       sink.start(payload);
       return sink;

@@ -68,7 +68,7 @@ export class MessageRoutes {
     const begun = this.#beginJob(job, serial);
     if (begun === undefined) return;
     const code = await begun.outcome;
-    if (job.kind === 'publish') this.#report('a will or a QoS 2 message did not reach all of its takers', begun, code);
+    if (job.kind === 'publish') this.#report('a will or a QoS 2 message did not reach all of its sinks', begun, code);
   }
 
   /** The result does not keep the message. Thousands of wills can begin in one turn, each with thousands of properties. */
@@ -167,7 +167,7 @@ export class MessageRoutes {
   }
 }
 
-/** A job that gave up its place in the line of a taker would be overtaken by later ones. */
+/** A job that gave up its place in the line of a sink would be overtaken by later ones. */
 const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];
 

@@ -14,7 +14,7 @@ import { concernsOf } from '../../../host/concerns.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
-import { keeperOf } from '../../../state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
 import { read } from '../../../config/read.js';
 import { brokerMetrics } from '../broker-metrics.js';

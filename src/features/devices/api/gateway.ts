@@ -15,7 +15,7 @@ import { productsOf } from './node-products.js';
 import { checkRunning } from '../../../host/running-node.js';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.js';
 import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
-import { keeperOf } from '../../../state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
 import type { Given } from '../../../config/field.js';
 import { code, fields, having } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';

@@ -4,8 +4,8 @@ import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js'
 import { topicSegment } from '../../../core/topic.js';
 import { perNode } from '../../../host/host-of.js';
 import { traceTopicHeader } from '../../../io/metrics/tracing.js';
-import type { Takers } from '../../../state/takers/api.js';
-import { keeperOf } from '../../../state/takers/api/keeper-of.js';
+import type { Sinks } from '../../../state/sinks/api.js';
+import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
 
 /** A command or a change of an alarm, for the history. */
 export interface HistoryNote {
@@ -24,7 +24,7 @@ export interface HistoryNote {
 /** What notes need of their node. */
 export interface NotesDeps {
   readonly bus: () => BusApi;
-  readonly keeper: Takers | undefined;
+  readonly keeper: Sinks | undefined;
   readonly log: Pick<LimitedLog, 'warn'>;
   /** True if other nodes may have a history that this one does not know. */
   readonly isOnElsewhere: () => boolean;

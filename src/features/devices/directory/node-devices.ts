@@ -6,7 +6,7 @@ import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import { degradedNodesOf } from '../../../state/placement/api/degraded-nodes.js';
-import type { Takers } from '../../../state/takers/api.js';
+import type { Sinks } from '../../../state/sinks/api.js';
 import type {
   Admission,
   ConnectAttempt,
@@ -75,7 +75,7 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
   readonly history: HistorySources;
   /** Only under the switch `copies`. */
-  readonly keeper: Takers | undefined;
+  readonly keeper: Sinks | undefined;
   /** Only with a data folder. */
   readonly store: StateStore | undefined;
   /** The `registeredDevicesMax` of a tenant. */

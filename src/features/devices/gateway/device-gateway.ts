@@ -7,7 +7,7 @@ import { LimitedLog } from '../../../core/limited-log.js';
 import type { LogFields, Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
-import type { Keeper } from '../../../state/takers/api.js';
+import type { Keeper } from '../../../state/sinks/api.js';
 import type {
   DeviceClient,
   DeviceMessage,
@@ -56,7 +56,7 @@ interface Sender {
 /** What a gateway needs. */
 export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'acknowledgements'> {
   readonly bus: BusApi;
-  /** A node has one under the switch `copies`. An acknowledgement then means that all takers have the message. */
+  /** A node has one under the switch `copies`. An acknowledgement then means that all sinks have the message. */
   readonly keeper?: Keeper | undefined;
   readonly component: NetworkComponent;
   readonly protocol: DeviceProtocol;

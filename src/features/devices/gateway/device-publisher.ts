@@ -2,7 +2,7 @@ import { eventTopic, reportTopic } from '../api/device-topic.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
-import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
+import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { KeptReport } from '../api.js';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../core/report-order.js';
@@ -335,7 +335,7 @@ function hasBytes(value: unknown, depth: number): boolean {
   return false;
 }
 
-/** A taker whose node has died has a new one within this time. */
+/** A sink whose node has died has a new one within this time. */
 const takeoverMs = 20_000;
 const unconfirmedText = 'a subscriber has not confirmed it, so it must be sent again';
 

@@ -5,7 +5,7 @@ import type { DeviceMessage, TransportMessage } from '../api/device.js';
 const counts = new WeakMap<TransportMessage, Map<string, number>>();
 
 /**
- * The id by which takers know the repetition of a report, if its message has an id. It follows from the content and not from the place in the
+ * The id by which sinks know the repetition of a report, if its message has an id. It follows from the content and not from the place in the
  * message, because the first try may have left other reports out.
  */
 export function findReportId(message: TransportMessage, decoded: DeviceMessage): string | undefined {

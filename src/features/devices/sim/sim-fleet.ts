@@ -18,7 +18,7 @@ import type {
   NetworkComponent,
   TransportMessage,
 } from '../api/device.js';
-import { keeperOf } from '../../../state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 
 /** The JSON protocol, in which the property `ts` of a report is its time. */

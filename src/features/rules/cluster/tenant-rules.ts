@@ -9,7 +9,7 @@ import {
 import { ClusterError } from '../../../core/errors.js';
 import { toClusterName } from '../../../core/tenant-names.js';
 import type { RuleServices } from '../api/rule-services.js';
-import type { RuleRunnerDeps, RuleTakers } from '../runner-options.js';
+import type { RuleRunnerDeps, RuleSinks } from '../runner-options.js';
 import { meterDeliveries } from '../share/metered-deliveries.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
@@ -19,33 +19,33 @@ type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly hos
 
 /** What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it. */
 export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
-  const { bus, clock, logger, services, takers, isPlain = false, host } = deps;
+  const { bus, clock, logger, services, sinks, isPlain = false, host } = deps;
   return {
     bus: meterDeliveries(toTenantBus(bus, tenant), clock, tenant),
     clock,
     logger,
     services: toTenantServices(services, tenant, access),
-    takers: takers && toTenantTakers(takers, tenant),
+    sinks: sinks && toTenantSinks(sinks, tenant),
     isPlain,
     host: { ...host, openMap: async () => refuse('read a shared map') },
   };
 }
 
 /** A rule has its name of the cluster already. The stream of a step does not. */
-function toTenantTakers(takers: RuleTakers, tenant: string): RuleTakers {
+function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
   return {
-    claim: ({ patterns, take, ...taker }) =>
-      takers.claim({
-        ...taker,
+    claim: ({ patterns, take, ...sink }) =>
+      sinks.claim({
+        ...sink,
         patterns: toClusterPatterns(tenant, patterns),
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);
           return topic === undefined ? undefined : take?.({ ...event, topic });
         },
       }),
-    remove: (kind, name) => takers.remove(kind, name),
-    keepOutput: (topic, value, options) => takers.keepOutput(toPublishedTopic(tenant, topic), value, options),
-    mayBeListed: (kind, name) => takers.mayBeListed(kind, toClusterName(tenant, name)),
+    remove: (kind, name) => sinks.remove(kind, name),
+    keepOutput: (topic, value, options) => sinks.keepOutput(toPublishedTopic(tenant, topic), value, options),
+    mayBeListed: (kind, name) => sinks.mayBeListed(kind, toClusterName(tenant, name)),
   };
 }
 

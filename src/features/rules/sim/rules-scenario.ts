@@ -175,7 +175,7 @@ class RulesRun {
     const forMs = 200 + this.#random.below(7000);
     // A node that is partitioned takes over only after half a minute. Then both halves change keys, and a merge follows. Events that it passes
     // on would not wait so long, so this is for a node that takes none.
-    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findTaker();
+    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findSink();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
       this.#sending = [];
@@ -208,7 +208,7 @@ class RulesRun {
   /** Most failures come within milliseconds of events or timers. `c` publishes, and the oldest node takes the events. */
   async #during(victim: string, fail: () => Promise<void>): Promise<void> {
     const cluster = this.#cluster;
-    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findTaker();
+    const isRisky = ['power', 'cut'].includes(this.#failure) || victim === this.#findSink();
     const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
     await this.#passUntil((moment + 800) % 1000);
     if (isRisky) this.#sending = this.#sendingAtRisk;
@@ -251,7 +251,7 @@ class RulesRun {
   }
 
   /** The node that gets the next event. */
-  #findTaker(): string | undefined {
+  #findSink(): string | undefined {
     return this.#cluster.node('c').bus.explain('/in/d1').groups[0]?.winner;
   }
 
@@ -286,7 +286,7 @@ class RulesRun {
     const timeMs = sentMs - 1000 * this.#random.below(4);
     const value = { n: this.#sent.length + 1, t: this.#random.below(10), timeMs };
     // A rule with `at` has no events.
-    if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findTaker() });
+    if (this.#rule().from.length > 0) this.#sent.push({ key: device, value, sentMs, to: this.#findSink() });
     this.#cluster.node('c').bus.publish(`/in/${device}`, value);
   }
 

@@ -7,7 +7,7 @@ import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
-import type { TakerRole } from '../../../state/takers/api.js';
+import type { SinkRole } from '../../../state/sinks/api.js';
 import type { ReportOrder } from '../../../core/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { KeyLine } from '../pace/key-line.js';
@@ -69,7 +69,7 @@ type OwnerRequest =
 export class KeyedRule {
   readonly state: RuleState;
   /** What other nodes need to keep copies. */
-  readonly role: TakerRole;
+  readonly role: SinkRole;
   readonly #deps: KeyedRuleDeps;
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
@@ -149,7 +149,7 @@ export class KeyedRule {
     return [...keys.values()];
   }
 
-  /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. See `TakerClaim.take` for `isOwn`. */
+  /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. See `SinkClaim.take` for `isOwn`. */
   take(key: string, event: RuleEvent, id?: string, isOwn: boolean = false): Promise<void> | undefined {
     const { state } = this;
     const { placed } = this.#role;

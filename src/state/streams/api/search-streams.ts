@@ -38,7 +38,7 @@ export function findHomeBytes(host: FeatureHost, name: string): number {
 /** Does the part of this node in the removal of a stream. It gives up a stream whose home is declared lost. */
 export async function removeStream(host: FeatureHost, name: string): Promise<void> {
   const { streams } = await host.use(streamsRef);
-  const { directory, takers } = streams.parts;
+  const { directory, sinks } = streams.parts;
   const keys = host.api(registry);
   const place = directory.find(name);
   if (place === undefined) return keys.delete(`${strictStreamsPath}/${name}`);
@@ -46,5 +46,5 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
   const isLost = streams.local?.holdsCopy(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
   if (!isLost) return streams.remove(name);
   directory.forgetHome(name);
-  return takers?.removeListed('stream', name);
+  return sinks?.removeListed('stream', name);
 }

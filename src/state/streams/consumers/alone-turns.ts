@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 
 /** A member of a consumer, as the other members on its node see it. */
-export interface TurnTaker {
+export interface LocalMember {
   /** True while its program has events that are not settled. */
   readonly isBusy: boolean;
   /** Its turn has come. It MUST call `onIdle` when the event is settled. */
@@ -20,12 +20,12 @@ const waitMsMax = 30_000;
  * take turns. Between two turns, the other events that have waited begin.
  */
 export class AloneTurns {
-  readonly members: Set<TurnTaker> = new Set();
+  readonly members: Set<LocalMember> = new Set();
   /** While it is true, members pass no other events to their programs. */
   isHolding = false;
   readonly #clock: Clock;
-  readonly #waiting = new Set<TurnTaker>();
-  #running: TurnTaker | undefined;
+  readonly #waiting = new Set<LocalMember>();
+  #running: LocalMember | undefined;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(clock: Clock) {
@@ -33,19 +33,19 @@ export class AloneTurns {
   }
 
   /** The member has an event that must be alone. */
-  ask(member: TurnTaker): void {
+  ask(member: LocalMember): void {
     if (member !== this.#running) this.#waiting.add(member);
     this.#hold();
   }
 
   /** The member has settled its events. */
-  onIdle(member: TurnTaker): void {
+  onIdle(member: LocalMember): void {
     if (member === this.#running) this.release(member);
     else this.#check();
   }
 
   /** The member needs no turn any more. */
-  release(member: TurnTaker): void {
+  release(member: LocalMember): void {
     if (!this.isHolding) return;
     this.#waiting.delete(member);
     if (member !== this.#running && (this.#running !== undefined || this.#waiting.size > 0)) return this.#check();

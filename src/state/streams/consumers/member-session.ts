@@ -1,7 +1,7 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import type { StreamEvent } from '../api.js';
-import type { TurnTaker } from './alone-turns.js';
+import type { LocalMember } from './alone-turns.js';
 import { consumerSubject } from './consumer-options.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { batchesToPieces, countBytes } from '../reading/cut-batches.js';
@@ -63,7 +63,7 @@ const warnAgainMs = 60_000;
  * The membership of one program in a consumer. It joins again after every error that is not final; events that were with the program are then
  * delivered again.
  */
-export class MemberSession implements TurnTaker {
+export class MemberSession implements LocalMember {
   readonly #request: ConsumerRequest;
   readonly #parts: NodeStreamParts;
   readonly #user: SessionUser;

@@ -80,7 +80,7 @@ export class ConsumerMachine {
   /** Members that have an event that must be alone. */
   readonly #isolated = new Set<number>();
   /** See `expectTurns`. */
-  readonly #turnTakers = new Set<number>();
+  readonly #localMembers = new Set<number>();
   /** Notes of events that were not offered again yet. */
   readonly #unoffered: Map<number, WorkNote>;
   readonly #openedAtMs: number;
@@ -216,7 +216,7 @@ export class ConsumerMachine {
 
   /** This member calls `beginTurn` before its handler gets the last attempt of an event that must be alone. */
   expectTurns(member: number): void {
-    this.#turnTakers.add(member);
+    this.#localMembers.add(member);
   }
 
   /** True from the delivery of such an event until `beginTurn`. */
@@ -236,7 +236,7 @@ export class ConsumerMachine {
   leave(now: number, member: number, out: ConsumerEffects): void {
     this.#ready = this.#ready.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
-    const takesTurns = this.#turnTakers.delete(member);
+    const takesTurns = this.#localMembers.delete(member);
     const wasAlone = takesTurns ? this.#isolated.has(member) : items.length === 1;
     for (const item of items) {
       if (item.needsTurn) {
@@ -278,7 +278,7 @@ export class ConsumerMachine {
       item.member = member;
       item.attempt += 1;
       const isLast = item.attempt >= this.#rules.attemptsMax;
-      item.needsTurn = isLast && this.#isolated.has(member) && this.#turnTakers.has(member);
+      item.needsTurn = isLast && this.#isolated.has(member) && this.#localMembers.has(member);
       item.dueMs = now + this.#rules.ackWaitMs;
       this.#count(item);
       this.#flights.append(item);

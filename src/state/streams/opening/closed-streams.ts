@@ -10,7 +10,7 @@ import type { LocalStreamsParts } from '../stream-context.js';
 import { ListedRemovals } from './listed-removals.js';
 import { heldTable, listStateDeletions, streamsTable } from './stream-rows.js';
 
-type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store' | 'takers'>;
+type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store' | 'sinks'>;
 
 /** What is to become of the files of a closed stream. */
 type Goal = 'opened' | 'deleted';

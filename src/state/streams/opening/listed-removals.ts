@@ -1,26 +1,24 @@
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import type { Takers } from '../../takers/api.js';
+import type { Sinks } from '../../sinks/api.js';
 import { PatientTable } from '../patient-table.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
-/** The removed streams without copies that the registry may still list as takers. With these notes, their home deletes the entries also after a crash. */
+/** The removed streams without copies that the registry may still list as sinks. With these notes, their home deletes the entries also after a crash. */
 export class ListedRemovals {
-  readonly #takers: Takers | undefined;
+  readonly #sinks: Sinks | undefined;
   /** By the name of the stream: the id of its log. */
   readonly #ids: PatientTable;
 
-  constructor({ store, clock, takers }: Pick<LocalStreamsParts, 'store' | 'clock' | 'takers'>) {
-    this.#takers = takers;
+  constructor({ store, clock, sinks }: Pick<LocalStreamsParts, 'store' | 'clock' | 'sinks'>) {
+    this.#sinks = sinks;
     this.#ids = new PatientTable(store.table('listed removals'), clock);
   }
 
   /** Comes before the removal, so a note alone does not prove one. It also deletes the notes whose entries are gone. */
   add(stream: string, id: string): void {
-    const takers = this.#takers;
-    if (takers?.mayBeListed('stream', stream) !== true) return;
-    const done = Array.from(this.#ids.entries(), ([name]) => name).filter(
-      (name) => !takers.mayBeListed('stream', name),
-    );
+    const sinks = this.#sinks;
+    if (sinks?.mayBeListed('stream', stream) !== true) return;
+    const done = Array.from(this.#ids.entries(), ([name]) => name).filter((name) => !sinks.mayBeListed('stream', name));
     for (const name of done) this.#ids.delete(name);
     this.#ids.put(stream, textToBytes(id));
   }

@@ -185,14 +185,14 @@ describe('illegal input to an rsocket connection', () => {
     it(`closes for ${what}`, () => {
       const side = openServer();
       const strict = new Side(false, { frameMaxBytes: 1000 });
-      const taker = bytes.length === 3 ? strict : side;
-      if (taker === strict) {
+      const sink = bytes.length === 3 ? strict : side;
+      if (sink === strict) {
         strict.engine.receive(now, encodeSetup(setup));
         strict.engine.trust();
       }
-      taker.engine.receive(now, bytes);
-      assert.deepEqual(answers(taker), [`${typeError} 0 0x101`]);
-      assert.equal(taker.end?.by, 'self');
+      sink.engine.receive(now, bytes);
+      assert.deepEqual(answers(sink), [`${typeError} 0 0x101`]);
+      assert.equal(sink.end?.by, 'self');
     });
   }
 

@@ -5,7 +5,7 @@ import type { DecodedItem } from '../../../../src/features/devices/api/device.js
 import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
 import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
 import { SessionTable } from '../../../../src/features/devices/session/session-table.js';
-import type { KeepOutcome } from '../../../../src/state/takers/api.js';
+import type { KeepOutcome } from '../../../../src/state/sinks/api.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { type FakeClient, FakeComponent } from '../fake-client.js';
 import { PlainCluster } from '../plain-bus.js';

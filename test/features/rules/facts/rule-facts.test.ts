@@ -10,7 +10,7 @@ import { DeviceCache } from '../../../../src/features/rules/facts/device-cache.j
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../../src/state/sinks/api/keeper-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { settleLoading } from '../../../settle-loading.js';
 import { addProduct } from '../../devices/wanted/wanted-fixture.js';

@@ -8,7 +8,7 @@ import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import { packKnown } from '../../../../src/io/codec/known-bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
-import type { TakerClaim, Takers } from '../../../../src/state/takers/api.js';
+import type { SinkClaim, Sinks } from '../../../../src/state/sinks/api.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { head, LocalRule } from '../state/local-rule.js';
 import { outputsOf } from '../trial-fixture.js';
@@ -18,14 +18,14 @@ const numbers = (length: number): number[] => Array.from({ length }, (_, index) 
 const long = numbers(2000);
 const expressionStepsMax = 5000;
 
-async function startRules(text: string, extensions: RuleExtensions = { expressionStepsMax }, hasTakers = false) {
+async function startRules(text: string, extensions: RuleExtensions = { expressionStepsMax }, hasSinks = false) {
   const clock = new Simulator({ seed: 1 });
   const parts = { clock, logger: silentLogger };
   const bus = createLocalBus({ clock });
   const seen: unknown[] = [];
   const done = (): Promise<void> => Promise.resolve();
-  let take: TakerClaim['take'];
-  const takers: Pick<Takers, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'> = {
+  let take: SinkClaim['take'];
+  const sinks: Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'> = {
     claim: (claim) => {
       ({ take } = claim);
       return { known: done, withdraw: done, release: () => undefined, handOver: () => undefined };
@@ -39,7 +39,7 @@ async function startRules(text: string, extensions: RuleExtensions = { expressio
   };
   const compiled = compileRules([{ file: 'rule.yaml', text }], clock, extensions);
   assert.ok(compiled.kind === 'rules', JSON.stringify(compiled));
-  const deps = { ...parts, bus, host: createLocalHost(parts), takers: hasTakers ? takers : undefined };
+  const deps = { ...parts, bus, host: createLocalHost(parts), sinks: hasSinks ? sinks : undefined };
   const runner = new RuleRunner(deps, compiled.rules, { drainMs: 0 });
   await runner.start();
   bus.subscribe('/out', ({ value }) => void seen.push(value));

@@ -4,7 +4,7 @@ import { readField } from '../../../../src/core/errors.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
-import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
+import { keeperOf } from '../../../../src/state/sinks/api/keeper-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
-import type { KeepOutcome } from '../../../../src/state/takers/api.js';
-import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
+import type { KeepOutcome } from '../../../../src/state/sinks/api.js';
+import { keeperOf } from '../../../../src/state/sinks/api/keeper-of.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];

@@ -201,7 +201,7 @@ export type ListRequest =
 /**
  * What one broker sends to another. `describe` asks for the sessions of connections there. `wills` has the answer `codes.busy` for each client id whose earlier
  * connection has not ended with all its effects. `retained` has that answer if retained messages of the receiver are still on their way to these slots.
- * `receipts` has it for each client id whose stored QoS 2 messages have not reached all their takers. `offline` is answered when the events of that name which
+ * `receipts` has it for each client id whose stored QoS 2 messages have not reached all their sinks. `offline` is answered when the events of that name which
  * the receiver has published so far have arrived.
  */
 export type PeerRequest =

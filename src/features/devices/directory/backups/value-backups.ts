@@ -3,7 +3,7 @@ import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
 import { Pending } from '../../../../core/pending.js';
 import { sleep } from '../../../../core/time/waiting.js';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
-import type { Takers } from '../../../../state/takers/api.js';
+import type { Sinks } from '../../../../state/sinks/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DeviceNews } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
@@ -18,7 +18,7 @@ export interface UnstoredNews {
 /** The ways to the other nodes. */
 export interface BackupWays {
   readonly rpc: RpcManager;
-  readonly keeper: Pick<Takers, 'withReports'>;
+  readonly keeper: Pick<Sinks, 'withReports'>;
   readonly degraded: Pick<DegradedNodes, 'list'>;
 }
 

@@ -15,7 +15,7 @@ async function openStream(site: Site): Promise<void> {
   await site.load(site.node('c').streams.define('reports', { topics, copies: 1 }));
 }
 
-async function withTakerAway(open: (site: Site) => Promise<unknown>): Promise<Site> {
+async function withSinkAway(open: (site: Site) => Promise<unknown>): Promise<Site> {
   const site = await Site.openWith(options, 'b', 'c');
   await site.load(loadDevices(site.node('b')));
   await open(site);
@@ -47,7 +47,7 @@ describe('a report whose stream is away, with the switch copies @slow', function
   this.timeout(120_000);
 
   it('gets 503 by HTTP', async () => {
-    const site = await withTakerAway((one) => one.listen({ listen: 'http://a:7000' }));
+    const site = await withSinkAway((one) => one.listen({ listen: 'http://a:7000' }));
     const post = 'POST /p/d/report HTTP/1.1\r\nContent-Length: 7\r\n\r\n{"n":1}';
     const first = await (await site.dial()).say(post);
     await site.pass(21_000);
@@ -59,7 +59,7 @@ describe('a report whose stream is away, with the switch copies @slow', function
   });
 
   it('gets no ACK by CoAP, until its repetition is stored', async () => {
-    const site = await withTakerAway((one) => one.listen({ listen: 'coap://a:7000' }));
+    const site = await withSinkAway((one) => one.listen({ listen: 'coap://a:7000' }));
     const path = ['p', 'd', 'report'].map((level) => ({ name: 'Uri-Path', value: Buffer.from(level) }) as const);
     const payload = Buffer.from('{"n":1}');
     const request = generate({ code: 'POST', confirmable: true, messageId: 1, options: path, payload });
@@ -97,7 +97,7 @@ describe('a report whose stream is away, with the switch copies @slow', function
     ['broker', 'raw', 2],
   ] as const) {
     it(`on ${topic} is acknowledged by the MQTT ${way} at QoS ${qos} when it is stored, once and in order`, async () => {
-      const site = await withTakerAway(ways[way]);
+      const site = await withSinkAway(ways[way]);
       const client = new SimMqttClient(site, { clientId: 'd' });
       client.connect('a');
       await site.until(() => client.state === 'connected');

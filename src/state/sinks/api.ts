@@ -1,0 +1,136 @@
+import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
+import type { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+
+/** Publishes events that must not be lost. A _sink_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
+export interface Keeper {
+  /**
+   * Publishes an event on the bus, synchronously and once, and brings it to each sink. It waits for sinks that are away, and keeps the order of
+   * its calls meanwhile. It never rejects.
+   */
+  keep(topic: string, value: unknown, options?: KeepOptions): Promise<KeepOutcome>;
+  /** False if it is certain that the topic has no sink, so that a plain publish does as well. */
+  isNeeded(topic: string): boolean;
+}
+
+/** Options of `keep`. */
+export interface KeepOptions extends PublishOptions {
+  /** Events with the same id and topic are stored and counted once, through any node. Different events MUST have different ids. @defaultValue a new one */
+  readonly id?: string | undefined;
+  /** What other subscribers must confirm. Only with `handled` does their failure change the outcome. @defaultValue nothing */
+  readonly level?: ConfirmLevel;
+  /** How long to wait for `handled`. @defaultValue 20000 */
+  readonly timeoutMs?: number;
+  /** How long to wait for the sinks. @defaultValue `timeoutMs` */
+  readonly waitMs?: number | undefined;
+}
+
+/**
+ * - `kept`: all sinks have it. `reached` is 0 if nobody wanted it, and `missing` counts other subscribers that did not confirm `level`.
+ * - `retry`: the failure passes. Withhold the acknowledgement, so that the event comes again.
+ * - `refused`: the failure is final. The same event would fail again.
+ */
+export type KeepOutcome =
+  | { readonly kind: 'kept'; readonly reached: number; readonly missing: number }
+  | { readonly kind: 'retry' | 'refused'; readonly error: ClusterError };
+
+/** The keeper, as streams, bridges and rules use it. */
+export interface Sinks extends Keeper {
+  /** Lists a sink in the registry, or changes what is listed. */
+  claim(sink: SinkClaim): Claim;
+  /** The sink exists on no node any more. Resolves when the registry has that, or after a few seconds; the removal then goes on. */
+  remove(kind: SinkKind, name: string): Promise<void>;
+  /** Like `remove`, but it does nothing for a sink that runs here, or that this node has not heard of. So it needs no registry then. */
+  removeListed(kind: SinkKind, name: string): Promise<void>;
+  /** Says whether a new registry lacks the resource of a bridge or rule. Such a sink is awaited when it stops here. */
+  setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;
+  /** False if it is certain that there is no such sink. */
+  mayBeListed(kind: SinkKind, name: string): boolean;
+  /** Runs a function when the reports that wait now go to their sinks, so that what it sends shares their writes. That is within one beat. */
+  withReports(run: () => void): void;
+  /** Says how this node reaches any stream. */
+  serveStreams(streams: ServedStreams): void;
+  /** Like `keep`, for an event that nobody sends again: it waits for the sinks without a limit. Throws like `publish`. */
+  keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
+}
+
+/** The streams of the cluster, as the keeper uses them. */
+export interface ServedStreams {
+  /** `isOnBeat`: many reports come, and this one has waited for others. */
+  append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
+  /** The home and the copies that this node last knew of, also those that are away. */
+  holdersOf(stream: string): readonly string[];
+  /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
+  isRemoved(stream: string, id: string): boolean;
+}
+
+/** What became of an output. */
+export interface KeptOutput {
+  readonly reached: number;
+  /** Gives `retry` only if the node stops. */
+  readonly outcome: Promise<KeepOutcome>;
+}
+
+/** What can take events. The id of its subscription is its kind, a space and its name. */
+export type SinkKind = 'stream' | 'bridge' | 'rule';
+
+/** What all nodes know of a sink. */
+export interface Sink {
+  readonly kind: SinkKind;
+  readonly name: string;
+  readonly patterns: readonly string[];
+  /** Tells a stream from a removed one of the same name. Only its home lists it. */
+  readonly streamId?: string | undefined;
+  /** The group of a bridge or rule. Its strategy chooses the node for each event. */
+  readonly group?: string;
+  /** Where a rule keeps its state. If it runs on few nodes, the others keep copies of these. */
+  readonly roles?: readonly SinkRole[] | undefined;
+}
+
+/** A role of placement. */
+export interface SinkRole {
+  readonly name: string;
+  readonly slots: number;
+  readonly strict: boolean;
+}
+
+/** The sinks of the cluster, as a node knows them. */
+export interface SinkDirectory {
+  /** By their ids. */
+  readonly listed: ReadonlyMap<string, Sink>;
+  /** Those of all versions on nodes with the switch `copies`, each as the newest one has it; `undefined` if there is no such node. */
+  rolesOf(id: string): readonly SinkRole[] | undefined;
+  /** The nodes with the switch `copies` that run a bridge or rule, also those that are away. */
+  nodesOf(id: string): readonly string[];
+  /** Hears of each change. It gets the id of a sink that is deleted, which may be before or after the list shows that. */
+  listen(listener: (deletedId: string | undefined) => void): Unlisten;
+}
+
+/** A sink that runs on this node. */
+export interface SinkClaim extends Sink {
+  /** This node takes its own events, whatever the group would choose. */
+  readonly isLocalFirst?: boolean;
+  /**
+   * Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none.
+   * `isOwn`: this node has made the id and has sent it nowhere before, so the event never comes again after a success.
+   */
+  readonly take?: (event: KeptEvent, isOwn?: boolean) => Promise<unknown> | undefined;
+}
+
+/** An event on its way to a sink. */
+export interface KeptEvent extends Omit<BusEvent, 'captures'> {
+  /** The same in each repetition, and unique in all clusters. */
+  readonly id: string;
+}
+
+/** See `Sinks.claim`. Its methods do nothing after a later claim of the same sink. */
+export interface Claim {
+  /** Resolves when no node acknowledges without this sink, or after a few seconds without a registry. */
+  known(): Promise<void>;
+  /** The sink stops here, and still counts: it moves, or its node stops. */
+  release(): void;
+  /** A bridge or rule goes on at other nodes. It counts for some more seconds, in which they start it. */
+  handOver(): void;
+  /** A bridge or rule will not run on this node again. Resolves like `Sinks.remove`. */
+  withdraw(): Promise<void>;
+}

@@ -1,0 +1,48 @@
+import type { Concern } from '../../host/concerns.js';
+import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
+import type { Silence } from './sink-line.js';
+
+const namesMax = 5;
+
+/** Tells an operator of the sinks that a new registry lacks; `undefined` if there are none. */
+export function findAwaitedConcern(sinks: Iterable<SinkEntry>): Concern | undefined {
+  const awaited = [...sinks].filter(({ isAwaited }) => isAwaited === true);
+  const [first] = awaited;
+  if (first === undefined) return undefined;
+  const names = awaited.slice(0, namesMax).map(sinkId).join(', ');
+  const more = awaited.length > namesMax ? ` and ${awaited.length - namesMax} more` : '';
+  return {
+    kind: 'stopped',
+    subject: 'takers of an earlier registry',
+    message: `The registry is new, and these are not back, so reports on their topics are not acknowledged: ${names}${more}.`,
+    remedy: `${toRemedy(first)} To go on without all of them: scalebus registry delete ${awaitedRoot}`,
+  };
+}
+
+/** Explains a sink that takes nothing. `nodes` run it or keep its data. Nobody is told to give it up while one of them is a member. */
+export function explainSilence(
+  sink: SinkEntry,
+  nodes: readonly string[],
+  isMember: (node: string) => boolean,
+): Silence {
+  const running = nodes.filter(isMember);
+  if (running.length === 0 || sink.isAwaited === true) {
+    return { cause: 'it is away', remedy: toRemedy(sink), isAway: true };
+  }
+  const away = nodes.filter((node) => !running.includes(node));
+  const start = away.length === 0 ? '' : ` Start the nodes that are away (${away.join(', ')}).`;
+  return {
+    cause: 'it does not answer in time',
+    remedy: `Check the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then go on by themselves.`,
+    isAway: false,
+  };
+}
+
+/** What an operator can do about a sink that is away. */
+function toRemedy(sink: SinkEntry): string {
+  const { kind, name, isAwaited } = sink;
+  const path = entryToPath({ kind, name, isAwaited });
+  return isAwaited === true
+    ? `Apply the resources again, or start their programs. To go on without ${sinkId(sink)}, run scalebus registry delete ${path}.`
+    : `Start its node, or remove the ${kind}. If it is gone for good, delete its keys at ${path} with scalebus registry delete.`;
+}

@@ -1,0 +1,98 @@
+import { after, type Clock, setSharedTimer } from '../../core/clock.js';
+
+/** The longest wait of a report for others. */
+export const beatMs = 20;
+/** A batch of this size is not worth more waiting. */
+const eventsMax = 128;
+/** An open event counts for one or two of these periods. After that it waits for a sink that is stuck, and shows nothing about the load. */
+const periodMs = 100;
+
+/** The open events that began in one period. */
+class OpenEvents {
+  readonly sinceMs: number;
+  count = 0;
+
+  constructor(sinceMs: number) {
+    this.sinceMs = sinceMs;
+  }
+
+  readonly end = (): void => {
+    this.count -= 1;
+  };
+}
+
+/**
+ * Lets the reports of many devices travel together. A report costs little; the writes, syncs and turns of the event loop around it cost much, and
+ * a batch needs them once. The beat begins when a report comes while a recent one of an earlier turn is open. So a sender that waits for its
+ * answers, also for those of a whole batch, waits for the beat only while others send too.
+ */
+export class Beat {
+  readonly #clock: Clock;
+  readonly #runs = new Set<() => void>();
+  #isOn = false;
+  #open = new OpenEvents(-Infinity);
+  #earlier = this.#open;
+  #countInTurn = 0;
+  /** Events, and turns with events, since the last beat. */
+  #heldCount = 0;
+  #turnCount = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get isOn(): boolean {
+    return this.#isOn;
+  }
+
+  /** An event begins. If the beat is on after that, its work should be given to `later`. Returns what MUST be called at its end. */
+  begin(): () => void {
+    if (this.#countInTurn === 0) this.#beginTurn();
+    this.#open.count += 1;
+    this.#countInTurn += 1;
+    if (this.#isOn) this.#heldCount += 1;
+    return this.#open.end;
+  }
+
+  /** Runs a function at the next beat, once. */
+  readonly later = (run: () => void): void => {
+    this.#runs.add(run);
+  };
+
+  #beginTurn(): void {
+    const now = this.#clock.now();
+    this.#clock.afterTurn(this.#endTurn);
+    if (now - this.#open.sinceMs >= periodMs) {
+      this.#earlier = this.#open;
+      this.#open = new OpenEvents(now);
+    }
+    const earlierCount = now - this.#earlier.sinceMs < 2 * periodMs ? this.#earlier.count : 0;
+    if (!this.#isOn && this.#open.count + earlierCount > 0) this.#plan();
+    if (this.#isOn) this.#turnCount += 1;
+  }
+
+  readonly #endTurn = (): void => {
+    this.#countInTurn = 0;
+    if (this.#heldCount >= eventsMax) this.#runAll();
+  };
+
+  /** By the wall clock, so that the batches of all nodes reach a home together and share its sync. */
+  #plan(): void {
+    const clock = this.#clock;
+    this.#isOn = true;
+    // The timer serves all reports, so it must not carry the trace or the deadline of the first one.
+    setSharedTimer(clock, after(clock.now(), beatMs - (clock.wallMs() % beatMs)), () => {
+      this.#isOn = false;
+      if (this.#turnCount > 1) this.#plan();
+      this.#turnCount = 0;
+      this.#runAll();
+    });
+  }
+
+  #runAll(): void {
+    const runs = [...this.#runs];
+    this.#runs.clear();
+    this.#heldCount = 0;
+    for (const run of runs) run();
+  }
+}

@@ -1,0 +1,38 @@
+import { copiesOf } from '../../host/copies.js';
+import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeature } from '../../host/feature.js';
+import { tenantParts } from '../../host/tenant-part.js';
+import { copiesCapability } from '../../host/member-traits.js';
+import { registry } from '../registry/feature.js';
+
+/**
+ * Brings acknowledged events to the streams, bridges and rules that select them. It runs under the switch `copies`, and
+ * on a node with a data folder as soon as another member has the switch.
+ */
+export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
+  name: 'takers',
+  uses: [registry],
+  stops: 'last',
+  load: () => import('./start.js'),
+  extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
+  onJoined: async (host) => {
+    if (copiesOf(host) !== undefined) await host.use(sinks);
+    else if (host.storage !== undefined) startWithOthers(host);
+  },
+});
+
+/** The reports that other nodes acknowledge must wait for the rules and bridges of this one, also while it restarts to get the switch. */
+function startWithOthers(host: FeatureHost): void {
+  const { links } = host.clusterParts;
+  const look = (): void => {
+    if (!links.links().some(({ peer }) => peer.role === 'peer' && peer.capabilities.has(copiesCapability))) return;
+    unlisten();
+    host.use(sinks).catch((error: unknown) => {
+      host.environment.logger.error('acknowledged reports do not wait for the rules and bridges of this node', {
+        error,
+      });
+    });
+  };
+  const unlisten = links.listen(look);
+  host.stopAsked.listen(unlisten);
+  look();
+}

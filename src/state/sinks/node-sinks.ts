@@ -1,0 +1,514 @@
+import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
+import type { Bypassed, ChooseBypassed } from '../../cluster/bus/bypass.js';
+import { noHeaders } from '../../cluster/bus/event.js';
+import type { Draft } from '../../cluster/bus/hooks.js';
+import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { Pending } from '../../core/pending.js';
+import { findBusTenant, findTenant } from '../../core/tenant-names.js';
+import { nextOnGrid, onGrid } from '../../core/time/grid.js';
+import { sleep } from '../../core/time/waiting.js';
+import { concernsOf } from '../../host/concerns.js';
+import { copiesOf } from '../../host/copies.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { addReadinessCheck, outageMs } from '../../host/readiness.js';
+import { bytesToHex } from '../../io/storage/machine/log-id.js';
+import type { Registry } from '../registry/api.js';
+import { watchLostNodes } from '../registry/api/lost-nodes.js';
+import { registry } from '../registry/feature.js';
+import type {
+  Claim,
+  KeepOptions,
+  KeepOutcome,
+  KeptEvent,
+  KeptOutput,
+  ServedStreams,
+  Sink,
+  SinkClaim,
+  SinkDirectory,
+  SinkKind,
+  SinkRole,
+  Sinks,
+} from './api.js';
+import { explainSilence, findAwaitedConcern } from './awaited-concern.js';
+import { Beat } from './beat.js';
+import { EventIds } from './event-ids.js';
+import { Keeping } from './keeping.js';
+import { OwnSinks } from './own-sinks.js';
+import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
+import { Delivery, type Silence, SinkLine } from './sink-line.js';
+import { leaseMs, SinkList } from './sink-list.js';
+import { SinkMemory } from './sink-memory.js';
+import { sinksContract } from './sinks-contract.js';
+import { createUnknownSinksError, UncheckedEvents } from './unchecked-events.js';
+
+const tickMs = 250;
+/** Time between two checks of a fresh list, and between two whole readings, which notice a watch that has missed something. */
+const checkMs = 1000;
+const readMs = 5000;
+const keepMs = 20_000;
+/** Wait for another node. After it the group chooses again. */
+const takeMs = 3000;
+const resolved = Promise.resolve();
+const noSinks: readonly never[] = [];
+
+interface Kept {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly options: ConfirmOptions;
+  readonly id: string | undefined;
+  readonly untilMs: number;
+  /** The beat that counts the event. While the beat of reports is on, the event waits for that one. */
+  readonly beat: Beat;
+  /** The lease of the list has ended, so its outcome waits for the next answer of the registry. */
+  readonly isUnchecked: boolean;
+}
+
+/** The sinks of the cluster as one node knows them, and its lines to them. */
+export class NodeSinks implements Sinks, SinkDirectory {
+  readonly #host: FeatureHost;
+  readonly #list: SinkList;
+  readonly #unchecked: UncheckedEvents;
+  readonly #own: OwnSinks;
+  readonly #lines = new Map<string, SinkLine>();
+  /** Each report needs the ids of its sinks, and a new text must be hashed again. */
+  readonly #ids = new WeakMap<SinkEntry, string>();
+  readonly #beat: Beat;
+  /** On the beat of reports, the output of a lone report would hold back the next report of its sender. */
+  readonly #outputBeat: Beat;
+  readonly #loaded = new Pending();
+  readonly #ends: Unlisten[] = [];
+  readonly #changes = new Listeners<string | undefined>();
+  readonly #outages = new Listeners<void>();
+  readonly #isPlain: boolean;
+  readonly #eventIds: EventIds;
+  #client: ServiceClient<typeof sinksContract.methods> | undefined;
+  #streams: ServedStreams | undefined;
+  #memory: SinkMemory | undefined;
+  #clearAwaited: (() => void) | undefined;
+  /** The first tick that found the list out of date. A pause of this process does not count as an outage. */
+  #staleSinceMs: number | undefined;
+  #checkAtMs = -Infinity;
+  #readAtMs = -Infinity;
+  /** Set while the list has been out of date for `outageMs`. */
+  #clearConcern: (() => void) | undefined;
+  #isStopped = false;
+
+  constructor(host: FeatureHost) {
+    const { clock, logger, secrets } = host.environment;
+    const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
+    const deps = { registry: (): Registry => host.api(registry), clock, logger };
+    this.#host = host;
+    this.#beat = new Beat(clock);
+    this.#outputBeat = new Beat(clock);
+    this.#isPlain = copiesOf(host) === undefined;
+    this.#eventIds = new EventIds(newSalt(), secrets);
+    this.#list = new SinkList({ ...deps, changed: () => this.#changed() });
+    this.#unchecked = new UncheckedEvents(this.#list);
+    this.#own = new OwnSinks({
+      ...deps,
+      self: host.name,
+      isPlain: this.#isPlain,
+      list: this.#list,
+      newSalt,
+      announce: () => this.#announce(),
+      isRemoved: (stream, id) => this.#streams?.isRemoved(stream, id) === true,
+    });
+  }
+
+  /** See `OwnSinks.unlisted`. */
+  get unlisted(): readonly string[] {
+    return this.#own.unlisted;
+  }
+
+  get listed(): ReadonlyMap<string, Sink> {
+    return this.#list.newest;
+  }
+
+  rolesOf(id: string): readonly SinkRole[] | undefined {
+    const entries = this.#findSwitched(id);
+    const byName = new Map(entries.flatMap(({ roles = [] }) => roles.map((role) => [role.name, role] as const)));
+    return entries.length === 0 ? undefined : [...byName.values()];
+  }
+
+  nodesOf(id: string): readonly string[] {
+    return this.#findSwitched(id).flatMap(({ node }) => node ?? []);
+  }
+
+  listen(listener: (deletedId: string | undefined) => void): Unlisten {
+    return this.#changes.add(listener);
+  }
+
+  /** Calls the listener when a node with the switch becomes unready, because the registry does not answer. */
+  onOutage(listener: () => void): Unlisten {
+    return this.#outages.add(listener);
+  }
+
+  start(): void {
+    const { clusterParts, environment } = this.#host;
+    const { rpc } = clusterParts;
+    this.#client = rpc.client(sinksContract);
+    rpc.register(
+      sinksContract,
+      {
+        take: async ({ taker: sink, event }) => void (await this.#takeHere(sink, event)),
+        refresh: () => this.#list.check(),
+      },
+      { id: 'node' },
+    );
+    this.#remember();
+    if (!this.#isPlain) this.#ends.push(addReadinessCheck(this.#host.startup, () => this.#findOutage()));
+    this.#ends.push(onGrid(environment.clock, tickMs, () => this.#tick()));
+    const keys = this.#host.api(registry);
+    // A watch that begins before this node has heard of the voters would fail for good.
+    keys.whenPresent(() => {
+      if (this.#isStopped) return;
+      this.#ends.push(
+        watchLostNodes(
+          keys,
+          (lost) => void (this.#own.lostNodes = lost),
+          (error) => environment.logger.warn('the sinks of lost nodes are not removed', { error }),
+        ),
+      );
+    });
+    this.#own.wake();
+    this.#tick();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const end of this.#ends) end();
+    for (const line of this.#lines.values()) line.end(this.#stopped());
+    this.#lines.clear();
+    this.#unchecked.settle(Infinity);
+    this.#memory?.stop();
+    this.#own.stop();
+    this.#list.stop();
+    this.#loaded.resolve();
+  }
+
+  isNeeded(topic: string): boolean {
+    if (!this.#list.isFresh || this.#host.clusterParts.bus.bypass.mayChangeTopics) return true;
+    try {
+      return this.#list.newest.size > 0 && this.#list.find(topic).sinks.length > 0;
+    } catch {
+      // The topic is invalid, and `keep` says why.
+      return true;
+    }
+  }
+
+  keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
+    const { id, timeoutMs = keepMs, waitMs = timeoutMs, ...given } = keepOptions;
+    const isUnchecked = !this.#list.isFresh;
+    if (isUnchecked && this.#findOutage() !== undefined) {
+      return Promise.resolve({ kind: 'retry', error: createUnknownSinksError() });
+    }
+    const options = given.level === 'handled' ? { timeoutMs, ...given } : given;
+    const untilMs = this.#host.environment.clock.now() + waitMs;
+    const keeping = new Keeping();
+    try {
+      this.#publish({ topic, value, options, id, untilMs, beat: this.#beat, isUnchecked }, keeping);
+    } catch (error) {
+      keeping.thrown(error);
+    }
+    return keeping.outcome;
+  }
+
+  keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
+    const kept = { topic, value, options, id, untilMs: Infinity, beat: this.#outputBeat, isUnchecked: false };
+    const keeping = new Keeping();
+    if (this.#list.isLoaded) {
+      try {
+        this.#publish(kept, keeping);
+      } catch (error) {
+        // The beat counts the event as open until it has an outcome.
+        keeping.thrown(error);
+        throw error;
+      }
+      return keeping;
+    }
+    this.#loaded.promise.then(() => this.#publish(kept, keeping)).catch((error: unknown) => keeping.thrown(error));
+    return { reached: 1, outcome: keeping.outcome };
+  }
+
+  withReports(run: () => void): void {
+    if (this.#beat.isOn) this.#beat.later(run);
+    else this.#host.environment.clock.afterTurn(run);
+  }
+
+  claim(sink: SinkClaim): Claim {
+    return this.#own.claim(sink);
+  }
+
+  remove(kind: SinkKind, name: string): Promise<void> {
+    return this.#own.end(sinkId({ kind, name }), true);
+  }
+
+  async removeListed(kind: SinkKind, name: string): Promise<void> {
+    const id = sinkId({ kind, name });
+    this.#changes.tell(id);
+    if (this.#list.newest.has(id) && this.#own.find(id) === undefined) await this.remove(kind, name);
+  }
+
+  setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void {
+    if (isForgotten) this.#own.forgotten.add(sinkId({ kind, name }));
+    else this.#own.forgotten.delete(sinkId({ kind, name }));
+  }
+
+  mayBeListed(kind: SinkKind, name: string): boolean {
+    return !this.#list.isFresh || this.#list.newest.has(sinkId({ kind, name }));
+  }
+
+  serveStreams(streams: ServedStreams): void {
+    this.#streams = streams;
+  }
+
+  /** The bus comes first, so that the outputs of a rule do not overtake their event. */
+  #publish(kept: Kept, keeping: Keeping): void {
+    if (this.#isStopped) throw this.#stopped();
+    let sinks: readonly SinkEntry[] = noSinks;
+    let deliveries: readonly (Delivery | undefined)[] = noSinks;
+    let later: Bypassed['later'];
+    const choose: ChooseBypassed = (draft) => {
+      const found = this.#list.find(draft.topic);
+      sinks = found.sinks;
+      if (kept.isUnchecked) {
+        keeping.hold();
+        this.#unchecked.add({ topic: draft.topic, known: found, untilMs: kept.untilMs, done: keeping.done });
+      }
+      deliveries = this.#toDeliveries(sinks, draft, kept, keeping);
+      if (!deliveries.some(Boolean)) return found;
+      keeping.onEnd = kept.beat.begin();
+      const beat = this.#beat.isOn ? this.#beat : kept.beat;
+      later = beat.isOn ? beat.later : undefined;
+      return { groups: found.groups, subscriptions: found.subscriptions, later };
+    };
+    const { topic, value, options } = kept;
+    const sent = this.#host.clusterParts.bus.bypass.publish(topic, value, options, choose);
+    for (let at = 0; at < deliveries.length; at += 1) {
+      const sink = sinks[at];
+      const delivery = deliveries[at];
+      if (sink === undefined || delivery === undefined) continue;
+      keeping.expect();
+      this.#lineOf(sink).add(delivery, later);
+    }
+    if (!(sent instanceof Promise)) return keeping.published(sent, false);
+    sent.then(
+      (report) => keeping.published(report, options.level === 'handled'),
+      (error: unknown) => keeping.thrown(error),
+    );
+  }
+
+  /** One for each sink; `undefined` if it does not get the event. */
+  #toDeliveries(sinks: readonly SinkEntry[], draft: Draft, kept: Kept, { done }: Keeping): (Delivery | undefined)[] {
+    if (sinks.length === 0) return [];
+    const { name: source, clusterParts, environment } = this.#host;
+    const tenant = findBusTenant(draft.topic);
+    if (tenant !== undefined) tenantTurnsOf(environment.clock).count(tenant, sinks.length * keptDeliveryWeight);
+    const { headers = noHeaders, key, exceptGroups } = draft.options;
+    const published = { topic: draft.topic, value: draft.value, headers, source, captures: noHeaders };
+    const id = this.#eventIds.create(draft.topic, kept.id, this.#list.salt);
+    return sinks.map((sink) => {
+      if (sink.group !== undefined && exceptGroups?.includes(sink.group) === true) return undefined;
+      const seen = clusterParts.bus.bypass.viewOf(published, this.#idOf(sink));
+      if (seen === undefined) return undefined;
+      const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
+      return new Delivery(event, key, kept.untilMs, done);
+    });
+  }
+
+  #idOf(sink: SinkEntry): string {
+    let id = this.#ids.get(sink);
+    if (id === undefined) this.#ids.set(sink, (id = sinkId(sink)));
+    return id;
+  }
+
+  #lineOf(sink: SinkEntry): SinkLine {
+    const id = this.#idOf(sink);
+    return this.#lines.get(id) ?? this.#openLine(id, sink);
+  }
+
+  #openLine(id: string, sink: SinkEntry): SinkLine {
+    const host = this.#host;
+    const line = new SinkLine({
+      id,
+      clock: host.environment.clock,
+      concerns: concernsOf(host),
+      hasWindow: sink.kind === 'rule' && findTenant(sink.name) !== undefined,
+      explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
+      send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
+    });
+    this.#lines.set(id, line);
+    return line;
+  }
+
+  #explain(sink: SinkEntry): Silence {
+    const { name: self, clusterParts } = this.#host;
+    const nodes =
+      sink.kind === 'stream'
+        ? (this.#streams?.holdersOf(sink.name) ?? [])
+        : [...this.#list.entriesOf(sinkId(sink))].flatMap(([, { node }]) => node ?? []);
+    const isMember = (node: string): boolean => node === self || clusterParts.membership.findMember(node) !== undefined;
+    return explainSilence(sink, nodes.toSorted(), isMember);
+  }
+
+  #send(id: string, { event, key, hasWaited }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
+    const sink = this.#list.newest.get(id);
+    if (sink === undefined) return Promise.resolve();
+    const isOnBeat = hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
+    if (sink.group === undefined) return this.#streams?.append(sink.name, event, isOnBeat);
+    const own = this.#own.find(id);
+    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, sink.group, event.topic, key);
+    if (node === undefined && own === undefined) return undefined;
+    const taken =
+      node === undefined
+        ? this.#takeHere(id, event, isFirst && this.#eventIds.isOwn(event.id))
+        : this.#takeThere(node, id, event);
+    // The senders do not wait for the answers to repetitions, or a sink that is stuck would stop its whole tenant.
+    const tenant = isFirst ? findBusTenant(event.topic) : undefined;
+    if (tenant === undefined) return taken;
+    return taken?.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
+  }
+
+  /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the sink has no other. */
+  #findOther(sink: SinkEntry, group: string, topic: string, key: string | undefined): string | undefined {
+    const { name: self, clusterParts } = this.#host;
+    for (let except: ReadonlySet<string> | undefined; ;) {
+      const node = clusterParts.bus.bypass.findMember(group, topic, key, except);
+      if (node === undefined || node === self) return undefined;
+      const entry = this.#list.entries.get(entryToPath({ kind: sink.kind, name: sink.name, node }));
+      if (entry !== undefined && (entry.isPlain !== true || this.#findSwitched(sinkId(sink)).length === 0)) {
+        return node;
+      }
+      except = new Set(except).add(node);
+    }
+  }
+
+  /** The entries of nodes with the switch, the newest last. */
+  #findSwitched(id: string): readonly SinkEntry[] {
+    return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(
+      ({ isPlain, isAwaited }) => !isPlain && !isAwaited,
+    );
+  }
+
+  #takeThere(node: string, id: string, event: KeptEvent): Promise<unknown> | undefined {
+    const client = this.#client;
+    const tenant = findBusTenant(event.topic);
+    if (client === undefined) return undefined;
+    if (tenant === undefined) return client.take({ taker: id, event }, { node, timeoutMs: takeMs });
+    return this.#awaitTurn(tenant).then(() =>
+      beginOutsideCalls(() => client.take({ taker: id, event }, { node, timeoutMs: takeMs })),
+    );
+  }
+
+  /** Each attempt uses up the turn of its tenant on both nodes, also if it is a repetition or is refused. */
+  #awaitTurn(tenant: string): Promise<void> {
+    const turns = tenantTurnsOf(this.#host.environment.clock);
+    return new Promise((resolve) => {
+      turns.run(tenant, () => {
+        turns.count(tenant, keptDeliveryWeight);
+        resolve();
+      });
+    });
+  }
+
+  #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<unknown> {
+    const tenant = findBusTenant(event.topic);
+    return (tenant === undefined ? resolved : this.#awaitTurn(tenant)).then(() => {
+      const take = this.#own.find(id)?.take;
+      if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
+      // What the sink begins must not end with the call that brought the event. `outsideCalls` would make three more promises.
+      return beginOutsideCalls(() => take(event, isOwn));
+    });
+  }
+
+  #remember(): void {
+    const { storage, environment } = this.#host;
+    if (storage === undefined) return;
+    const { clock, logger } = environment;
+    this.#memory = new SinkMemory({ store: storage.state, clock, logger, known: () => this.#list.known });
+    const known = this.#memory.load();
+    if (known !== undefined) this.#list.holdEarlier(known);
+  }
+
+  /** It looks at all sinks only in a registry that has replaced another one. */
+  #showAwaited(): void {
+    const list = this.#list;
+    const concern = list.has(awaitedRoot) ? findAwaitedConcern(list.newest.values()) : undefined;
+    if (concern === undefined) this.#clearAwaited?.();
+    this.#clearAwaited = concern && concernsOf(this.#host).raise(concern);
+  }
+
+  #changed(): void {
+    this.#loaded.resolve();
+    this.#memory?.saveSoon();
+    this.#showAwaited();
+    for (const [id, line] of this.#lines) {
+      if (this.#list.newest.has(id)) continue;
+      this.#lines.delete(id);
+      line.end();
+    }
+    this.#changes.tell(undefined);
+  }
+
+  async #announce(): Promise<void> {
+    const { name: self, clusterParts, environment } = this.#host;
+    const { clock } = environment;
+    const untilMs = clock.now() + leaseMs;
+    const others = clusterParts.rpc.instances(sinksContract).filter(({ node }) => node !== self);
+    const answers = await Promise.allSettled(
+      others.map(async ({ node }) => this.#client?.refresh(undefined, { node, timeoutMs: leaseMs })),
+    );
+    if (answers.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
+  }
+
+  /** A check does not wait for the one before it, which may hang at a leader that is paused. */
+  #tick(): void {
+    const list = this.#list;
+    if (!this.#isPlain) this.#showUnknown();
+    const { clock } = this.#host.environment;
+    this.#unchecked.settle(this.#clearConcern === undefined ? clock.now() : Infinity);
+    if (list.isFresh && clock.now() < this.#checkAtMs) return;
+    const isRead = clock.now() >= this.#readAtMs;
+    // The questions of all nodes come together, so that one round of the voters confirms them.
+    this.#checkAtMs = nextOnGrid(clock, checkMs);
+    if (isRead) this.#readAtMs = nextOnGrid(clock, readMs);
+    (isRead ? list.read() : list.check()).then(
+      () => (this.#isStopped ? undefined : this.#own.sync()),
+      (error: unknown) => this.#host.environment.logger.debug('the sinks could not be read', { error }),
+    );
+  }
+
+  #showUnknown(): void {
+    if (this.#list.isFresh) {
+      this.#staleSinceMs = undefined;
+      this.#clearConcern?.();
+      this.#clearConcern = undefined;
+      return;
+    }
+    const nowMs = this.#host.environment.clock.now();
+    this.#staleSinceMs ??= nowMs;
+    if (this.#clearConcern !== undefined || nowMs - this.#staleSinceMs < outageMs) return;
+    this.#clearConcern = concernsOf(this.#host).raise({
+      kind: 'stopped',
+      subject: 'reports of devices',
+      message:
+        'This node acknowledges none, because it cannot ask the registry which streams, bridges and rules take them.',
+      remedy:
+        'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node goes on by itself.',
+    });
+    this.#outages.tell();
+  }
+
+  #findOutage(): string | undefined {
+    if (this.#list.isLoaded && this.#clearConcern === undefined) return undefined;
+    return 'registry: it does not answer, so this node acknowledges no reports';
+  }
+
+  #stopped(): ClusterError {
+    return new ClusterError('stopped', `node ${this.#host.name} was stopped`);
+  }
+}

@@ -1,0 +1,335 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { Pending } from '../../core/pending.js';
+import { endsInTime } from '../../core/time/waiting.js';
+import type { Registry } from '../registry/api.js';
+import type { RegistryCondition, RegistryWrite } from '../registry/api/registry-backend.js';
+import { nameToPath } from '../registry/api/registry-checks.js';
+import type { Claim, SinkClaim } from './api.js';
+import {
+  awaitedRoot,
+  earlierRoot,
+  entryToPath,
+  entryToText,
+  type SinkEntry,
+  sinkId,
+  sinksRoot,
+  toAwaited,
+} from './sink-entry.js';
+import { type KnownSinks, leaseMs, type SinkList } from './sink-list.js';
+
+/** What the writer needs. */
+export interface OwnSinksDeps {
+  readonly self: string;
+  /** This node runs without the switch `copies`. It writes nothing before `wake`. */
+  readonly isPlain: boolean;
+  readonly registry: () => Pick<Registry, 'commit' | 'list'>;
+  readonly list: SinkList;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly newSalt: () => string;
+  /** Resolves when every other node has the changes of the list, or has lost its lease. */
+  readonly announce: () => Promise<void>;
+  /** See `ServedStreams.isRemoved`. */
+  readonly isRemoved: (stream: string, id: string) => boolean;
+}
+
+/** A program may have dropped a bridge or rule between two starts. The node waits this long for its claim. */
+export const unclaimedMaxMs = 60_000;
+/** The time that other nodes have to start a bridge or rule that has moved to them. */
+const handOverMs = 10_000;
+/** Two homes of one name in a partition may both reach the registry. Each leaves the entry of the other for this time. */
+const replacedMaxMs = 10_000;
+const waitMaxMs = leaseMs + 2000;
+const writesMax = 32;
+
+interface Own {
+  readonly claim: SinkClaim;
+  readonly entry: SinkEntry;
+  readonly path: string;
+  /** Since when the entry is that of another stream of this name. */
+  replacedSinceMs?: number | undefined;
+}
+
+interface Ending {
+  readonly isEverywhere: boolean;
+  /** Somebody has ended the sink on purpose, so it is not awaited either. */
+  readonly isWanted?: true;
+  /** The entries stay until then. */
+  readonly dueMs: number;
+}
+
+/** Keeps the entries of this node's sinks in the registry. What the registry does not take now is written by a later `sync`. */
+export class OwnSinks {
+  /** Nodes that an operator has declared lost. Their entries are deleted. */
+  lostNodes: ReadonlySet<string> = new Set();
+  /** The ids of the sinks whose resources a new registry lacks. They stop here, and are awaited from then on. */
+  readonly forgotten: Set<string> = new Set();
+  readonly #deps: OwnSinksDeps;
+  readonly #own = new Map<string, Own>();
+  /** Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for ever. For two streams see `replacedMaxMs`. */
+  readonly #new = new Set<Own>();
+  /** By the id of the sink: the entries to delete. */
+  readonly #ending = new Map<string, Ending>();
+  /** The sinks of an earlier registry that were deleted or given up before this node came. It may still run them from its disk. */
+  #givenUp: ReadonlySet<string> = new Set();
+  #unclaimedSinceMs = new Map<string, number>();
+  /** Resolved by the next round that succeeds. */
+  readonly #waiting: Pending[] = [];
+  #isSyncing = false;
+  /** The next round compares all entries. Otherwise it looks only at the sinks that were claimed or ended. */
+  #isRepairDue = false;
+  #isAsleep: boolean;
+
+  constructor(deps: OwnSinksDeps) {
+    this.#deps = deps;
+    this.#isAsleep = deps.isPlain;
+  }
+
+  /** The ids of the sinks that no node waits for, because this one is asleep. */
+  get unlisted(): readonly string[] {
+    return this.#isAsleep ? [...this.#own.keys()] : [];
+  }
+
+  /** Lists the sinks that were claimed so far. */
+  wake(): void {
+    if (!this.#isAsleep) return;
+    this.#isAsleep = false;
+    for (const own of this.#own.values()) this.#new.add(own);
+    void this.#request();
+  }
+
+  find(id: string): SinkClaim | undefined {
+    return this.#own.get(id)?.claim;
+  }
+
+  claim(claim: SinkClaim): Claim {
+    const id = sinkId(claim);
+    const { self: node, isPlain } = this.#deps;
+    const entry = claim.kind === 'stream' ? claim : { ...claim, node, isPlain: isPlain || undefined };
+    const own = { claim, entry, path: entryToPath(entry) };
+    this.#own.set(id, own);
+    if (!this.#isAsleep) this.#new.add(own);
+    this.#ending.delete(id);
+    const synced = this.#request();
+    const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
+    return {
+      known: () => this.#await(synced),
+      release: () => {
+        if (release() && this.forgotten.has(id)) this.#ending.set(id, { isEverywhere: false, dueMs: 0 });
+      },
+      handOver: () => {
+        if (release() && !this.#isAsleep) {
+          this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
+        }
+      },
+      withdraw: async () => (release() ? this.end(id, false) : undefined),
+    };
+  }
+
+  /** Deletes the entry of this node, or all entries of a sink. */
+  end(id: string, isEverywhere: boolean): Promise<void> {
+    this.#own.delete(id);
+    if (!this.#isAsleep) this.#ending.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
+    return this.#await(this.#request());
+  }
+
+  /** Writes what the list lacks. */
+  sync(): void {
+    this.#isRepairDue ||= this.#findAllWrites().length > 0 || this.#findRemovedStreams().length > 0;
+    if (this.#isRepairDue || this.#waiting.length > 0 || this.#deps.list.earlier !== undefined) this.#startSync();
+  }
+
+  /** The entries stay: the sinks of a node that has stopped still count. */
+  stop(): void {
+    for (const waiting of this.#waiting.splice(0)) waiting.resolve();
+  }
+
+  #request(): Promise<void> {
+    if (this.#isAsleep) return Promise.resolve();
+    const pending = this.#waiting[0] ?? new Pending();
+    if (this.#waiting.length === 0) this.#waiting.push(pending);
+    this.#startSync();
+    return pending.promise;
+  }
+
+  #startSync(): void {
+    if (this.#isSyncing) return;
+    this.#isSyncing = true;
+    void this.#syncAll();
+  }
+
+  async #await(synced: Promise<void>): Promise<void> {
+    if (!this.#isAsleep) await endsInTime(this.#deps.clock, waitMaxMs, synced);
+  }
+
+  async #syncAll(): Promise<void> {
+    // The sinks of one turn go together.
+    await Promise.resolve();
+    let waiting: Pending[] = [];
+    try {
+      do {
+        waiting = this.#waiting.splice(0);
+        const known = (await this.#round()) ? this.#deps.announce() : Promise.resolve();
+        for (const pending of waiting) void known.then(pending.resolve);
+      } while (this.#waiting.length > 0);
+    } catch (error) {
+      this.#waiting.push(...waiting);
+      this.#deps.logger.debug('the registry has not taken the sinks of this node yet', { error });
+    }
+    this.#isSyncing = false;
+  }
+
+  /** Returns true if it has listed something new. */
+  async #round(): Promise<boolean> {
+    const { list, clock } = this.#deps;
+    const claims = [...this.#new];
+    const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
+    await list.check();
+    const isCarried = list.earlier !== undefined && (await this.#carryOver(list.earlier));
+    const removed = this.#isRepairDue ? this.#findRemovedStreams() : [];
+    const writes = this.#isRepairDue
+      ? this.#findAllWrites()
+      : this.#findWrites(
+          this.#new,
+          ending.flatMap(([id]) => [...list.entriesOf(id)]),
+        );
+    this.#isRepairDue = false;
+    await this.#commit(writes);
+    for (const own of claims) this.#new.delete(own);
+    for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
+    // A new stream may take the name meanwhile.
+    for (const found of removed) await this.#commit([{ type: 'delete', path: found.path }], [found]);
+    if (writes.length + removed.length > 0) await list.check();
+    return isCarried || writes.some(({ type }) => type === 'put');
+  }
+
+  /** Lists the sinks of an earlier registry as awaited. Returns false if a node that knew as much has done so: an operator may have given them up since. */
+  async #carryOver(earlier: KnownSinks): Promise<boolean> {
+    const { list, registry } = this.#deps;
+    const path = nameToPath(earlierRoot, earlier.salt);
+    const { entries: marks } = await registry().list(earlierRoot);
+    const mark = marks.find((one) => one.path === path);
+    const isDue = !(Number(mark?.value) >= earlier.revision);
+    await list.read();
+    const missing = [...earlier.sinks].filter(([id]) => [...list.entriesOf(id)].length === 0);
+    this.#givenUp = new Set(isDue ? [] : missing.map(([id]) => id));
+    if (isDue) {
+      const writes = missing.map(([, entry]) => toPut(entry));
+      // A node that knew less has listed sinks that were deleted later. With a second mark they may be those of another registry.
+      if (mark !== undefined && marks.length === 1) writes.push(...this.#findDeleted(earlier));
+      writes.push({ type: 'put', path, value: String(earlier.revision) });
+      if (!(await this.#commit(writes, [{ path, revision: mark?.revision ?? 0 }]))) return this.#carryOver(earlier);
+      await list.check();
+    }
+    list.releaseEarlier(earlier);
+    return isDue;
+  }
+
+  #findDeleted({ sinks }: KnownSinks): readonly RegistryWrite[] {
+    return [...this.#deps.list.entries].flatMap(([path, entry]) =>
+      entry.isAwaited === true && !sinks.has(sinkId(entry)) ? { type: 'delete' as const, path } : [],
+    );
+  }
+
+  /** Returns false if one of the `given` conditions does not hold. */
+  async #commit(writes: readonly RegistryWrite[], given: readonly RegistryCondition[] = []): Promise<boolean> {
+    const { list, registry, newSalt } = this.#deps;
+    for (let start = 0; start < writes.length;) {
+      const some = writes.slice(start, start + writesMax);
+      const hasAwaited = some.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
+      if (hasAwaited) some.push({ type: 'put', path: awaitedRoot, value: '' });
+      const { salt } = list;
+      // The first salt must stay, because another one means a new registry.
+      const conditions = salt === undefined ? [...given, { path: sinksRoot, revision: 0 }] : given;
+      const root = { type: 'put', path: sinksRoot, value: salt ?? newSalt() } as const;
+      const { committed } = await registry().commit({ conditions, writes: [...some, root] });
+      if (committed) start += writesMax;
+      else if (salt !== undefined) return false;
+      if (salt !== undefined) continue;
+      await list.check();
+      if (list.salt === undefined) throw new ClusterError('unavailable', 'the list of sinks was deleted meanwhile');
+    }
+    return true;
+  }
+
+  /** The entries that an interrupted removal has left. */
+  #findRemovedStreams(): readonly RegistryCondition[] {
+    const { list, isRemoved } = this.#deps;
+    return [...list.entries]
+      .filter(([, { name, streamId }]) => streamId !== undefined && isRemoved(name, streamId))
+      .map(([path]) => ({ path, revision: list.revisionOf(path) }));
+  }
+
+  #findAllWrites(): readonly RegistryWrite[] {
+    const { list, clock, self } = this.#deps;
+    if (!list.isLoaded) return [];
+    const others = [...list.entries].filter(([path, entry]) => !this.#isOwn(path, entry));
+    const unclaimed = others.filter(([, { node }]) => node === self);
+    this.#unclaimedSinceMs = new Map(
+      unclaimed.map(([path]) => [path, this.#unclaimedSinceMs.get(path) ?? clock.now()]),
+    );
+    return this.#findWrites(this.#own.values(), others);
+  }
+
+  #findWrites(claims: Iterable<Own>, listed: Iterable<[string, SinkEntry]>): readonly RegistryWrite[] {
+    const puts = [...claims].filter((own) => this.#isMissing(own)).map(({ entry }) => toPut(entry));
+    const over = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isOver(path, entry));
+    for (const [, entry] of over) {
+      if (entry.node === this.#deps.self && this.#mustAwait(sinkId(entry))) puts.push(toPut(toAwaited(entry)));
+    }
+    const written = new Set(puts.map(({ path }) => path));
+    // The deletions come last, so that no sink is without an entry between two commits.
+    return [...puts, ...over.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
+  }
+
+  #mustAwait(id: string): boolean {
+    return this.forgotten.has(id) && !this.#givenUp.has(id) && this.#ending.get(id)?.isWanted !== true;
+  }
+
+  #isOwn(path: string, entry: SinkEntry): boolean {
+    return this.#own.get(sinkId(entry))?.path === path;
+  }
+
+  #isOver(path: string, entry: SinkEntry): boolean {
+    const { clock, self, logger, list } = this.#deps;
+    const sink = sinkId(entry);
+    if (entry.isAwaited === true && (!list.has(awaitedRoot) || this.#isBack(sink))) return true;
+    if (!this.#ending.has(sink) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
+      logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker: sink });
+      this.#ending.set(sink, { isEverywhere: false, dueMs: 0 });
+    }
+    const end = this.#ending.get(sink);
+    const isMeant =
+      entry.isAwaited === true ? end?.isWanted === true : end?.isEverywhere === true || entry.node === self;
+    const isEnded = isMeant && end !== undefined && end.dueMs <= clock.now();
+    return isEnded || this.lostNodes.has(entry.node ?? '');
+  }
+
+  /** A node that has started with the resources on its disk runs a sink only until it hears of the new registry. */
+  #isBack(id: string): boolean {
+    const own = this.#own.get(id);
+    return own !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(own.path);
+  }
+
+  #isMissing(own: Own): boolean {
+    const { entry, path } = own;
+    const { entries, newest } = this.#deps.list;
+    const id = sinkId(entry);
+    if (this.#own.get(id) !== own) return false;
+    if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
+    // Another stream of this name has replaced the entry, and has given way since or will do so.
+    const isReplaced = entry.streamId !== undefined && entries.get(path)?.streamId !== entry.streamId;
+    const nowMs = this.#deps.clock.now();
+    own.replacedSinceMs = isReplaced ? (own.replacedSinceMs ?? nowMs) : undefined;
+    if (nowMs - (own.replacedSinceMs ?? nowMs) >= replacedMaxMs) return true;
+    const isSame = (other: SinkEntry | undefined): boolean =>
+      other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
+    return this.#new.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
+  }
+}
+
+function toPut(entry: SinkEntry): RegistryWrite {
+  return { type: 'put', path: entryToPath(entry), value: entryToText(entry) };
+}

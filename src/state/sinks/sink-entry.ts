@@ -1,0 +1,79 @@
+import { readField } from '../../core/errors.js';
+import { measurePattern } from '../../core/topic.js';
+import { nameToPath } from '../registry/api/registry-checks.js';
+import type { Sink, SinkRole } from './api.js';
+
+/** Every change below this key also writes the key itself, so one read shows whether anything has changed. Its value is the salt of ids. */
+export const sinksRoot = '/takers';
+
+/** The sinks that only an earlier registry has listed are below this key. An operator gives all of them up by deleting it. */
+export const awaitedRoot = `${sinksRoot}/awaited`;
+
+/** Below this key, each earlier registry whose sinks were carried over has its salt as a name, and the revision of these sinks as the value. */
+export const earlierRoot = `${sinksRoot}/earlier`;
+
+/** A key of the registry. A stream has one. A bridge or rule has one for each node that runs it. */
+export interface SinkEntry extends Sink {
+  readonly node?: string;
+  /** That node runs without the switch `copies`. */
+  readonly isPlain?: true | undefined;
+  /** An earlier registry has listed this sink, and no node has started it again. Such an entry has no node. */
+  readonly isAwaited?: true | undefined;
+}
+
+/** The entry that stands for a sink until it is back. */
+export function toAwaited({ kind, name, patterns, streamId, group }: Sink): SinkEntry {
+  const details = { ...(streamId !== undefined && { streamId }), ...(group !== undefined && { group }) };
+  return { kind, name, patterns, ...details, isAwaited: true };
+}
+
+/** False for the keys below the root that name no sink. */
+export function isEntryPath(path: string): boolean {
+  return path !== sinksRoot && path !== awaitedRoot && !path.startsWith(`${earlierRoot}/`);
+}
+
+/** Names a sink in logs and maps. It is the id of its subscription too. */
+export function sinkId({ kind, name }: Pick<Sink, 'kind' | 'name'>): string {
+  return `${kind} ${name}`;
+}
+
+/** The key of an entry. */
+export function entryToPath({ kind, name, node, isAwaited }: Omit<SinkEntry, 'patterns'>): string {
+  const path = nameToPath(`${isAwaited === true ? awaitedRoot : sinksRoot}/${kind}`, name);
+  return node === undefined ? path : nameToPath(path, node);
+}
+
+/** Equal entries have equal texts. */
+export function entryToText(entry: SinkEntry): string {
+  const { kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited } = entry;
+  return JSON.stringify({ kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited });
+}
+
+/** Throws for a value that this release did not write. */
+export function textToEntry(text: string): SinkEntry {
+  const entry: unknown = JSON.parse(text);
+  if (!isEntry(entry)) throw new TypeError('it is no stream, bridge or rule with patterns');
+  for (const pattern of entry.patterns) measurePattern(pattern);
+  return entry;
+}
+
+function isEntry(value: unknown): value is SinkEntry {
+  const kind = readField(value, 'kind');
+  const patterns = readField(value, 'patterns');
+  const roles = readField(value, 'roles') ?? [];
+  const place = readField(value, 'isAwaited') === true ? ['group'] : ['group', 'node'];
+  const texts = kind === 'stream' ? ['name'] : ['name', ...place];
+  return (
+    (kind === 'stream' || kind === 'bridge' || kind === 'rule') &&
+    texts.every((name) => typeof readField(value, name) === 'string') &&
+    Array.isArray(patterns) &&
+    patterns.every((pattern) => typeof pattern === 'string') &&
+    Array.isArray(roles) &&
+    roles.every(isRole)
+  );
+}
+
+function isRole(value: unknown): value is SinkRole {
+  const types = { name: 'string', slots: 'number', strict: 'boolean' };
+  return Object.entries(types).every(([field, type]) => typeof readField(value, field) === type);
+}

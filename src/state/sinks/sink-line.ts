@@ -1,0 +1,220 @@
+import type { CancelTimer, Clock } from '../../core/clock.js';
+import { type Live, LiveList } from '../../core/collections/live-list.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
+import { onGrid } from '../../core/time/grid.js';
+import type { Concerns } from '../../host/concerns.js';
+import type { KeptEvent } from './api.js';
+
+/** Called once; without an error the sink has the event, or does not count any more. */
+export type OnDelivered = (error?: ClusterError) => void;
+
+/** One event for one sink. It is a class, because after one backlog V8 would make all later literals in the old heap. */
+export class Delivery implements Live<Delivery> {
+  readonly event: KeptEvent;
+  readonly key: string | undefined;
+  /** On the monotonic clock. */
+  readonly untilMs: number;
+  readonly done: OnDelivered;
+  liveNext: Delivery | undefined = undefined;
+  livePrevious: Delivery | undefined = undefined;
+  isLive = false;
+  /** It has waited for a beat. */
+  hasWaited = false;
+
+  constructor(event: KeptEvent, key: string | undefined, untilMs: number, done: OnDelivered) {
+    this.event = event;
+    this.key = key;
+    this.untilMs = untilMs;
+    this.done = done;
+  }
+}
+
+/** What is known of a sink that takes nothing. */
+export interface Silence {
+  /** It is shown if the sink has given no error. */
+  readonly cause: string;
+  readonly remedy: string;
+  /** None of its nodes is a member. */
+  readonly isAway: boolean;
+}
+
+/** What a line needs. */
+export interface SinkLineDeps {
+  readonly id: string;
+  readonly explain: () => Silence;
+  readonly clock: Clock;
+  readonly concerns: Concerns;
+  /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its share is low. */
+  readonly hasWindow?: boolean;
+  /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
+  readonly send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined;
+}
+
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['invalid-value', 'invalid-topic', 'too-large']);
+
+/** True if the same event would fail again. */
+export function isFinal({ code }: ClusterError): boolean {
+  return finalCodes.has(code);
+}
+
+const retryMs = 100;
+/** A sink that takes nothing gets at most this many repetitions each millisecond, but all of them within `pauseMaxMs`. */
+const stuckPerMs = 5;
+const pauseMaxMs = 5000;
+/** See `hasWindow`. */
+const windowMin = 4;
+/** Longer than a takeover. */
+const concernAfterMs = 10_000;
+/** Devices may have moved to other nodes, and then no success on this one shows that a running sink works again. */
+const idleConcernMs = 60_000;
+/** Further events with a deadline get `overloaded`. Their rules limit those without one. */
+const deliveriesMax = 100_000;
+
+/** Brings events to one sink. After a failure they wait, and are sent again in their order. */
+export class SinkLine {
+  readonly #deps: SinkLineDeps;
+  readonly #open = new LiveList<Delivery>();
+  readonly #unsent = new Set<Delivery>();
+  /** They wait for the next beat. */
+  readonly #held: Delivery[] = [];
+  #cancelTimer: CancelTimer | undefined;
+  #lastError: ClusterError | undefined;
+  /** Since when events wait, and none has succeeded. */
+  #stuckSinceMs: number | undefined;
+  /** When a tick last saw an event that waits. */
+  #waitedAtMs = 0;
+  #resendAtMs = 0;
+  /** The last repetitions, less the failures since. */
+  #acceptedCount = 0;
+  #clearConcern: (() => void) | undefined;
+
+  constructor(deps: SinkLineDeps) {
+    this.#deps = deps;
+  }
+
+  /** With `later`, it is sent together with others. */
+  add(delivery: Delivery, later?: (send: () => void) => void): void {
+    const { id, clock } = this.#deps;
+    if (this.#open.size >= deliveriesMax && delivery.untilMs !== Infinity) {
+      delivery.done(new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`));
+      return;
+    }
+    this.#open.add(delivery);
+    this.#cancelTimer ??= onGrid(clock, retryMs, () => this.#tick());
+    this.#held.push(delivery);
+    delivery.hasWaited = later !== undefined;
+    if (later === undefined) this.#sendHeld();
+    else later(this.#sendHeld);
+  }
+
+  /** Ends all deliveries. Without an error, the sink was removed. */
+  end(error?: ClusterError): void {
+    this.#cancelTimer?.();
+    this.#endTrouble();
+    for (const delivery of this.#open.all()) this.#finish(delivery, error);
+  }
+
+  readonly #sendHeld = (): void => {
+    for (const delivery of this.#held.splice(0)) {
+      if (!delivery.isLive) continue;
+      if (this.#unsent.size > 0 || !this.#send(delivery, true)) this.#unsent.add(delivery);
+    }
+  };
+
+  #send(delivery: Delivery, isFirst: boolean): boolean {
+    try {
+      const sent = this.#deps.send(delivery, isFirst);
+      sent?.then(
+        () => this.#succeed(delivery),
+        (error: unknown) => this.#fail(delivery, error),
+      );
+      if (sent === undefined) this.#lastError = undefined;
+      return sent !== undefined;
+    } catch (error) {
+      return this.#fail(delivery, error);
+    }
+  }
+
+  #succeed(delivery: Delivery): void {
+    this.#endTrouble();
+    this.#finish(delivery, undefined);
+  }
+
+  #endTrouble(): void {
+    this.#stuckSinceMs = undefined;
+    this.#resendAtMs = 0;
+    this.#lastError = undefined;
+    this.#clearConcern?.();
+    this.#clearConcern = undefined;
+  }
+
+  /** Returns true if the failure is final. */
+  #fail(delivery: Delivery, thrown: unknown): boolean {
+    const error = ClusterError.from(thrown, 'internal');
+    if (isFinal(error)) {
+      this.#finish(delivery, error);
+      return true;
+    }
+    this.#lastError = error;
+    this.#acceptedCount -= 1;
+    if (delivery.isLive) this.#unsent.add(delivery);
+    return false;
+  }
+
+  #finish(delivery: Delivery, error: ClusterError | undefined): void {
+    this.#unsent.delete(delivery);
+    if (!delivery.isLive) return;
+    this.#open.delete(delivery);
+    delivery.done(error);
+  }
+
+  #toCause({ cause }: Silence): string {
+    return this.#lastError === undefined ? cause : withoutCode(this.#lastError.message);
+  }
+
+  #raise(silence: Silence): void {
+    const { id, concerns } = this.#deps;
+    const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(silence)}`;
+    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy: silence.remedy });
+  }
+
+  /** An open concern follows the nodes of the sink also while no event waits. */
+  #tickIdle(nowMs: number): void {
+    if (this.#clearConcern === undefined) {
+      this.#cancelTimer?.();
+      this.#cancelTimer = undefined;
+      return;
+    }
+    const silence = this.#deps.explain();
+    if (silence.isAway || nowMs - this.#waitedAtMs < idleConcernMs) this.#raise(silence);
+    else this.#endTrouble();
+  }
+
+  #tick(): void {
+    const { id, clock, explain } = this.#deps;
+    const nowMs = clock.now();
+    if (this.#open.size === 0) return this.#tickIdle(nowMs);
+    this.#waitedAtMs = nowMs;
+    if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
+    let late: ClusterError | undefined;
+    let isSending = nowMs >= this.#resendAtMs;
+    let sentCount = 0;
+    const sentMax = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
+    for (const delivery of this.#open.all()) {
+      if (nowMs >= delivery.untilMs) {
+        late ??= new ClusterError(
+          'deadline-exceeded',
+          `${id} has not taken the event in time: ${this.#toCause(explain())}`,
+        );
+        this.#finish(delivery, late);
+      } else if (isSending && sentCount < sentMax && this.#unsent.delete(delivery)) {
+        isSending = this.#send(delivery, false);
+        if (isSending) sentCount += 1;
+        else this.#unsent.add(delivery);
+      }
+    }
+    if (sentCount === 0) return;
+    this.#acceptedCount = sentCount;
+    this.#resendAtMs = nowMs + Math.min(pauseMaxMs, sentCount / stuckPerMs);
+  }
+}

@@ -1,0 +1,282 @@
+import { isNoteTopic, namesNotes } from '../../cluster/bus/followers.js';
+import type { Bypassed } from '../../cluster/bus/bypass.js';
+import { TopicTrie } from '../../cluster/bus/machine/topic-trie.js';
+import type { Clock } from '../../core/clock.js';
+import { Listeners } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { waitFor } from '../../core/time/waiting.js';
+import { parsePattern, type TopicPattern } from '../../core/topic.js';
+import type { Registry } from '../registry/api.js';
+import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
+import { isEntryPath, type SinkEntry, sinkId, sinksRoot, textToEntry, toAwaited } from './sink-entry.js';
+
+/** A node acknowledges for this long after it has asked the registry. So a new sink waits at most this long for a node that is partitioned. */
+export const leaseMs = 5000;
+
+/** The time that the watch has to bring a change. After it the node reads all entries. */
+const catchUpMs = 250;
+
+const noRoot = { revision: 0, value: undefined };
+
+/** The sinks of one topic. */
+export interface TopicSinks extends Bypassed {
+  readonly sinks: readonly SinkEntry[];
+}
+
+/** The sinks that one registry has listed. */
+export interface KnownSinks {
+  /** Names the registry. */
+  readonly salt: string;
+  /** That of the key `sinksRoot`. */
+  readonly revision: number;
+  /** By their ids. */
+  readonly sinks: ReadonlyMap<string, SinkEntry>;
+}
+
+/** What the list needs. */
+export interface SinkListDeps {
+  readonly registry: () => Pick<Registry, 'get' | 'list' | 'watch'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly changed: () => void;
+}
+
+/** The sinks of the cluster as this node knows them. It follows the changes in the registry, so a new sink costs the same however many there are. */
+export class SinkList {
+  /** `undefined` until the first sink is listed. */
+  salt: string | undefined;
+  readonly #deps: SinkListDeps;
+  readonly #entries = new Map<string, SinkEntry>();
+  readonly #newest = new Map<string, SinkEntry>();
+  /** The entries of each sink by their keys, the newest last. */
+  readonly #bySink = new Map<string, Map<string, SinkEntry>>();
+  /** Of all keys, also of the root and of those that name no sink. */
+  readonly #revisions = new Map<string, number>();
+  readonly #trie = new TopicTrie(toTopicSinks);
+  readonly #updates = new Listeners<void>();
+  /** The list has all changes up to this revision of the registry. */
+  #revision: number | undefined;
+  #earlier: KnownSinks | undefined;
+  #updateCount = 0;
+  #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
+  #freshUntilMs = -Infinity;
+  #isStopped = false;
+
+  constructor(deps: SinkListDeps) {
+    this.#deps = deps;
+  }
+
+  /** All entries, by their key. */
+  get entries(): ReadonlyMap<string, SinkEntry> {
+    return this.#entries;
+  }
+
+  /** The newest entry of each sink, by its id. A node that is away may have left older patterns. */
+  get newest(): ReadonlyMap<string, SinkEntry> {
+    return this.#newest;
+  }
+
+  get isLoaded(): boolean {
+    return this.#revision !== undefined;
+  }
+
+  /** False if there may be a sink that this node has not heard of. */
+  get isFresh(): boolean {
+    return this.#deps.clock.now() < this.#freshUntilMs;
+  }
+
+  /** The sinks of a registry before this one. They count on this node until `releaseEarlier`. */
+  get earlier(): KnownSinks | undefined {
+    return this.#earlier;
+  }
+
+  /** What this node must still know after a restart. */
+  get known(): KnownSinks | undefined {
+    const { salt, revision = this.#revisions.get(sinksRoot) ?? 0 } = this.#earlier ?? { salt: this.salt };
+    return salt === undefined ? undefined : { salt, revision, sinks: this.#newest };
+  }
+
+  has(path: string): boolean {
+    return this.#revisions.has(path);
+  }
+
+  /** 0 for a key that is missing. */
+  revisionOf(path: string): number {
+    return this.#revisions.get(path) ?? 0;
+  }
+
+  /** Lets these sinks count until `releaseEarlier`, or until the registry shows their salt. */
+  holdEarlier(known: KnownSinks): void {
+    const sinks = new Map(Array.from(known.sinks, ([id, entry]) => [id, toAwaited(entry)]));
+    // An empty list counts too: it tells a node that knew less that its sinks were deleted.
+    this.#earlier = { ...known, sinks };
+    for (const id of sinks.keys()) this.#findNewest(id);
+  }
+
+  /** The registry has these earlier sinks now, or an operator has given them up. */
+  releaseEarlier(earlier: KnownSinks): void {
+    if (this.#earlier !== earlier) return;
+    this.#earlier = undefined;
+    for (const id of earlier.sinks.keys()) this.#findNewest(id);
+    this.#deps.changed();
+  }
+
+  /** The entries of one sink, with their keys. */
+  entriesOf(id: string): Iterable<[string, SinkEntry]> {
+    return this.#bySink.get(id) ?? [];
+  }
+
+  /** Throws `invalid-topic`. */
+  find(topic: string): TopicSinks {
+    const { match } = this.#trie.find(topic);
+    if (!isNoteTopic(topic)) return match;
+    // As on the bus, a stream, bridge or rule for all topics does not get these.
+    return { ...match, sinks: match.sinks.filter(({ patterns }) => patterns.some((text) => namesNotes(text))) };
+  }
+
+  /** Renews the lease. When it resolves, the list has each change from before the call. It reads all entries only if the watch is behind. */
+  async check(): Promise<void> {
+    if (!this.isLoaded) return this.read();
+    const { clock, registry } = this.#deps;
+    const [askedMs, updateCount] = [clock.now(), this.#updateCount];
+    const { revision: wanted, value: salt } = (await registry().get(sinksRoot)) ?? noRoot;
+    if (this.salt !== undefined && salt !== this.salt) return this.read();
+    const untilMs = clock.now() + catchUpMs;
+    for (;;) {
+      const known = this.#revisions.get(sinksRoot) ?? 0;
+      // A higher revision that was here before the question is that of an earlier registry.
+      if (known === wanted || (known > wanted && this.#updateCount > updateCount)) return this.#renew(askedMs);
+      const mayCome = known < wanted && this.#watch?.closed === false && clock.now() < untilMs;
+      if (!mayCome) return this.read();
+      await waitFor(clock, untilMs - clock.now(), (done) => this.#updates.add(done));
+    }
+  }
+
+  /** Reads all entries, and renews the lease. */
+  async read(): Promise<void> {
+    const [askedMs, updateCount] = [this.#deps.clock.now(), this.#updateCount];
+    const listing = await this.#deps.registry().list(sinksRoot);
+    const isOvertaken = this.#updateCount > updateCount && listing.revision <= (this.#revision ?? 0);
+    this.#renew(askedMs);
+    if (isOvertaken) return;
+    const changes = this.#findChanges(listing);
+    if (changes.length === 0 && this.#watch?.closed === false) return;
+    this.#apply(listing.revision, changes);
+    this.#follow(listing.revision);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#watch?.unsubscribe();
+  }
+
+  #renew(askedMs: number): void {
+    this.#freshUntilMs = Math.max(this.#freshUntilMs, askedMs + leaseMs);
+  }
+
+  #follow(afterRevision: number): void {
+    const { registry, logger } = this.#deps;
+    this.#watch?.unsubscribe();
+    if (this.#isStopped) return;
+    this.#watch = registry()
+      .watch(sinksRoot, { afterRevision })
+      .subscribe({
+        next: (event) =>
+          this.#apply(event.revision, event.type === 'changes' ? event.changes : this.#findChanges(event)),
+        error: (error: unknown) =>
+          logger.debug('the watch of the sinks has ended, and the next reading starts it', { error }),
+      });
+  }
+
+  #findChanges({ entries }: RegistryListing): RegistryChange[] {
+    const listed = new Set(entries.map(({ path }) => path));
+    // A new registry gives the old revisions to other values.
+    const isNew = entries.find(({ path }) => path === sinksRoot)?.value !== this.salt;
+    const changed = entries.filter(({ path, revision }) => isNew || this.#revisions.get(path) !== revision);
+    return [
+      ...[...this.#revisions.keys()]
+        .filter((path) => !listed.has(path))
+        .map((path) => ({ type: 'delete', path }) as const),
+      ...changed
+        .toSorted((left, right) => left.revision - right.revision)
+        .map((entry) => Object.assign({ type: 'put' } as const, entry)),
+    ];
+  }
+
+  #apply(revision: number, changes: readonly RegistryChange[]): void {
+    const root = changes.findLast(({ path }) => path === sinksRoot);
+    if (root !== undefined && (root.type === 'delete' || root.value !== this.salt)) this.#leaveRegistry();
+    for (const change of changes) {
+      const { path } = change;
+      const value = change.type === 'put' ? change.value : undefined;
+      if (change.type === 'put') this.#revisions.set(path, change.revision);
+      else this.#revisions.delete(path);
+      if (path === sinksRoot) this.salt = value;
+      else if (isEntryPath(path)) this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
+    }
+    this.#revision = revision;
+    this.#updateCount += 1;
+    if (this.#earlier !== undefined && this.#earlier.salt === this.salt) this.releaseEarlier(this.#earlier);
+    this.#updates.tell();
+    this.#deps.changed();
+  }
+
+  /** A new registry does not know the sinks of the old one, which does not mean that they are gone. */
+  #leaveRegistry(): void {
+    const known = this.salt === undefined ? undefined : this.known;
+    if (known === undefined) return;
+    this.holdEarlier(known);
+    // The next reading replaces each of these keys.
+    for (const path of this.#revisions.keys()) this.#revisions.set(path, -1);
+  }
+
+  #toEntry(path: string, value: string): SinkEntry | undefined {
+    try {
+      return textToEntry(value);
+    } catch (error) {
+      this.#deps.logger.warn('a key of the registry names no sink, and is ignored', { path, error });
+      return undefined;
+    }
+  }
+
+  #set(path: string, entry: SinkEntry | undefined): void {
+    const before = this.#entries.get(path);
+    if (before !== undefined) {
+      this.#entries.delete(path);
+      this.#bySink.get(sinkId(before))?.delete(path);
+      this.#findNewest(sinkId(before));
+    }
+    if (entry === undefined) return;
+    const id = sinkId(entry);
+    this.#entries.set(path, entry);
+    this.#bySink.set(id, (this.#bySink.get(id) ?? new Map<string, SinkEntry>()).set(path, entry));
+    this.#findNewest(id);
+  }
+
+  #findNewest(id: string): void {
+    const before = this.#newest.get(id);
+    const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
+    const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.sinks.get(id);
+    if (newest === before) return;
+    if (before !== undefined) for (const pattern of patternsOf(before)) this.#trie.remove(pattern, before);
+    if (newest === undefined) {
+      this.#newest.delete(id);
+      this.#bySink.delete(id);
+      return;
+    }
+    this.#newest.set(id, newest);
+    for (const pattern of patternsOf(newest)) this.#trie.add(pattern, newest);
+  }
+}
+
+function patternsOf({ patterns }: SinkEntry): readonly TopicPattern[] {
+  return patterns.flatMap((text) => parsePattern(text));
+}
+
+function toTopicSinks(sinks: readonly SinkEntry[]): TopicSinks {
+  return {
+    sinks: [...sinks],
+    groups: sinks.flatMap(({ group }) => group ?? []),
+    subscriptions: sinks.flatMap((sink) => (sink.group === undefined ? [sinkId(sink)] : [])),
+  };
+}

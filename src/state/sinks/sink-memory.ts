@@ -1,0 +1,95 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { readField } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import { createExemptTable } from '../../io/storage/state/exempt-table.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import { entryToText, type SinkEntry, textToEntry, toAwaited } from './sink-entry.js';
+import type { KnownSinks } from './sink-list.js';
+
+/** What the memory needs. */
+export interface SinkMemoryDeps {
+  readonly store: StateStore;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly known: () => KnownSinks | undefined;
+}
+
+const tableName = 'takers';
+/** Every other key is the id of a sink, which has a space. */
+const registryKey = 'registry';
+/** Many sinks start together, and each look costs as much as all of them. */
+const saveMs = 250;
+const saveAgainMs = 2000;
+
+/** Keeps the sinks that a node knows in its data folder, so that it can tell a new registry of them. */
+export class SinkMemory {
+  readonly #deps: SinkMemoryDeps;
+  #cancelTimer: CancelTimer | undefined;
+  #hasFailed = false;
+  #isStopped = false;
+
+  constructor(deps: SinkMemoryDeps) {
+    this.#deps = deps;
+  }
+
+  /** What the node knew when it stopped. */
+  load(): KnownSinks | undefined {
+    const sinks = new Map<string, SinkEntry>();
+    let registry: unknown;
+    for (const [key, bytes] of this.#deps.store.table(tableName).entries()) {
+      try {
+        if (key === registryKey) registry = JSON.parse(bytesToText(bytes));
+        else sinks.set(key, textToEntry(bytesToText(bytes)));
+      } catch (error) {
+        this.#deps.logger.warn('a sink in the data folder cannot be read, and is ignored', { key, error });
+      }
+    }
+    const [salt, revision] = [readField(registry, 'salt'), readField(registry, 'revision')];
+    return typeof salt === 'string' && typeof revision === 'number' ? { salt, revision, sinks } : undefined;
+  }
+
+  /** Call it after each change of the list. */
+  saveSoon(delayMs: number = saveMs): void {
+    const { clock } = this.#deps;
+    if (!this.#isStopped) this.#cancelTimer ??= clock.setTimer(after(clock.now(), delayMs), () => void this.#save());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    if (this.#cancelTimer !== undefined) void this.#save();
+  }
+
+  async #save(): Promise<void> {
+    const { store, logger } = this.#deps;
+    const known = this.#deps.known();
+    this.#cancelTimer = undefined;
+    if (known === undefined) return;
+    try {
+      if (this.#write(known) || this.#hasFailed) await store.stored();
+      this.#hasFailed = false;
+    } catch (error) {
+      if (!this.#hasFailed) logger.warn('the sinks in the data folder stay old until the disk takes them', { error });
+      this.#hasFailed = true;
+      this.saveSoon(saveAgainMs);
+    }
+  }
+
+  /** Returns true if it has changed something. The revision comes last, so that it never claims more than the table has. */
+  #write({ salt, revision, sinks }: KnownSinks): boolean {
+    const table = createExemptTable(this.#deps.store, tableName);
+    const gone = Array.from(table.entries(), ([key]) => key).filter((key) => key !== registryKey && !sinks.has(key));
+    let isChanged = gone.length > 0;
+    const put = (key: string, text: string): void => {
+      const before = table.get(key);
+      if (before !== undefined && bytesToText(before) === text) return;
+      table.put(key, textToBytes(text));
+      isChanged = true;
+    };
+    for (const [id, entry] of sinks) put(id, entryToText(toAwaited(entry)));
+    for (const key of gone) table.delete(key);
+    put(registryKey, JSON.stringify({ salt, revision }));
+    return isChanged;
+  }
+}

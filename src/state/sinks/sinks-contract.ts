@@ -1,0 +1,13 @@
+import { call, defineService } from '../../cluster/rpc/contract.js';
+import type { KeptEvent } from './api.js';
+
+/** The internal service of nodes that follow the sinks. */
+export const sinksContract = defineService('scalebus.takers', {
+  version: '1.0.0',
+  methods: {
+    /** Gives an event to a bridge or rule of this node. */
+    take: call<{ readonly taker: string; readonly event: KeptEvent }>(),
+    /** Answers when this node knows all sinks that were listed before the call. */
+    refresh: call({ idempotent: true }),
+  },
+});

@@ -1,0 +1,9 @@
+import type { FeatureHost, RunningFeature } from '../../host/feature.js';
+import { nodeSinksOf } from './api/keeper-of.js';
+
+/** Begins to follow the sinks of the cluster, and to serve those of this node. */
+export function start(host: FeatureHost): RunningFeature {
+  const sinks = nodeSinksOf(host);
+  sinks.start();
+  return { stop: () => sinks.stop() };
+}

@@ -1,0 +1,90 @@
+import type { Clock } from '../../core/clock.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { onGrid } from '../../core/time/grid.js';
+import type { Claim, Sinks } from '../sinks/api.js';
+import type { StreamDirectory, StreamPlace } from './stream-directory.js';
+
+const lookMs = 1000;
+
+/**
+ * Lists the streams of homes without the switch `copies` as sinks, because such a home lists nothing itself. So they miss no acknowledged report
+ * while the switch is turned on node by node. A home of an earlier release is left out: it would store each report twice.
+ */
+export class ForeignSinks {
+  readonly #directory: StreamDirectory;
+  readonly #sinks: Sinks;
+  readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
+  readonly #unlisten: readonly Unlisten[];
+  readonly #forgetRemoved: (name: string) => Promise<void>;
+  /** The streams whose homes are being asked. */
+  readonly #asked = new Set<string>();
+  /** The streams whose homes were seen without them. */
+  readonly #missing = new Set<string>();
+  readonly #logger: Logger;
+
+  /** `forgetRemoved` asks the home of a stream, and never rejects. */
+  constructor(
+    directory: StreamDirectory,
+    sinks: Sinks,
+    { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+    forgetRemoved: (name: string) => Promise<void>,
+  ) {
+    this.#forgetRemoved = forgetRemoved;
+    this.#directory = directory;
+    this.#sinks = sinks;
+    this.#logger = logger;
+    this.#unlisten = [
+      directory.listen((name) => this.#look(name)),
+      directory.listenToNodes(() => this.#lookAtAll()),
+      // The directory tells nobody when it forgets a replicated stream.
+      onGrid(clock, lookMs, () => {
+        for (const name of this.#claims.keys()) this.#look(name);
+      }),
+    ];
+    this.#lookAtAll();
+  }
+
+  stop(): void {
+    for (const unlisten of this.#unlisten) unlisten();
+  }
+
+  #lookAtAll(): void {
+    for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#look(name);
+  }
+
+  /** A home that is back without its stream may have crashed in the middle of a removal. */
+  #askHome(name: string, { home, term }: Pick<StreamPlace, 'home' | 'term'>): void {
+    if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === home)) return;
+    this.#asked.add(name);
+    // A replicated stream is gone only if somebody has removed it.
+    if (term === undefined) this.#missing.add(name);
+    void this.#forgetRemoved(name).finally(() => this.#asked.delete(name));
+  }
+
+  #look(name: string): void {
+    const place = this.#directory.find(name);
+    const known = this.#claims.get(name);
+    // A stream counts also while its home is away.
+    if (place?.present === false) return known && this.#askHome(name, place);
+    if (this.#missing.delete(name) && place === undefined) {
+      const text =
+        'reports wait for a stream no more, because its home is back without it: if nobody has removed it, give that node its data folder again';
+      this.#logger.warn(text, { stream: name });
+    }
+    const patterns = place?.definition.topics;
+    if (patterns === undefined) {
+      if (this.#claims.delete(name)) void this.#sinks.remove('stream', name);
+      return;
+    }
+    const home = this.#directory.dataNodes().find((node) => node.name === place?.home);
+    if (home?.isCurrent !== true || home.copies !== undefined) {
+      known?.claim.release();
+      this.#claims.delete(name);
+      return;
+    }
+    const topics = JSON.stringify(patterns);
+    if (known?.topics === topics) return;
+    this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns }) });
+  }
+}

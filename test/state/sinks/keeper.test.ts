@@ -1,0 +1,200 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import { readField } from '../../../src/core/errors.js';
+import { nodeRunners, type StartedRunner, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
+import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import type { KeepOptions } from '../../../src/state/sinks/api.js';
+import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { reportsScenario } from '../../../src/state/sinks/sim/reports-scenario.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const passOn = '{ name: pass, from: /in/**, to: /out }';
+
+describe('state/sinks', () => {
+  let cluster: SimCluster;
+
+  beforeEach(async () => {
+    cluster = new SimCluster(1, names);
+    await start(...names);
+  });
+
+  it('stores a report once, whichever node gets it again, and shows other subscribers no mark', async () => {
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+    const headers: unknown[] = [];
+    await cluster.settle(
+      cluster
+        .node('a')
+        .bus.subscribe('/in/x', (event) => headers.push(event.headers))
+        .ready({ scope: 'cluster' }),
+    );
+    for (const name of names) assert.equal(await keep(name, 1, { id: 'one' }), 'kept');
+    assert.equal(await keep('b', 2), 'kept');
+    cluster.node('b').bus.publish('/in/x', 3);
+    await cluster.pass(500);
+    assert.deepEqual(await read('s'), [1, 2, 3]);
+    assert.deepEqual(headers, [{}, {}, {}, {}, {}]);
+  });
+
+  it('refuses for good what is no data, and what a handler throws for, but not what a full queue drops @slow', async () => {
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+    assert.equal(await keep('b', { no: () => 'data' }), 'refused');
+    const { bus } = cluster.node('c');
+    const throwing = bus.subscribe('/in/x', () => assert.fail('never'));
+    await cluster.settle(throwing.ready({ scope: 'cluster' }));
+    assert.deepEqual([await keep('b', 1, { level: 'handled' }), await keep('b', 1)], ['refused', 'kept']);
+    throwing.stop();
+    const full = { concurrencyMax: 1, queueMax: 1, overflow: 'drop-newest' } as const;
+    await cluster.settle(bus.subscribe('/in/x', () => new Promise(() => undefined), full).ready({ scope: 'cluster' }));
+    assert.deepEqual([await keep('b', 1), await keep('b', 2)], ['kept', 'kept']);
+    assert.equal(await keep('b', 3, { level: 'handled' }), 'retry');
+  });
+
+  it('counts a report once in a rule with state, also after the death of any node @slow', async () => {
+    const rule = '{ name: n, from: /in/**, window: { count: 3 }, aggregate: { total: { sum: value } }, to: /out }';
+    await cluster.settle(cluster.node('b').streams.define('s', { topics: ['/out'] }));
+    await cluster.settle(Promise.all(names.map((name) => startRule(name, rule))));
+    assert.equal(await keep('a', 1, { id: 'one' }), 'kept');
+    for (const [dead, alive] of ['ab', 'bc', 'ca']) {
+      cluster.kill(must(dead, 'a node'), 'reset');
+      assert.equal(await keep(must(alive, 'a node'), 1, { id: 'one' }), 'kept');
+      await start(must(dead, 'a node'));
+      await cluster.settle(startRule(must(dead, 'a node'), rule));
+      await cluster.pass(5000);
+    }
+    assert.deepEqual([await keep('b', 10), await keep('c', 100)], ['kept', 'kept']);
+    await cluster.pass(1000);
+    assert.deepEqual(
+      (await read('s')).map((value) => readField(value, 'total')),
+      [111],
+    );
+  });
+
+  it('gives a report up after 20 s without its rule @slow', async () => {
+    await cluster.settle(startRule('a', passOn));
+    cluster.kill('a', 'reset');
+    const startMs = cluster.simulator.now();
+    assert.equal(await keep('b', 1), 'retry');
+    assert.equal(Math.round((cluster.simulator.now() - startMs) / 1000), 20);
+  });
+
+  it('waits for the rule of a dead node and names it, until that node has run for a minute without it @slow', async () => {
+    await cluster.settle(startRule('a', passOn));
+    cluster.kill('a', 'reset');
+    assert.equal(await keep('b', 1), 'retry');
+    const concerns = (): unknown[] =>
+      concernsOf(cluster.node('b'))
+        .list()
+        .filter(({ subject }) => subject === 'rule pass');
+    assert.equal(concerns().length, 1);
+    assert.match(concernOf('b', 'rule pass'), /it is away Start its node.*registry delete/);
+    await start('a');
+    assert.doesNotMatch(concernOf('b', 'rule pass'), /away|delete/);
+    assert.equal(await keep('b', 1, { timeoutMs: 1000 }), 'retry');
+    await cluster.pass(62_000);
+    assert.equal(await keep('b', 1), 'kept');
+    assert.deepEqual(concerns(), []);
+  });
+
+  for (const [subject, node] of [
+    ['stream s', 'a'],
+    ['stream s', 'b'],
+    ['rule n', 'b'],
+  ] as const) {
+    it(`says on ${node} that ${subject} is slow while disks hang, until a report passes @slow`, async () => {
+      const rule = '{ name: n, from: /in/**, window: { count: 3 }, aggregate: { total: { sum: value } }, to: /out }';
+      await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+      await cluster.settle(Promise.all(names.map((name) => startRule(name, rule))));
+      assert.equal(await keep(node, 1), 'kept');
+      for (const name of names) cluster.disk(name).faults.delayMaxMs = 40_000;
+      assert.equal(await keep(node, 2, { timeoutMs: 30_000 }), 'retry');
+      assert.match(concernOf(node, subject), /disk.*load.*registry/);
+      assert.doesNotMatch(concernOf(node, subject), /away|Start|remove|delete/);
+      for (const name of names) cluster.disk(name).faults.delayMaxMs = 2;
+      await cluster.pass(45_000);
+      assert.equal(await keep(node, 3), 'kept');
+      assert.equal(concernOf(node, subject), '');
+    });
+  }
+
+  it('does not wait for a paused rule, an ended rule or a removed stream @slow', async () => {
+    const started = await cluster.settle(startRule('a', passOn));
+    started.runner.pause('pass', true);
+    assert.equal(await keep('b', 1), 'kept');
+    assert.equal(started.runner.stats()[0]?.counters.paused, 1);
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+    await cluster.settle(started.stop('ended'));
+    await cluster.settle(cluster.node('c').streams.remove('s'));
+    assert.equal(await keep('b', 1), 'kept');
+    assert.equal(keeperOf(cluster.node('b'))?.isNeeded('/in/x'), false);
+  });
+
+  it('goes on with a full queue of a bridge whose server is away, and waits for a stream that refuses @slow', async () => {
+    const fields = { server: 'tcp://nowhere', queue: { messages: 2 }, forwards: ['/in/**'] };
+    await cluster.settle(Promise.all(names.map((name) => cluster.node(name).bridges.start('up', fields))));
+    for (let value = 0; value < 6; value += 1) assert.equal(await keep('b', value), 'kept');
+    const { streams } = cluster.node('a');
+    const [queue] = await cluster.settle(streams.list());
+    assert.deepEqual([queue?.definition.copies, queue?.definition.strict], [3, true]);
+    await cluster.settle(streams.define('s', { topics: ['/in/**'], whenFull: 'refuse', retention: { events: 1 } }));
+    assert.deepEqual([await keep('b', 1), await keep('b', 2, { timeoutMs: 1000 })], ['kept', 'retry']);
+  });
+
+  it('acknowledges nothing on a node that is cut off while a stream is defined, or that starts alone @slow', async () => {
+    cluster.network.faults.isolate('c');
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+    assert.equal(await keep('c', 1), 'retry');
+    for (const name of names) cluster.kill(name, 'reset');
+    await start('a');
+    assert.equal(await keep('a', 1), 'retry');
+  });
+
+  it('asks for a report again that has missed a stream which began while its node was cut off @slow', async () => {
+    cluster.network.faults.isolate('c');
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+    const keeper = must(keeperOf(cluster.node('c')), 'a keeper');
+    const outcomes = Promise.all([keeper.keep('/in/x', 1), keeper.keep('/other', 1)]);
+    cluster.network.faults.heal();
+    const [missed, other] = await cluster.settle(outcomes);
+    assert.match(missed.kind === 'retry' ? missed.error.message : missed.kind, /stream s has begun/);
+    assert.equal(other.kind, 'kept');
+  });
+
+  async function start(...some: readonly string[]): Promise<void> {
+    await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(names)))));
+    await cluster.pass(3000);
+  }
+
+  async function startRule(name: string, text: string): Promise<StartedRunner> {
+    const node = cluster.node(name);
+    const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
+    return startRunner(node, textToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster });
+  }
+
+  async function keep(name: string, value: unknown, options?: KeepOptions): Promise<string> {
+    return (await cluster.settle(must(keeperOf(cluster.node(name)), 'a keeper').keep('/in/x', value, options))).kind;
+  }
+
+  function concernOf(name: string, subject: string): string {
+    const concerns = concernsOf(cluster.node(name)).list();
+    const found = concerns.find((one) => one.kind === 'stopped' && one.subject === subject);
+    return found === undefined ? '' : `${found.message} ${found.remedy}`;
+  }
+
+  function read(stream: string): Promise<unknown[]> {
+    const collect = async (): Promise<unknown[]> => {
+      const values = [];
+      const opened = await cluster.node('b').streams.open(stream);
+      for await (const { value } of opened.read({ untilNow: true, onGap: () => undefined })) values.push(value);
+      return values;
+    };
+    return cluster.settle(collect());
+  }
+});
+
+describe('the scenario reports', () => {
+  it('loses no acknowledged report and no alarm over a kill, a pause and a cut @slow', async () => {
+    assert.deepEqual((await reportsScenario.run(5)).faults, []);
+  });
+});

@@ -1,0 +1,166 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { must } from '../../../src/core/assert.js';
+import type { StreamSettings } from '../../../src/state/streams/api.js';
+import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { HolderCluster } from '../streams/holder-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const topics = ['/in/**'];
+let nodes: HolderCluster;
+
+async function begin(settings: StreamSettings): Promise<void> {
+  nodes = new HolderCluster(names, { copies: 3 });
+  await nodes.start(...names);
+  await nodes.define('a', { topics, ...settings });
+  await nodes.cluster.pass(1000);
+}
+
+/** Only the home runs without the switch. */
+async function beginWithPlainHome(more: { copies?: 2 } = {}): Promise<void> {
+  nodes = new HolderCluster(names);
+  await nodes.start('a');
+  nodes.options = { copies: 3 };
+  await nodes.start('b', 'c');
+  await nodes.define('a', { topics, ...more });
+  await nodes.cluster.pass(1000);
+  assert.equal(isNeeded('b'), true);
+}
+
+/** Returns a function that counts the warnings of node b about reports, from now on. */
+function watchWarnings(): () => number {
+  const warn = mock.method(nodes.cluster.node('b').parts.logger, 'warn');
+  return () => warn.mock.calls.filter((call) => call.arguments[0].includes('reports wait')).length;
+}
+
+async function keep(node: string, topic = '/in/x'): Promise<string> {
+  const keeper = must(keeperOf(nodes.cluster.node(node)), 'a keeper');
+  return (await nodes.cluster.settle(keeper.keep(topic, 1, { timeoutMs: 1000 }))).kind;
+}
+
+const isNeeded = (node: string, topic = '/in/x') => keeperOf(nodes.cluster.node(node))?.isNeeded(topic);
+
+/** The home removes the stream, and dies before the registry has heard of it. */
+async function interruptRemoval(): Promise<void> {
+  nodes.registry.cutOff('a');
+  void Promise.allSettled([nodes.cluster.node('a').streams.remove('jobs')]);
+  await nodes.cluster.pass(200);
+  nodes.cluster.failPower('a');
+  nodes.registry.reconnect('a');
+}
+
+describe('the entry of a stream among the sinks', () => {
+  afterEach(() => {
+    mock.restoreAll();
+    nodes.killAll();
+  });
+
+  for (const [kind, settings] of [
+    ['without copies', { copies: 1 }],
+    ['with copies', { copies: 2, strict: false }],
+    ['that is strict', {}],
+  ] as const) {
+    for (const afterMs of [1, 3, 6, 10, 20]) {
+      it(`${kind} is there exactly if the stream is, after a crash ${afterMs} ms into its removal @slow`, async () => {
+        await begin(settings);
+        void Promise.allSettled([nodes.cluster.node('a').streams.remove('jobs')]);
+        await nodes.cluster.pass(afterMs);
+        nodes.cluster.failPower('a');
+        await nodes.start('a');
+        await nodes.cluster.pass(13_000);
+        assert.equal(await keep('b'), 'kept');
+        assert.equal(isNeeded('b'), nodes.holders().length > 0);
+      });
+    }
+  }
+
+  it('ends while the home stays dead, if another node has heard of the removal', async () => {
+    await begin({ copies: 2, strict: false });
+    await interruptRemoval();
+    await nodes.cluster.pass(3000);
+    assert.equal(await keep('b'), 'kept');
+  });
+
+  it('ends when the home of a stream without copies is back', async () => {
+    await begin({ copies: 1 });
+    await interruptRemoval();
+    await nodes.start('a');
+    await nodes.cluster.pass(3000);
+    assert.equal(await keep('b'), 'kept');
+  });
+
+  it('stays for a new stream of that name whose home is away', async () => {
+    await begin({ copies: 1 });
+    await interruptRemoval();
+    await nodes.define('b', { copies: 1, topics });
+    nodes.cluster.failPower('b');
+    await nodes.start('a');
+    await nodes.cluster.pass(8000);
+    assert.equal(await keep('c'), 'retry');
+  });
+
+  it('ends when a home without the switch is back from a removal that nobody saw', async () => {
+    await beginWithPlainHome();
+    nodes.cluster.network.faults.partition(['a'], ['b', 'c']);
+    await interruptRemoval();
+    nodes.cluster.network.faults.heal();
+    nodes.options = {};
+    await nodes.start('a');
+    await nodes.cluster.pass(8000);
+    assert.equal(await keep('b'), 'kept');
+  });
+
+  it('ends with a warning when a home without the switch has an empty data folder, until it has its own again', async () => {
+    await beginWithPlainHome();
+    const countWarnings = watchWarnings();
+    const disk = nodes.cluster.disk('a');
+    const backup = disk.backUp();
+    nodes.options = {};
+    for (const isEmpty of [true, false]) {
+      nodes.cluster.kill('a', 'reset');
+      if (isEmpty) disk.erase();
+      else disk.restore(backup);
+      await nodes.start('a');
+      await nodes.cluster.pass(5000);
+      assert.deepEqual([countWarnings(), isNeeded('b')], [1, !isEmpty]);
+    }
+    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
+    await nodes.cluster.pass(3000);
+    assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
+  });
+
+  it('ends without a warning when such a home removes a replicated stream', async () => {
+    await beginWithPlainHome({ copies: 2 });
+    const countWarnings = watchWarnings();
+    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
+    await nodes.cluster.pass(3000);
+    assert.deepEqual([countWarnings(), isNeeded('b')], [0, false]);
+  });
+
+  it('changes at most every 10 s while two homes in a partition reach the registry', async () => {
+    nodes = new HolderCluster(names, { copies: 3 });
+    await nodes.start(...names);
+    nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
+    await nodes.cluster.pass(30_000);
+    for (const home of ['a', 'b']) await nodes.define(home, { copies: 1, topics });
+    const { registry } = nodes.cluster.node('c');
+    const revisions = new Set<number | undefined>();
+    for (let second = 0; second < 20; second += 1) {
+      revisions.add((await nodes.cluster.settle(registry.get('/takers/stream/jobs')))?.revision);
+      await nodes.cluster.pass(1000);
+    }
+    assert.ok(!revisions.has(undefined) && revisions.size <= 3, [...revisions].join());
+  });
+
+  it('gets the topics of the stream that keeps the name, after another one has given way', async () => {
+    nodes = new HolderCluster(names, { copies: 3 });
+    await nodes.start(...names);
+    nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
+    await nodes.cluster.pass(30_000);
+    await nodes.define('a', { copies: 1, topics });
+    await nodes.define('b', { copies: 1, topics: ['/other'] });
+    nodes.cluster.network.faults.heal();
+    await nodes.cluster.pass(15_000);
+    assert.deepEqual([isNeeded('c'), isNeeded('c', '/other')], [true, false]);
+  });
+});

@@ -1,0 +1,242 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
+import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
+import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+
+function startGateways(options: NodeOptions = withCopies(names)): Promise<SimBrokers> {
+  const brokers = new SimBrokers(1, names, { slots: 2 }, options);
+  const fleet = new SimFleet(brokers.cluster);
+  brokers.openDevices = async (node) => {
+    await fleet.open(node, true);
+    return {
+      accept: (client) => fleet.accept(node.name, client),
+      findCommandsIn: () => undefined,
+      reportUnwanted: () => undefined,
+    };
+  };
+  return brokers.startAll();
+}
+
+describe('acknowledged reports', function () {
+  this.timeout(180_000);
+
+  it('keep their order at QoS 2 while a stream refuses them for long @slow', async () => {
+    const brokers = new SimBrokers(1, names, { slots: 2 }, withCopies(names));
+    const { cluster } = await brokers.startAll();
+    const { streams, bus } = cluster.node('a');
+    const topics = ['/mqtt/in/**'];
+    const stream = await cluster.settle(streams.define('s', { topics, whenFull: 'refuse', retention: { events: 1 } }));
+    let heardCount = 0;
+    bus.subscribe(topics, () => void (heardCount += 1));
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (const name of ['0', '1', '2']) {
+      client.publish(`in/${name}`, name, 2);
+      await cluster.pass(name === '0' ? 500 : 11_000);
+    }
+    await cluster.settle(streams.update('s', { topics, retention: { events: 10 } }));
+    await cluster.until(() => client.acknowledged.size === 3);
+    const read = async (): Promise<string[]> => {
+      const found = [];
+      for await (const { topic } of stream.read({ untilNow: true, onGap: () => undefined })) found.push(topic.at(-1));
+      return found.map(String);
+    };
+    assert.deepEqual([await cluster.settle(read()), heardCount], [['0', '1', '2'], 3]);
+  });
+
+  it('are stored once at QoS 2 behind the gateway, also with a packet identifier that comes again @slow', async () => {
+    const brokers = await startGateways();
+    const { cluster } = brokers;
+    const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }));
+    const countRecords = async (): Promise<number> => ((await cluster.settle(stream.info())).next ?? 1) - 1;
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    const report = (more = {}): void => client.publish('meter/m/report', '{"level":1}', 2, more);
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    let isHeard = false;
+    cluster.node('b').bus.subscribe('/device/*/*/message/**', () => void (isHeard = true));
+    report();
+    await cluster.until(() => isHeard);
+    client.drop();
+    await cluster.pass(1000);
+    assert.deepEqual([await countRecords(), client.acknowledged.size], [1, 0]);
+    client.connect('c');
+    await cluster.until(() => client.openCount === 0);
+    assert.equal(await countRecords(), 1);
+    for (const [at, node] of ['', 'a'].entries()) {
+      if (node !== '') client.connect(node);
+      await cluster.until(() => client.state === 'connected');
+      report({ messageId: 1 });
+      await cluster.until(() => client.openCount === 0);
+      assert.equal(await countRecords(), 2 + at);
+    }
+  });
+
+  it('are the last values of their device after the death of its node @slow', async () => {
+    const { cluster } = await startGateways();
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (const level of [1, 2]) {
+      await cluster.pass(3000);
+      client.publish('meter/m/report', JSON.stringify({ level }), 1);
+      await cluster.until(() => client.acknowledged.size === level);
+    }
+    cluster.kill('b', 'reset');
+    await cluster.pass(5000);
+    assert.deepEqual((await cluster.settle(cluster.node('a').devices.read('meter/m'))).properties, { level: 2 });
+  });
+
+  it('wait only for the first cut of the node that keeps their backup @slow', async () => {
+    const { cluster } = await startGateways();
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (let turn = 0; turn < 64; turn += 1) {
+      if (turn % 16 === 1) cluster.network.faults.isolate('c');
+      if (turn % 16 === 9) cluster.network.faults.heal();
+      client.publish('meter/m/report', JSON.stringify({ turn }), 1);
+      await cluster.pass(500);
+      if (turn >= 16) assert.equal(client.openCount, 0);
+    }
+  });
+
+  for (const { when, stopped, paused, pauseMs } of [
+    { when: 'the only other node stalls during a rolling restart', stopped: ['c'], paused: ['a'], pauseMs: 2500 },
+    { when: 'both other nodes stall', stopped: [], paused: ['a', 'c'], pauseMs: 6000 },
+    { when: 'their own node stalls', stopped: [], paused: ['b'], pauseMs: 6000 },
+  ]) {
+    it(`wait on their connections while ${when} @slow`, async () => {
+      const { cluster } = await startGateways();
+      const stream = await cluster.settle(
+        cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }),
+      );
+      const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+      client.connect('b');
+      await cluster.until(() => client.state === 'connected');
+      for (const name of stopped) await cluster.settle(cluster.stop(name));
+      const count = 60;
+      for (let level = 1; level <= count; level += 1) {
+        if (level === 20) for (const name of paused) cluster.network.machine(name).loop.pause(pauseMs);
+        client.publish('meter/m/report', JSON.stringify({ level }), 1);
+        await cluster.pass(250);
+      }
+      await cluster.until(() => client.state !== 'connected' || client.acknowledged.size === count);
+      assert.equal(client.state, 'connected');
+      assert.equal((await cluster.settle(stream.info())).next, count + 1);
+    });
+  }
+
+  it('are not acknowledged when the other nodes are lost while they wait for a backup @slow', async () => {
+    const { cluster } = await startGateways();
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    client.publish('meter/m/report', '{"level":1}', 1);
+    await cluster.until(() => client.acknowledged.size === 1);
+    for (const name of ['a', 'c']) cluster.kill(name, 'reset');
+    client.publish('meter/m/report', '{"level":2}', 1);
+    await cluster.pass(11_000);
+    assert.deepEqual([client.state, client.acknowledged.size], ['away', 1]);
+  });
+
+  it('do not bring the values of a removed device back from a former backup @slow', async () => {
+    const { cluster } = await startGateways();
+    const { devices } = cluster.node('a');
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    client.publish('meter/m/report', '{"level":1}', 1);
+    await cluster.pass(3000);
+    cluster.network.machine('c').loop.pause(1500);
+    client.publish('meter/m/report', '{"level":2}', 1);
+    await cluster.pass(5000);
+    assert.equal(await cluster.settle(devices.remove('meter/m')), true);
+    await cluster.settle(devices.put('meter/m'));
+    await cluster.pass(3000);
+    cluster.kill('b', 'reset');
+    await cluster.pass(8000);
+    assert.deepEqual((await cluster.settle(devices.read('meter/m'))).properties, {});
+  });
+
+  it('are stored once at QoS 2 only on connections that began after all brokers had the switch @slow', async () => {
+    const { copies: _copies, ...plain } = withCopies(names);
+    const brokers = await startGateways(plain);
+    const { cluster } = brokers;
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    for (const name of names) {
+      await cluster.settle(cluster.stop(name));
+      await brokers.start([name], '', withCopies(names));
+      if (name === 'a') client.connect('a');
+      await cluster.pass(10_000);
+    }
+    const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }));
+    let heard = 0;
+    cluster.node('a').bus.subscribe('/device/*/*/message/**', () => void (heard += 1));
+    const counts: number[] = [];
+    // The second round uses the connection with which the first one has ended.
+    for (const level of [1, 2]) {
+      const [before, { next = 1 }] = [heard, await cluster.settle(stream.info())];
+      client.publish('meter/m/report', `{"level":${level}}`, 2);
+      await cluster.until(() => heard > before);
+      client.drop();
+      await cluster.pass(1000);
+      client.connect('a');
+      await cluster.until(() => client.openCount === 0);
+      counts.push(((await cluster.settle(stream.info())).next ?? 1) - next);
+    }
+    assert.deepEqual(counts, [2, 1]);
+  });
+
+  it('find the alarms and devices from before the switch, which is turned on node by node @slow', async () => {
+    const cluster = new SimCluster(1, names);
+    const fleet = new SimFleet(cluster);
+    const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
+    const start = async (name: string, options: NodeOptions): Promise<void> => {
+      await fleet.start(name, options);
+      const node = cluster.node(name);
+      const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
+      const started = await startRunner(
+        node,
+        textToRules(rule, node.parts.clock),
+        {},
+        { cluster: async () => ruleCluster },
+      );
+      node.parts.onStop('rule', () => started.stop());
+    };
+    const { copies: _copies, ...plain } = withCopies(names);
+    await cluster.settle(Promise.all(names.map((name) => start(name, plain))));
+    await cluster.pass(4000);
+    const ids = ['0', '1', '2', '3', '4', '5'];
+    for (const id of ids) {
+      await cluster.settle(cluster.node('a').devices.put(`meter/${id}`, { labels: { id } }));
+      cluster.node('a').bus.publish(`/in/${id}`, true);
+    }
+    await cluster.pass(1000);
+    const keys = [...ids];
+    for (const name of names) {
+      await cluster.settle(cluster.stop(name));
+      await cluster.settle(start(name, withCopies(names)));
+      await cluster.pass(5000);
+      const node = cluster.node(name);
+      assert.equal((await cluster.settle(must(keeperOf(node), 'a keeper').keep(`/in/${name}`, true))).kind, 'kept');
+      keys.push(name);
+      const { alarms } = await cluster.settle(clusterAlarms(node).list({}));
+      assert.deepEqual(
+        alarms.map(({ key }) => key),
+        keys,
+      );
+      for (const id of ids) assert.deepEqual((await cluster.settle(node.devices.get(`meter/${id}`))).labels, { id });
+    }
+  });
+});

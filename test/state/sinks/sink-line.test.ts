@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/core/errors.js';
+import { Concerns } from '../../../src/host/concerns.js';
+import { Delivery, SinkLine } from '../../../src/state/sinks/sink-line.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+describe('the line to a sink', () => {
+  it('repeats many events seldom while all are refused, and brings them in order when there is room', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const full = new ClusterError('disk-full', 'the stream is full');
+    const ids = Array.from({ length: 2500 }, (_, index) => String(index));
+    const taken: string[] = [];
+    let refusedCount = 0;
+    let isFull = true;
+    const line = new SinkLine({
+      id: 'stream s',
+      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      clock,
+      concerns: new Concerns(clock),
+      send: ({ event }) => {
+        if (!isFull) return Promise.resolve(taken.push(event.id));
+        refusedCount += 1;
+        return Promise.reject(full);
+      },
+    });
+    for (const id of ids) {
+      const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
+      line.add(new Delivery(event, undefined, Infinity, () => undefined));
+    }
+    await clock.runAsync(1000);
+    assert.ok(refusedCount <= 3 * ids.length, `${refusedCount} attempts`);
+    isFull = false;
+    await clock.runAsync(1000);
+    assert.deepEqual(taken, ids);
+  });
+
+  it('repeats only a few refused events with a window, and more when they are taken', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const busy = new ClusterError('overloaded', 'the rule is busy');
+    const ids = Array.from({ length: 1000 }, (_, index) => String(index));
+    const taken: string[] = [];
+    let repeatedCount = 0;
+    let isBusy = true;
+    const line = new SinkLine({
+      id: 'rule r',
+      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      clock,
+      concerns: new Concerns(clock),
+      hasWindow: true,
+      send: ({ event }, isFirst) => {
+        if (!isBusy) return Promise.resolve(taken.push(event.id));
+        if (!isFirst) repeatedCount += 1;
+        return Promise.reject(busy);
+      },
+    });
+    for (const id of ids) {
+      const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
+      line.add(new Delivery(event, undefined, Infinity, () => undefined));
+    }
+    await clock.runAsync(1000);
+    assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
+    isBusy = false;
+    await clock.runAsync(1000);
+    assert.deepEqual(taken, ids);
+  });
+
+  for (const [end, isAway, waitMs, count] of [
+    ['ends its concern with the next success', false, 0, 0],
+    ['ends the concern about a running sink when no event has waited for a minute', false, 61_000, 0],
+    ['keeps the concern about a sink that is away, although no event waits', true, 61_000, 1],
+  ] as const) {
+    it(end, async () => {
+      const clock = new Simulator({ seed: 1 });
+      const concerns = new Concerns(clock);
+      const line = new SinkLine({
+        id: 'stream s',
+        explain: () => ({ cause: '', remedy: '', isAway }),
+        clock,
+        concerns,
+        send: ({ event }) => (event.id === 'passes' ? Promise.resolve() : new Promise(() => undefined)),
+      });
+      const add = (id: string): void => {
+        const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
+        line.add(new Delivery(event, undefined, clock.now() + 20_000, () => undefined));
+      };
+      add('hangs');
+      await clock.runAsync(21_000);
+      assert.equal(concerns.list().length, 1);
+      if (waitMs === 0) add('passes');
+      await clock.runAsync(waitMs + 1);
+      assert.equal(concerns.list().length, count);
+    });
+  }
+});
