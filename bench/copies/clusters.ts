@@ -12,7 +12,7 @@ import { freePort } from '../harness/ports.js';
 import { type StreamClient, toClient } from './client.js';
 import type { NodeSetup } from './nodes.js';
 
-/** `synced`: each holder syncs before it confirms. `written`: no holder syncs. */
+/** `synced`: each replica syncs before it confirms. `written`: no replica syncs. */
 export type Sync = 'synced' | 'written';
 
 /** Makes a new stream. The client of the stream before it must not be used again. */

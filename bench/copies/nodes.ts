@@ -62,7 +62,7 @@ async function write(stream: Scalebus.EventStream, first: number, seconds: numbe
     while (performance.now() < endMs) {
       next += 1;
       const { copies = 1 } = await stream.append(fill(Buffer.allocUnsafe(recordBytes), next - 1));
-      if (copies < 3) throw new Error(`a receipt names ${copies} of the three holders`);
+      if (copies < 3) throw new Error(`a receipt names ${copies} of the three replicas`);
     }
   };
   await Promise.all(Array.from({ length: inFlight }, loop));

@@ -78,7 +78,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     return out + errors;
   }
 
-  async function listHolders(node: ClusterNode): Promise<readonly string[]> {
+  async function listReplicas(node: ClusterNode): Promise<readonly string[]> {
     const infos = await Promise.all(streams.map(async (name) => (await node.streams.open(name)).info()));
     return [...new Set(infos.map(({ home, copy }) => [home, copy ?? []].flat().toSorted().join('+')))];
   }
@@ -93,7 +93,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     assert.equal(items[0]?.name, 'online');
     assert.match(String(notes), /no commands and alarms from nodes of an earlier release.*: old$/);
     assert.match(await readStatus(node), /earlier release.*: old/);
-    assert.deepEqual(await listHolders(node), ['a']);
+    assert.deepEqual(await listReplicas(node), ['a']);
 
     await stop(earlier);
     const upgraded = await start(today, 'old', {
@@ -127,25 +127,25 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     const options = { history: true, copies: 2, registry } as const;
     const earlier = await start(old, 'old', { registry });
     const node = await start(today, 'a', options);
-    const waitForHolders = (holders: string): Promise<void> =>
-      eventually(holders, async () => String(await listHolders(node).catch(String)) === holders, 60_000);
-    await waitForHolders('a');
+    const waitForReplicas = (replicas: string): Promise<void> =>
+      eventually(replicas, async () => String(await listReplicas(node).catch(String)) === replicas, 60_000);
+    await waitForReplicas('a');
     await node.history.write([{ device: 'boiler/b1', timeMs: Date.now() - dayMs, properties: { n: 1 } }]);
     await report(old, earlier, 2);
     await eventually('the history has the report', async () => (await readNumbers(node)) === '1,2');
     await node.history.compact();
-    assert.deepEqual(await listHolders(node), ['a']);
+    assert.deepEqual(await listReplicas(node), ['a']);
 
     await stop(earlier);
     const upgraded = await start(today, 'old', options);
-    await waitForHolders('a+old');
+    await waitForReplicas('a+old');
 
-    // An old node that joins later does not replace a holder, so the history waits for the next new node.
+    // An old node that joins later does not replace a replica, so the history waits for the next new node.
     const late = await start(old, 'late', { registry });
     await stop(node);
     await assert.rejects(readNumbers(upgraded), /has no in-sync replica on a second node/);
     const next = await start(today, 'b', options);
-    await eventually('b+old', async () => String(await listHolders(next).catch(String)) === 'b+old', 60_000);
+    await eventually('b+old', async () => String(await listReplicas(next).catch(String)) === 'b+old', 60_000);
     await report(old, late, 3);
     await eventually('the history has all', async () => (await readNumbers(upgraded)) === '1,2,3');
   });

@@ -42,17 +42,17 @@ describe('nodes with the tag zone during an upgrade', function mixedZones() {
     for (const name of ['x3', 'y4']) await start(today, name);
     const names = Array.from({ length: 8 }, (_, index) => `s${index}`);
     const streams = await Promise.all(names.map((name) => home.streams.define(name, { copies: 2 })));
-    const readHolders = async (): Promise<string[][]> => {
+    const readReplicas = async (): Promise<string[][]> => {
       const infos = await Promise.all(streams.map((stream) => stream.info()));
       return infos.map((info) => (info.copy === undefined ? [info.home] : [info.home, info.copy]));
     };
-    await eventually('each has a copy', async () => (await readHolders()).every(({ length }) => length === 2), 60_000);
+    await eventually('each has a copy', async () => (await readReplicas()).every(({ length }) => length === 2), 60_000);
     await (await old.streams.open('s0')).append('from the old node');
-    assert.ok((await readHolders()).some((holders) => !holders.includes('y4')));
+    assert.ok((await readReplicas()).some((replicas) => !replicas.includes('y4')));
 
     await old.stop();
     await start(today, 'x2');
-    const isSpread = async (): Promise<boolean> => (await readHolders()).every((holders) => holders.includes('y4'));
+    const isSpread = async (): Promise<boolean> => (await readReplicas()).every((replicas) => replicas.includes('y4'));
     await eventually('each is in both zones', isSpread, 120_000);
   });
 });

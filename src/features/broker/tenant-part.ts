@@ -51,7 +51,7 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
   }
 }
 
-/** The next broker would load these records. Only it can change them on all their holders. */
+/** The next broker would load these records. Only it can change them on all their replicas. */
 function searchFolder(host: FeatureHost, search: TenantSearch): Promise<void> {
   return shareTurns(host.parts.clock)(readStoredRecords(host, 'mqtt'), ([key, value]) => {
     if (key.startsWith(keyMarks.client)) {

@@ -49,10 +49,10 @@ export class ContentStream {
   }
 
   /** The home and its copies; `undefined` while one of them is missing or behind. */
-  async findHolders(): Promise<ReadonlySet<string> | undefined> {
+  async findReplicas(): Promise<ReadonlySet<string> | undefined> {
     const { home, copy = home, copyNodes = [], definition } = await (await this.#streams.open(this.name)).info();
-    const holders = new Set([home, copy, ...copyNodes]);
-    return holders.size < (definition.copies ?? 1) ? undefined : holders;
+    const replicas = new Set([home, copy, ...copyNodes]);
+    return replicas.size < (definition.copies ?? 1) ? undefined : replicas;
   }
 
   /** Stores parts, or a seal, from an index on. Rejects with `damaged` if one of them has got another place. */

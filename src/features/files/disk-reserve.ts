@@ -31,15 +31,15 @@ export class DiskReserve {
     this.#parts = parts;
   }
 
-  /** Rejects with `disk-full` if a holder of the stream has no room for `bytes` more. Without a stream it asks this node. */
+  /** Rejects with `disk-full` if a replica of the stream has no room for `bytes` more. Without a stream it asks this node. */
   async check(bytes: number, stream?: ContentStream): Promise<void> {
-    await this.#claim(stream === undefined ? [this.#parts.self] : await this.#findHolders(stream), { bytes });
+    await this.#claim(stream === undefined ? [this.#parts.self] : await this.#findReplicas(stream), { bytes });
   }
 
   /** Stores parts from an index on, or rejects with `disk-full`. */
   async append(stream: ContentStream, first: number, parts: readonly Uint8Array[]): Promise<void> {
     const id = `${stream.name}/${first}`;
-    const nodes = await this.#findHolders(stream);
+    const nodes = await this.#findReplicas(stream);
     try {
       await this.#claim(nodes, { id, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
       await stream.append(first, parts);
@@ -49,11 +49,11 @@ export class DiskReserve {
   }
 
   /** While a copy is missing, any node may get it. */
-  async #findHolders(stream: ContentStream): Promise<readonly string[]> {
+  async #findReplicas(stream: ContentStream): Promise<readonly string[]> {
     const { self, rpc } = this.#parts;
-    const holders = await stream.findHolders();
+    const replicas = await stream.findReplicas();
     const nodes = new Set([self, ...rpc.instances(fileRoomContract.name).map(({ node }) => node)]);
-    return [...nodes].filter((node) => holders?.has(node) ?? true);
+    return [...nodes].filter((node) => replicas?.has(node) ?? true);
   }
 
   async #claim(nodes: readonly string[], wish: RoomWish): Promise<void> {

@@ -245,7 +245,7 @@ export class FileStore {
     return file;
   }
 
-  /** The stream of a file is gone if the file was replaced a moment ago, or if all its holders are away. */
+  /** The stream of a file is gone if the file was replaced a moment ago, or if all its replicas are away. */
   #withFile<Result>(
     name: string,
     sha256: string | undefined,

@@ -7,7 +7,7 @@ import { wiresOf } from '../../host/operations/wire.js';
 import { placement } from '../../state/placement/feature.js';
 import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.js';
 import { registry } from '../../state/registry/feature.js';
-import { findStrictStreams } from '../../state/streams/api/strict-holders.js';
+import { findStrictStreams } from '../../state/streams/api/strict-replicas.js';
 import { streams } from '../../state/streams/feature.js';
 import { type LossReport, type LossRequest, operationsContract } from './operations-contract.js';
 import { describeRole } from './weak-points.js';
@@ -26,7 +26,7 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
     .map((name) => describeRecords(name, node));
   const givesUp = [
     ...new Set([...answers.flatMap(({ answer }) => answer), ...stopped].toSorted()),
-    ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other holder`),
+    ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other replica`),
   ];
   const unasked = missing.map((one) => one.node);
   if (!yes) return { node, isLost: false, givesUp, unasked };

@@ -33,8 +33,8 @@ function judgeNodes({ copies, dataNodes, self }: Keeping): readonly Concern[] {
 
 function judgeData({ streams, roles }: Keeping): readonly Concern[] {
   const names = [
-    ...streams.flatMap(({ name, holders, definition: { copies = 1 } }) =>
-      holders < copies ? [`stream ${name} (${holders} of ${copies})`] : [],
+    ...streams.flatMap(({ name, replicas, definition: { copies = 1 } }) =>
+      replicas < copies ? [`stream ${name} (${replicas} of ${copies})`] : [],
     ),
     ...roles.flatMap(({ role, incomplete }) => (incomplete > 0 ? [describeRole(role)] : [])),
   ];

@@ -68,7 +68,7 @@ function readKeeping(node: FeatureHost): Keeping {
     }),
     streams: places.flatMap(({ name, place: { home, definition, copies = [] } }) =>
       home === node.name
-        ? { name, definition, holders: 1 + copies.length, zone: findOnlyZone([home, ...copies].map(zoneOf)) }
+        ? { name, definition, replicas: 1 + copies.length, zone: findOnlyZone([home, ...copies].map(zoneOf)) }
         : [],
     ),
     homeless: places.flatMap(({ name, place: { home } }) => (members.has(home) ? [] : { name, home })),

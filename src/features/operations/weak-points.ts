@@ -20,7 +20,7 @@ interface KeptStream {
   readonly name: string;
   readonly definition: StreamDefinition;
   /** The nodes that have every confirmed record, with the home. */
-  readonly holders: number;
+  readonly replicas: number;
   /** Set if they are all in one zone. */
   readonly zone?: string | undefined;
 }
@@ -103,7 +103,7 @@ function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly
   return [{ subject, message: `the nodes with a data folder (${names}) run on one machine`, remedy }];
 }
 
-/** Data with one holder, and a cluster on one machine, are named for that already. */
+/** Data with one replica, and a cluster on one machine, are named for that already. */
 function judgeZones({ dataNodes, streams, roles, voterZones = [] }: Keeping): readonly WeakPoint[] {
   if (new Set(dataNodes.map(({ machine }) => machine)).size < 2) return [];
   const remedy = 'run nodes that can keep it in three zones, each with the tag `zone`';
@@ -113,7 +113,7 @@ function judgeZones({ dataNodes, streams, roles, voterZones = [] }: Keeping): re
   if (only !== undefined) return judge('all stored data', only);
   return [
     ...judgeVoterZones(voterZones),
-    ...streams.flatMap(({ name, holders, zone }) => (holders > 1 ? judge(`stream ${name}`, zone) : [])),
+    ...streams.flatMap(({ name, replicas, zone }) => (replicas > 1 ? judge(`stream ${name}`, zone) : [])),
     ...roles.flatMap(({ role, kept, zone }) => (kept.copies > 1 ? judge(describeRole(role), zone) : [])),
   ];
 }
@@ -134,7 +134,7 @@ function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
   return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
 }
 
-function judgeStream({ name, definition, holders }: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
+function judgeStream({ name, definition, replicas }: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
   if (name.startsWith(hubCopyStreamStart)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
@@ -147,7 +147,7 @@ function judgeStream({ name, definition, holders }: KeptStream, copies: Copies |
       'its second replica is not in sync, so only the disk of its home has its records, also the new ones';
     return [{ subject, message, remedy: 'stop no node until this line has gone; the replica catches up by itself' }];
   }
-  if (copies !== undefined && definition.strict !== true && holders === 1) {
+  if (copies !== undefined && definition.strict !== true && replicas === 1) {
     const message =
       'it has no second in-sync replica and is not strict, so a receipt or an acknowledgement can mean one disk';
     const remedy =

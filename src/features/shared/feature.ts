@@ -12,7 +12,7 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
   load: () => import('./start.js'),
   api: (host) => createSharedData(() => host.use(shared)),
   onRunning: (host) => {
-    // A change needs other holders, also where only one node uses shared data.
+    // A change needs other replicas, also where only one node uses shared data.
     if (copiesOf(host) === undefined) return;
     host.use(shared).catch((error: unknown) => {
       const level = host.stopAsked.cancelled ? 'debug' : 'error';

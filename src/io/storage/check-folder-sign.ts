@@ -51,7 +51,7 @@ async function renew(
   const { logger, nodeName: node = sign.node } = opener;
   if (sign.node !== undefined && node !== sign.node) {
     const text =
-      'this data folder belonged to a node of another name: strict data whose holders are all renamed does not answer until one has its old name again';
+      'this data folder belonged to a node of another name: strict data whose nodes are all renamed does not answer until one has its old name again';
     logger.warn(text, { oldName: sign.node });
   }
   const text = signToText({ ...sign, node });

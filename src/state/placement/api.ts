@@ -39,7 +39,7 @@ export interface PlacementRole {
   /** The number of slots: a power of two up to 16,384, the same on every node and for ever. @defaultValue 4096 */
   readonly slots?: number;
   /**
-   * Nodes that hold each record, the owner included. With 3, a change waits for all holders that answer, and for two at least. Each owner
+   * Nodes that hold each record, the owner included. With 3, a change waits for all replicas that answer, and for two at least. Each owner
    * follows its own value, so nodes may differ. @defaultValue the option `copies` of the node, else 2
    */
   readonly copies?: 1 | 2 | 3;
@@ -146,7 +146,7 @@ export interface PlacedRole {
    */
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void;
   /**
-   * Optional. The error `disk-full` while the state store of a holder of an owned slot is full. A module asks before it lets a record grow,
+   * Optional. The error `disk-full` while the state store of a replica of an owned slot is full. A module asks before it lets a record grow,
    * because only the module can take its change back. Placement stores what it gets up to twice the limit; then growth waits.
    */
   findRoomFault?(slot: number): ClusterError | undefined;

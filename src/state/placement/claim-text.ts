@@ -4,14 +4,14 @@ import type { SlotClaim } from './machine/strict-ledger.js';
 export const claimsPath = '/placement';
 
 /** The value of a slot's key in the registry. */
-export function claimToText({ term, session, holders, epochs, listedIn, isLeased }: SlotClaim): string {
+export function claimToText({ term, session, holders: replicas, epochs, listedIn, isLeased }: SlotClaim): string {
   return JSON.stringify({
     version: 1,
     token: term.counter,
     owner: term.node,
     epoch: term.epoch,
     session,
-    holders,
+    holders: replicas,
     listedIn,
     leased: isLeased ? true : undefined,
     epochs,
@@ -20,10 +20,16 @@ export function claimToText({ term, session, holders, epochs, listedIn, isLeased
 
 /** Returns `undefined` if the text is malformed or of a later version. */
 export function textToClaim(text: string): SlotClaim | undefined {
-  const { version, token, owner, epoch, session, holders, listedIn, leased, epochs } = parseObject(text);
+  const { version, token, owner, epoch, session, holders: replicas, listedIn, leased, epochs } = parseObject(text);
   if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
-  if (!isText(owner) || !isText(session) || !Array.isArray(holders) || !holders.every(isText)) return undefined;
-  const claim = { term: { counter: token, node: owner, epoch }, session, holders, listedIn, isLeased: leased === true };
+  if (!isText(owner) || !isText(session) || !Array.isArray(replicas) || !replicas.every(isText)) return undefined;
+  const claim = {
+    term: { counter: token, node: owner, epoch },
+    session,
+    holders: replicas,
+    listedIn,
+    isLeased: leased === true,
+  };
   if (epochs === undefined) return claim;
   return Array.isArray(epochs) && epochs.every(isCount) ? { ...claim, epochs } : undefined;
 }

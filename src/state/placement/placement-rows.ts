@@ -45,7 +45,7 @@ export interface RoleRow {
   readonly strict: boolean;
   /** Its disk stores nothing now. */
   readonly isFailing?: boolean;
-  /** Missing on nodes of earlier releases, which keep two holders and cannot change `strict`. */
+  /** Missing on nodes of earlier releases, which keep two replicas and cannot change `strict`. */
   readonly stance?: RoleStance;
 }
 

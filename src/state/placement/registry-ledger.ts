@@ -30,8 +30,8 @@ interface ClaimWrite {
 export class RegistryLedger implements StrictLedger {
   /** True when the role has ceased to be strict since this ledger began. It then has no session, and writes nothing. */
   isOver = false;
-  /** True once a claim has listed holders. */
-  hasHolders = false;
+  /** True once a claim has listed replicas. */
+  hasReplicas = false;
   readonly #deps: RegistryLedgerDeps;
   readonly #path: string;
   readonly #entries = new Map<string, LedgerEntry>();
@@ -204,7 +204,7 @@ export class RegistryLedger implements StrictLedger {
     if (entry.revision <= (this.#entries.get(path)?.revision ?? 0)) return;
     const isVoid = entry.revision < this.#endedAt;
     this.#entries.set(path, isVoid ? { ...entry, session: '', holders: [], listedIn: 0 } : entry);
-    this.hasHolders ||= !isVoid && entry.holders.length > 0;
+    this.hasReplicas ||= !isVoid && entry.holders.length > 0;
   }
 
   async #commit(batch: readonly ClaimWrite[]): Promise<void> {

@@ -44,7 +44,7 @@ export class RoleConcerns {
     this.#concerns.raise({
       kind: 'lost',
       subject: `last changes of ${this.#role}`,
-      message: `Node ${nodes.join(' and ')} is declared lost. If the other holders were restored, the changes since their backups are given up.`,
+      message: `Node ${nodes.join(' and ')} is declared lost. If the other replicas were restored, the changes since their backups are given up.`,
       remedy: 'Check these keys if you have restored a data folder. A restart of this node clears this notice.',
     });
   }
@@ -165,7 +165,7 @@ export class RoleConcerns {
       const running = context.outsiders?.endsOf(0, context.now);
       const away = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
       this.#raiseStopped(
-        `The strict keys of ${slots} slots have stopped, because their holders have restarted, and node ${awaited.join(' and ')} may have newer records.`,
+        `The strict keys of ${slots} slots have stopped, because their replicas have restarted, and node ${awaited.join(' and ')} may have newer records.`,
         away.length > 0 ? describeStarting(away) : this.#describeJoining(awaited),
       );
     } else {

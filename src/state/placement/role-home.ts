@@ -1,6 +1,6 @@
 import { after, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { countHolders, findCopy } from './machine/confirmations.js';
+import { countReplicas, findCopy } from './machine/confirmations.js';
 import { keyToSlot } from './machine/key-slot.js';
 import type { PlacementMachine } from './machine/placement-machine.js';
 import type { KeyChange } from './machine/placement-messages.js';
@@ -195,7 +195,7 @@ export class RoleHome implements PlacedRole {
       this.#changes.flush(slot);
       if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
       else if (this.#machine.whenConfirmed(slot, done)) {
-        done(ownership && countHolders(this.#machine.context, ownership));
+        done(ownership && countReplicas(this.#machine.context, ownership));
       }
     });
   }
@@ -237,7 +237,7 @@ export class RoleHome implements PlacedRole {
 
   async erase(): Promise<void> {
     this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
-    // A later role of this name would wait for ever for the listed holders. After `leave` the ledger is closed, and the claims stay.
+    // A later role of this name would wait for ever for the listed replicas. After `leave` the ledger is closed, and the claims stay.
     this.#mode.ledger?.endClaims();
     if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
     await this.#deps.erase(async () => this.#store?.erase());

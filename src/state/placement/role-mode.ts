@@ -20,7 +20,7 @@ export interface RoleModeParts {
 export class RoleMode {
   /** Set while the role is strict. */
   ledger: RegistryLedger | undefined;
-  /** The registry has listed holders since the role became strict. */
+  /** The registry has listed replicas since the role became strict. */
   isFirm: boolean;
   readonly #parts: RoleModeParts;
   /** The registry has told this node that the role is not strict any more. Other nodes may hear it later. */
@@ -62,12 +62,12 @@ export class RoleMode {
 
   #tickStrict(ledger: RegistryLedger, isAgreed: boolean, mayBegin: boolean, now: MonotonicMs): void {
     ledger.tick(now);
-    this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasHolders);
+    this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasReplicas);
     this.#hasEnded = ledger.isOver;
     const mayEnd = (isAgreed && ledger.isOver) || (!this.isFirm && this.#isOpposed && !this.#mustBeStrict);
     if (mayEnd) this.ledger = undefined;
     else if (ledger.isOver && this.#rows.length > 0) this.#open();
-    else if (mayBegin || (isAgreed && this.isMixed && !ledger.hasHolders)) ledger.endClaims();
+    else if (mayBegin || (isAgreed && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
   }
 
   /** Returns true if all nodes that are here ask for the other mode. */

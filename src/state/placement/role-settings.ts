@@ -12,7 +12,7 @@ export function chooseSettings(
   const { copies: wanted = nodeCopies ?? 2, lease = true, stored = true } = definition;
   const needsTwoHosts = nodeCopies !== undefined && stored && wanted > 1;
   const { confirmAlone = !needsTwoHosts } = definition;
-  // An owner of an earlier release would dismiss the third holder at each handover.
+  // An owner of an earlier release would dismiss the third replica at each handover.
   const isTwo = wanted === 3 ? [...nodes.values()].some(({ stance }) => stance === undefined) : strict;
   return { copies: isTwo ? 2 : wanted, lease: lease && !strict, confirmAlone: confirmAlone && !strict, needsTwoHosts };
 }

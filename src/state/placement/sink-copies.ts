@@ -88,7 +88,7 @@ export class SinkCopies {
     if (roles.length === 0) return;
     const nodes = sinks.nodesOf(id);
     if (nodes.includes(self)) return;
-    // A node that has been a holder may be the only one that is left.
+    // A node that has been a replica may be the only one that is left.
     if (nodes.length >= enoughNodes && !this.#kept.has(id) && !names.some(isStored)) return;
     this.#kept.set(id, names);
     for (const role of roles) this.#join(id, role);

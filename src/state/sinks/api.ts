@@ -59,7 +59,7 @@ export interface ServedStreams {
   /** `isOnBeat`: many reports come, and this one has waited for others. */
   append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
   /** The home and the copies that this node last knew of, also those that are away. */
-  holdersOf(stream: string): readonly string[];
+  replicasOf(stream: string): readonly string[];
   /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
   isRemoved(stream: string, id: string): boolean;
 }

@@ -349,7 +349,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const { name: self, clusterParts } = this.#host;
     const nodes =
       sink.kind === 'stream'
-        ? (this.#streams?.holdersOf(sink.name) ?? [])
+        ? (this.#streams?.replicasOf(sink.name) ?? [])
         : [...this.#list.entriesOf(sinkId(sink))].flatMap(([, { node }]) => node ?? []);
     const isMember = (node: string): boolean => node === self || clusterParts.membership.findMember(node) !== undefined;
     return explainSilence(sink, nodes.toSorted(), isMember);

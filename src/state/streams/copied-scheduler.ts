@@ -57,7 +57,7 @@ export class CopiedScheduler {
     });
   }
 
-  /** Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a holder is full. */
+  /** Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a replica is full. */
   async schedule(event: LaterEvent, atMs: number): Promise<void> {
     const { placement, life } = this.#parts;
     const body = laterEventToBytes(event, this.#parts);

@@ -308,12 +308,12 @@ export class HostedStream {
 
   reading(): Reading<'stream'> {
     const { name, log, copied, definition } = this.home;
-    const holders = 1 + (copied?.copyNodes().length ?? 0);
+    const replicas = 1 + (copied?.copyNodes().length ?? 0);
     const { read, missed, gaps } = this.#counts;
     return {
       labels: { stream: name },
       events: { appended: Math.max(0, log.end - this.#openedAt), read, missed, gaps },
-      values: { bytes: log.bytes, incomplete: Number(holders < (definition.copies ?? 1)) },
+      values: { bytes: log.bytes, incomplete: Number(replicas < (definition.copies ?? 1)) },
     };
   }
 

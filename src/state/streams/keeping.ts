@@ -100,7 +100,7 @@ export function toShown(definition: KeptDefinition): StreamDefinition {
   return { ...withoutKeeping(definition), ...withoutUndefined({ copies, strict }) };
 }
 
-/** The definition that a program of an earlier release would give for this stream. Such a release knows no third holder and no defaults. */
+/** The definition that a program of an earlier release would give for this stream. Such a release knows no third replica and no defaults. */
 export function toEarlier(definition: KeptDefinition): StreamDefinition {
   if (isInherited(definition) || definition.copies === 1) return withoutKeeping(definition);
   return definition.copies === 3 ? { ...definition, copies: 2 } : definition;

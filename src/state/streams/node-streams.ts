@@ -72,7 +72,7 @@ const claimWaitMs = 2000;
 /** How long `open` waits for nodes that may have a stream that this node does not know. */
 const answerWaitMs = 2000;
 /** How long `open` asks again while such a node starts or stops. Programs that start together rely on `not-found`. */
-const holderWaitMs = 5000;
+const replicaWaitMs = 5000;
 /** How long it asks again while another node creates the stream, which may wait for the registry and its copies. */
 const creatorWaitMs = 15_000;
 /** How long a call waits to learn whether a stream without a home is given up. */
@@ -114,7 +114,7 @@ export class NodeStreams implements Streams {
     };
     parts.sinks?.serveStreams({
       append: createKeptAppends(this.#streamParts),
-      holdersOf: (stream) => parts.directory.holdersOf(stream),
+      replicasOf: (stream) => parts.directory.replicasOf(stream),
       isRemoved: (stream, id) => parts.local?.isRemoved(stream, id) === true && !parts.directory.find(stream),
     });
   }
@@ -217,7 +217,7 @@ export class NodeStreams implements Streams {
     // A home of an earlier release takes only complete definitions.
     const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
     const sent = isEarlier ? resolveKeeping(given, { known: place?.definition, usual: undefined }) : given;
-    const untilMs = clock.now() + holderWaitMs;
+    const untilMs = clock.now() + replicaWaitMs;
     for (;;) {
       try {
         return await this.hostOf(name).update(name, sent, onlyRaises);
@@ -267,9 +267,9 @@ export class NodeStreams implements Streams {
     checkStreamName('the name of a stream', name);
     await this.forgetRemoved(name);
     const { directory } = this.#parts;
-    const holder = (await this.#waitForHolders(name)) ?? (await this.#findListedNode(name));
+    const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
     if (directory.find(name) !== undefined) return this.#use(name);
-    if (holder !== undefined) throw unservedError(name, holder);
+    if (replica !== undefined) throw unservedError(name, replica);
     throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
   }
 
@@ -313,7 +313,7 @@ export class NodeStreams implements Streams {
     await this.#parts.sinks?.remove('stream', name);
   }
 
-  /** A stream gets no home while its holders are full, or if it is strict and a new registry does not know it. Then a holder removes it. Returns false if none did. */
+  /** A stream gets no home while its replicas are full, or if it is strict and a new registry does not know it. Then a replica removes it. Returns false if none did. */
   async #removeOrphan(name: string): Promise<boolean> {
     const { directory, local, findHost } = this.#parts;
     const place = directory.find(name);
@@ -354,8 +354,8 @@ export class NodeStreams implements Streams {
     };
     try {
       // A node that is starting may have the stream.
-      const holder = await this.#waitForHolders(name, isAnnounced);
-      if (directory.find(name) === undefined) await this.#createNew(name, given, holder);
+      const replica = await this.#waitForReplicas(name, isAnnounced);
+      if (directory.find(name) === undefined) await this.#createNew(name, given, replica);
     } finally {
       withdraw?.();
     }
@@ -364,16 +364,16 @@ export class NodeStreams implements Streams {
   /** Only right after its own start: a node that starts later knows this one, and asks it. */
   async #waitForStartingPeers(name: string): Promise<void> {
     const { clock, directory } = this.#parts;
-    while (clock.now() < this.#startedAtMs + holderWaitMs && this.#parts.hasStartingPeer?.() === true) {
+    while (clock.now() < this.#startedAtMs + replicaWaitMs && this.#parts.hasStartingPeer?.() === true) {
       if (this.#isStopped || directory.find(name) !== undefined) return;
       await sleep(clock, askAgainMs);
     }
   }
 
-  async #createNew(name: string, given: StreamDefinition, holder: string | undefined): Promise<void> {
+  async #createNew(name: string, given: StreamDefinition, replica: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
     const usual = usualCopies?.();
-    if (holder !== undefined && (usual !== undefined || given.strict === true)) throw unservedError(name, holder);
+    if (replica !== undefined && (usual !== undefined || given.strict === true)) throw unservedError(name, replica);
     const definition = resolveKeeping(given, { usual });
     const home = local ?? (usual === undefined ? undefined : this.#chooseHome(name));
     if (home === undefined) {
@@ -438,14 +438,14 @@ export class NodeStreams implements Streams {
     }
   }
 
-  /** A node that has just started has never heard of a stream whose holders are all away. Only the registry knows it then. */
+  /** A node that has just started has never heard of a stream whose replicas are all away. Only the registry knows it then. */
   async #findListedNode(name: string): Promise<string | undefined> {
     const { findListedNode, usualCopies, directory, clock, logger } = this.#parts;
     if (findListedNode === undefined || directory.find(name) !== undefined) return undefined;
     try {
       const listed = await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
       // That node may have defined the stream a moment ago.
-      return listed === undefined ? undefined : ((await this.#waitForHolders(name)) ?? listed);
+      return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
       // Without the switch, a program may go on in a partition by defining the stream anew.
       if (usualCopies?.() !== undefined && directory.find(name) === undefined) throw unknownError(name, error);
@@ -458,32 +458,35 @@ export class NodeStreams implements Streams {
    * Waits until a stream is known, or no node may have it. Returns the node that still may. After each round of questions, `isValid` gets the nodes
    * that are about to create it. If it returns false, the round is repeated.
    */
-  async #waitForHolders(name: string, isValid?: (creators: readonly string[]) => boolean): Promise<string | undefined> {
+  async #waitForReplicas(
+    name: string,
+    isValid?: (creators: readonly string[]) => boolean,
+  ): Promise<string | undefined> {
     const { clock, directory } = this.#parts;
     const startMs = clock.now();
     while (directory.find(name) === undefined) {
-      const { holders, creators } = await this.#findUnlistedHolders(name);
-      const waitMs = creators.length > 0 ? creatorWaitMs : holders.length > 0 ? holderWaitMs : 0;
+      const { holders: replicas, creators } = await this.#findUnlistedReplicas(name);
+      const waitMs = creators.length > 0 ? creatorWaitMs : replicas.length > 0 ? replicaWaitMs : 0;
       const isOver = clock.now() >= startMs + (isValid?.(creators) === false ? creatorWaitMs : waitMs);
-      if (isOver || this.#isStopped) return holders[0] ?? creators[0];
+      if (isOver || this.#isStopped) return replicas[0] ?? creators[0];
       await sleep(clock, askAgainMs);
     }
     return undefined;
   }
 
   /** A node that is starting, or a copy without a home, has a stream that no row names. A silent node counts as away. */
-  async #findUnlistedHolders(name: string): Promise<Record<'holders' | 'creators', readonly string[]>> {
+  async #findUnlistedReplicas(name: string): Promise<Record<'holders' | 'creators', readonly string[]>> {
     const { self, servers, findHost, clock } = this.#parts;
     const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);
-    const holders: string[] = [];
+    const replicas: string[] = [];
     const creators: string[] = [];
     const asking = nodes.map(async (node) => {
       const answer = await this.#askFor(name, node);
-      if (answer === 'may-have-it') holders.push(node);
+      if (answer === 'may-have-it') replicas.push(node);
       if (answer === 'creates') creators.push(node);
     });
     await endsInTime(clock, answerWaitMs, Promise.all(asking));
-    return { holders, creators };
+    return { holders: replicas, creators };
   }
 
   async #askFor(name: string, node: string): Promise<Answer> {
@@ -528,6 +531,6 @@ function unknownError(stream: string, cause: unknown): ClusterError {
   return new ClusterError('unavailable', text, { cause });
 }
 
-function unservedError(stream: string, holder: string): ClusterError {
-  return new ClusterError('unavailable', `node ${holder} may have stream ${stream}, but does not serve it now`);
+function unservedError(stream: string, replica: string): ClusterError {
+  return new ClusterError('unavailable', `node ${replica} may have stream ${stream}, but does not serve it now`);
 }

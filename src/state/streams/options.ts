@@ -77,7 +77,7 @@ export const streamFields = fields({
   copies: choice([1, 2, 3]),
   /**
    * The stream never has two homes that give receipts, and a record never changes its sequence. It has two replicas or more and `sync: 'always'`. Its
-   * holders change only where the registry has a majority. @defaultValue what the stream has, else true if `copies` comes from the nodes
+   * replicas change only where the registry has a majority. @defaultValue what the stream has, else true if `copies` comes from the nodes
    */
   strict: boolean(),
 });

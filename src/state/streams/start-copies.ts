@@ -17,7 +17,7 @@ import type {
   DiskRequest,
   DropAnswer,
   HeldRecords,
-  HolderStatus,
+  ReplicaStatus,
   MergeOffer,
   RangeRequest,
   RecordingEnd,
@@ -40,7 +40,7 @@ export interface CopiesDeps extends Omit<
 const copyContract = defineService('scalebus.stream-copies', {
   version: '1.0.0',
   methods: {
-    status: call<StreamIdentity, HolderStatus>(),
+    status: call<StreamIdentity, ReplicaStatus>(),
     open: call<CopyRequest, CopyStart>(),
     update: call<CopyUpdate>(),
     merge: call<MergeOffer>(),

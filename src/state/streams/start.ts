@@ -18,7 +18,7 @@ import { keeperOf } from '../sinks/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { CopiedScheduler, laterRole } from './copied-scheduler.js';
-import { areHoldersLost, findListedNode } from './copies/strict-entry.js';
+import { areReplicasLost, findListedNode } from './copies/strict-entry.js';
 import { ForeignSinks } from './foreign-sinks.js';
 import { findUsualCopies } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
@@ -172,7 +172,7 @@ function createStreams(
   const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
   const hasStartingPeer = (): boolean =>
     findStoringMembers(clusterParts).some((node) => findHost(node) === undefined || !servers().includes(node));
-  const isGivenUp = (stream: string): Promise<boolean> => areHoldersLost(host.api(registry), stream);
+  const isGivenUp = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);
   const findListed = async (stream: string): Promise<string | undefined> =>
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
   const asks = { isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };

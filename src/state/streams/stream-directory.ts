@@ -36,7 +36,7 @@ export interface DataOffer {
 
 /** A node that can keep copies. */
 export interface DataNode extends NodeId, DataOffer {
-  /** False for an earlier release, which knows no third holder and no change of `copies` or `strict`. */
+  /** False for an earlier release, which knows no third replica and no change of `copies` or `strict`. */
   readonly isCurrent: boolean;
 }
 
@@ -99,7 +99,7 @@ export class StreamDirectory {
   }
 
   /** The home that `find` gives, and its copies. */
-  holdersOf(name: string): readonly string[] {
+  replicasOf(name: string): readonly string[] {
     const place = this.find(name);
     return place === undefined ? [] : [...new Set([place.home, place.copy ?? place.home, ...(place.copies ?? [])])];
   }

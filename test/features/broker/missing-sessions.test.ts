@@ -131,7 +131,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const order of [[['a', 'b']], [['a'], ['b']]]) {
-    it(`holds nobody back if each slot has a holder again, after the start of ${order.join(' and then ')} @slow`, async () => {
+    it(`holds nobody back if each slot has a replica again, after the start of ${order.join(' and then ')} @slow`, async () => {
       const [first = [], second = []] = order;
       const { brokers, clients } = await afterPowerCut(first, { missingQueueMax: 3 });
       await brokers.start(second);

@@ -105,7 +105,7 @@ describe('the reserve that files leave on the disks', function suite() {
     assert.ok(sim.disk('c').names.usedBytes > diskBytes / 2, 'the copies have begun');
   });
 
-  it('lets an upload go on without a holder that does not answer @slow', async () => {
+  it('lets an upload go on without a replica that does not answer @slow', async () => {
     await start(three);
     const source = inPieces(huge.subarray(0, 4 * mebibyte), (offset) => {
       if (offset > 2 * mebibyte && sim.running.includes('c')) sim.kill('c', 'silent');

@@ -14,7 +14,7 @@ const counter = defineObject('counter', {
 async function prepare(): Promise<{ cluster: SimCluster; lose: (node: string, yes: boolean) => Promise<LossReport> }> {
   const cluster = new SimCluster(1, ['v', 'a', 'b', 'c', 'd']);
   await cluster.settle(cluster.start('v', { data: 'data', registry: { voters: ['v:7700'] } }));
-  await startHolders(cluster, 'a', 'b');
+  await startReplicas(cluster, 'a', 'b');
   const target = { node: 'v', timeoutMs: 10_000 };
   return {
     cluster,
@@ -22,7 +22,7 @@ async function prepare(): Promise<{ cluster: SimCluster; lose: (node: string, ye
   };
 }
 
-async function startHolders(cluster: SimCluster, ...names: readonly string[]): Promise<void> {
+async function startReplicas(cluster: SimCluster, ...names: readonly string[]): Promise<void> {
   const nodes = await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { data: 'data' }))));
   await cluster.settle(Promise.all(nodes.map(({ objects }) => objects.define(counter))));
   await cluster.pass(10_000);
@@ -36,7 +36,7 @@ describe('a node that is declared lost', () => {
     assert.equal(await add(), 1);
     for (const name of ['a', 'b']) cluster.kill(name, 'reset');
     await cluster.pass(30_000);
-    await startHolders(cluster, 'c', 'd');
+    await startReplicas(cluster, 'c', 'd');
     assert.deepEqual(await lose('a', false), {
       node: 'a',
       isLost: false,
@@ -49,7 +49,7 @@ describe('a node that is declared lost', () => {
     await assert.rejects(add(), { code: 'unavailable' });
     assert.equal((await lose('a', true)).isLost, true);
     const { givesUp } = await lose('b', true);
-    assert.equal(givesUp.at(-1), '4 slots of objects of the type counter, which have no other holder');
+    assert.equal(givesUp.at(-1), '4 slots of objects of the type counter, which have no other replica');
     await cluster.pass(10_000);
     assert.equal(await add(), 1);
     const plain = await cluster.settle(cluster.node('c').streams.define('plain'));
@@ -74,7 +74,7 @@ describe('a node that is declared lost', () => {
     await assert.rejects(lose('../a', true), { code: 'invalid-options' });
     await lose('c', true);
     assert.deepEqual(await cluster.settle(registry.children('/lost')), ['c']);
-    await startHolders(cluster, 'c');
+    await startReplicas(cluster, 'c');
     assert.deepEqual(await cluster.settle(registry.children('/lost')), []);
   });
 });

@@ -159,7 +159,7 @@ describe('keys whose copy starts alone after a power failure', () => {
 });
 
 describe('strict keys of a node that knows of a loss', () => {
-  it('wait for the other holder, although what is left looks whole', async () => {
+  it('wait for the other replica, although what is left looks whole', async () => {
     const { owner, copy, third } = await begin(true);
     await nodes.call('a', 'k', 'confirmed');
     const other = ['x', 'y', 'z', 'w'].find((key) => nodes.role('a').slotOf(key) !== nodes.role('a').slotOf('k'));
@@ -242,7 +242,7 @@ describe('strict keys after a new registry', () => {
 
   describe('and a member with newer records that has not joined the role', () => {
     /** The folders of a and b name only each other. */
-    async function restartWithOldHolders(): Promise<void> {
+    async function restartWithOldReplicas(): Promise<void> {
       nodes = new PlacedNodes(1, ['a', 'b', 'c', 'd'], { strict: true, slots: 1 });
       useNewRegistry();
       await start('a', 'b');
@@ -265,13 +265,13 @@ describe('strict keys after a new registry', () => {
     }
 
     it('wait until it joins', async () => {
-      await restartWithOldHolders();
+      await restartWithOldReplicas();
       nodes.join('c');
       assert.equal(await nodes.call('a', 'k', '', patient), 'one two');
     });
 
     it('go on without it after the command that the concern names', async () => {
-      await restartWithOldHolders();
+      await restartWithOldReplicas();
       const [, path = '', value = ''] = /registry put (\S+) (\S+)`/.exec(concerns('stopped').join()) ?? [];
       await nodes.cluster.settle(nodes.cluster.node('a').registry.put(path, value));
       assert.equal(await nodes.call('a', 'k', '', patient), 'one');
@@ -290,7 +290,7 @@ describe('strict keys after a new registry', () => {
   });
 
   for (const end of ['return', 'are given up']) {
-    it(`stop and say so while both holders may be away, until they ${end}`, async () => {
+    it(`stop and say so while both replicas may be away, until they ${end}`, async () => {
       const { owner, copy, third } = await begin(true);
       for (let index = 0; index < 20; index += 1) await nodes.call('a', `other ${index}`, 'one');
       kill(...names);

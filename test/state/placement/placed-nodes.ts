@@ -126,8 +126,8 @@ export class PlacedNodes {
     const sum = (count: (info: NonNullable<(typeof infos)[number]>) => number): number =>
       infos.reduce((total, info) => total + (info === undefined ? 0 : count(info)), 0);
     const slots = infos[0]?.slots ?? 0;
-    const holders = Math.max(2, infos[0]?.kept.copies ?? 0);
-    const areCopied = sum(({ copies }) => copies) === slots * (Math.min(infos.length, holders) - 1);
+    const replicas = Math.max(2, infos[0]?.kept.copies ?? 0);
+    const areCopied = sum(({ copies }) => copies) === slots * (Math.min(infos.length, replicas) - 1);
     return (
       sum(({ owned }) => owned) === slots && areCopied && sum(({ incomplete, moving }) => incomplete + moving) === 0
     );

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { holderLeaseMs } from '../../../src/state/placement/machine/holder-leases.js';
+import { replicaLeaseMs } from '../../../src/state/placement/machine/replica-leases.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';
 
@@ -38,7 +38,7 @@ describe('placement at rest', function () {
     }
   });
 
-  it('replaces a silent holder as soon after its last lease as a busy node does', async () => {
+  it('replaces a silent replica as soon after its last lease as a busy node does', async () => {
     const nodes = await startAtRest(true);
     const { simulator, network } = nodes.cluster;
     const { owner, copy } = nodes.placesOf('k');
@@ -50,6 +50,6 @@ describe('placement at rest', function () {
     network.machine(copy).loop.pause(10_000);
     await nodes.cluster.until(() => !role.isServing(slot));
     await nodes.cluster.until(() => role.isServing(slot));
-    assert.ok(simulator.now() - askedMs <= holderLeaseMs + 250, `after ${simulator.now() - askedMs} ms`);
+    assert.ok(simulator.now() - askedMs <= replicaLeaseMs + 250, `after ${simulator.now() - askedMs} ms`);
   });
 });

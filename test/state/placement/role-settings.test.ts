@@ -6,14 +6,14 @@ import { chooseSettings } from '../../../src/state/placement/role-settings.js';
 const earlier: RoleRow = { slots: 8, copies: 2, format: 1, strict: false, isFailing: false, phase: 'settled' };
 const current: RoleRow = { ...earlier, stance: { wantsStrict: false, isFirm: false, standing: 'unknown' } };
 
-function countHolders(rows: readonly RoleRow[]): number {
+function countReplicas(rows: readonly RoleRow[]): number {
   const nodes = new Map(rows.map((row, index) => [`node${index}`, row]));
   return chooseSettings({ name: 'role' } as PlacementRole, 3, { nodes, strict: false }).copies;
 }
 
 describe('a role under the switch copies', () => {
-  it('gets its third holder only when none of its nodes has an earlier release', () => {
-    assert.equal(countHolders([current, current, earlier]), 2);
-    assert.equal(countHolders([current, current, current]), 3);
+  it('gets its third replica only when none of its nodes has an earlier release', () => {
+    assert.equal(countReplicas([current, current, earlier]), 2);
+    assert.equal(countReplicas([current, current, current]), 3);
   });
 });

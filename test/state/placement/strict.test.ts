@@ -49,7 +49,7 @@ describe('strict keys', () => {
     assert.ok(onAsk.mock.callCount() <= 2 * slots, `${onAsk.mock.callCount()} questions for ${slots} slots`);
   });
 
-  it('stop when both holders have lost their records, until the key of the slot is deleted @slow', async () => {
+  it('stop when both replicas have lost their records, until the key of the slot is deleted @slow', async () => {
     const { owner, copy, third } = nodes.placesOf('k');
     for (const name of [owner, copy]) nodes.kill(name);
     for (const name of [owner, copy]) await nodes.start(name, options);

@@ -3,14 +3,14 @@ import { mock } from 'node:test';
 import { must } from '../../../src/core/assert.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
-import { HolderCluster } from '../streams/holder-cluster.js';
+import { ReplicaCluster } from '../streams/replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const topics = ['/in/**'];
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 async function begin(settings: StreamSettings): Promise<void> {
-  nodes = new HolderCluster(names, { copies: 3 });
+  nodes = new ReplicaCluster(names, { copies: 3 });
   await nodes.start(...names);
   await nodes.define('a', { topics, ...settings });
   await nodes.cluster.pass(1000);
@@ -18,7 +18,7 @@ async function begin(settings: StreamSettings): Promise<void> {
 
 /** Only the home runs without the switch. */
 async function beginWithPlainHome(more: { copies?: 2 } = {}): Promise<void> {
-  nodes = new HolderCluster(names);
+  nodes = new ReplicaCluster(names);
   await nodes.start('a');
   nodes.options = { copies: 3 };
   await nodes.start('b', 'c');
@@ -138,7 +138,7 @@ describe('the entry of a stream among the sinks', () => {
   });
 
   it('changes at most every 10 s while two homes in a partition reach the registry', async () => {
-    nodes = new HolderCluster(names, { copies: 3 });
+    nodes = new ReplicaCluster(names, { copies: 3 });
     await nodes.start(...names);
     nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
     await nodes.cluster.pass(30_000);
@@ -153,7 +153,7 @@ describe('the entry of a stream among the sinks', () => {
   });
 
   it('gets the topics of the stream that keeps the name, after another one has given way', async () => {
-    nodes = new HolderCluster(names, { copies: 3 });
+    nodes = new ReplicaCluster(names, { copies: 3 });
     await nodes.start(...names);
     nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
     await nodes.cluster.pass(30_000);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 async function begin(copies?: 2 | 3): Promise<void> {
-  nodes = new HolderCluster([...names, 'program'], copies === undefined ? {} : { copies });
+  nodes = new ReplicaCluster([...names, 'program'], copies === undefined ? {} : { copies });
   await nodes.start(...names);
 }
 
@@ -118,7 +118,7 @@ describe('the copies of a stream', () => {
 
   it('let it live at an edge, whose hub gets each record once through a takeover', async () => {
     const key = 'the secret key of the edge';
-    nodes = new HolderCluster([...names, 'hub'], { label: 'site', edge: { name: 'site', hub: ['hub:7700'], key } });
+    nodes = new ReplicaCluster([...names, 'hub'], { label: 'site', edge: { name: 'site', hub: ['hub:7700'], key } });
     const hub = { data: 'data', label: 'hub', seeds: [], accounts: { site: key } };
     await nodes.cluster.settle(nodes.cluster.start('hub', hub));
     const sources = [{ edge: '*', stream: 'jobs' }];

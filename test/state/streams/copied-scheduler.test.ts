@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
 describe('publishAt under the switch copies', () => {
   for (const fault of ['one node is lost', 'all nodes restart and one is wiped']) {
     it(`publishes each event once and in order although ${fault} @slow`, async () => {
-      const nodes = new HolderCluster(names, { copies: 3 });
+      const nodes = new ReplicaCluster(names, { copies: 3 });
       const { cluster } = nodes;
       await nodes.start(...names);
       await nodes.define('b', { topics: ['/bell'] });

@@ -97,7 +97,7 @@ function damage(node: string, text: string): void {
   assert.fail(`node ${node} does not have ${text}`);
 }
 
-describe('the holders of a replicated stream', () => {
+describe('the replicas of a replicated stream', () => {
   afterEach(() => stop(...cluster.running));
 
   describe('with damage', () => {
@@ -124,7 +124,7 @@ describe('the holders of a replicated stream', () => {
       assert.deepEqual(await read('b'), orders);
     });
 
-    it('report what no holder has, and keep the rest', async () => {
+    it('report what no replica has, and keep the rest', async () => {
       await begin({ copies: 2 });
       for (const text of ['order 2', 'order 3']) damage('a', text);
       damage('b', 'order 2');
@@ -132,7 +132,7 @@ describe('the holders of a replicated stream', () => {
       assert.match(concerns('a')[0]?.message ?? '', /^Records 2 to 2 are damaged on node a/);
     });
 
-    it('let a consumer wait for an intact holder that is away', async () => {
+    it('let a consumer wait for an intact replica that is away', async () => {
       await begin({ copies: 2 });
       damage('a', 'order 2');
       await stop('b');
@@ -273,7 +273,7 @@ describe('the holders of a replicated stream', () => {
       assert.equal((await append('b', 'later')).sequence, 6);
     });
 
-    it('go on with one holder after the command that the concern names', async () => {
+    it('go on with one replica after the command that the concern names', async () => {
       await restartWithout(['a']);
       await start('a', 'b');
       const [, path = '', value = ''] = /registry put (\S+) '(.*)'$/.exec(concerns('b')[0]?.remedy ?? '') ?? [];

@@ -108,7 +108,7 @@ describe('a stream that records 500 reports a second', () => {
     });
   }
 
-  it('needs one sync on each of three holders for a beat, and each report travels to the home once @slow', async () => {
+  it('needs one sync on each of three replicas for a beat, and each report travels to the home once @slow', async () => {
     const { cluster, measure, timeOf, countReports, keep } = await start(['a', 'b', 'c']);
     const countEvents = (): number =>
       cluster

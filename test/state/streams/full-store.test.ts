@@ -3,10 +3,10 @@ import { mock } from 'node:test';
 import { LogStateStore } from '../../../src/io/storage/state/log-state-store.js';
 import { heldTable } from '../../../src/state/streams/opening/stream-rows.js';
 import { fillStore } from '../../fill-store.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 /** Fills the store so far that the rows of its streams are no small table, as with some thousand streams. */
-function fill(nodes: HolderCluster, name: string): void {
+function fill(nodes: ReplicaCluster, name: string): void {
   const state = nodes.cluster.node(name).parts.storage?.state;
   assert.ok(state instanceof LogStateStore);
   state.table(heldTable).put('padding', new Uint8Array(500_000));
@@ -15,7 +15,7 @@ function fill(nodes: HolderCluster, name: string): void {
 
 describe('a strict stream and a full state store', () => {
   it('gets a new home and a new copy when its home dies', async () => {
-    const nodes = new HolderCluster(['a', 'b', 'c']);
+    const nodes = new ReplicaCluster(['a', 'b', 'c']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });
     await nodes.append('a', 'before');
@@ -28,7 +28,7 @@ describe('a strict stream and a full state store', () => {
   });
 
   it('gets a consumer that the store of its home has taken', async () => {
-    const nodes = new HolderCluster(['a', 'b']);
+    const nodes = new ReplicaCluster(['a', 'b']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });
     await nodes.append('a', 'before');
@@ -46,8 +46,8 @@ describe('a strict stream and a full state store', () => {
 });
 
 describe('a full state store', () => {
-  it('notes the removal of a stream for a holder that is away', async () => {
-    const nodes = new HolderCluster(['a', 'b']);
+  it('notes the removal of a stream for a replica that is away', async () => {
+    const nodes = new ReplicaCluster(['a', 'b']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2 });
     nodes.cluster.kill('b', 'reset');
@@ -60,7 +60,7 @@ describe('a full state store', () => {
   });
 
   it('remembers the home of a stream and the sinks', async () => {
-    const nodes = new HolderCluster(['a', 'b'], { copies: 2 });
+    const nodes = new ReplicaCluster(['a', 'b'], { copies: 2 });
     await nodes.start('a', 'b');
     fillStore(nodes.cluster.node('b'));
     await nodes.define('a', { copies: 1, topics: ['/in'] });

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const removals = { 'its files': /jobs.*\.segment$/, 'the whole folder': /./ };
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 /** True if a file of the stream itself, not of its repairs, has this text. */
 function hasRecord(node: string, text: string): boolean {
@@ -15,7 +15,7 @@ function hasRecord(node: string, text: string): boolean {
 }
 
 async function begin(settings: StreamSettings): Promise<void> {
-  nodes = new HolderCluster(names);
+  nodes = new ReplicaCluster(names);
   await nodes.start(...names);
   await nodes.define('a', { copies: 3, ...settings });
   await nodes.append('a', 'the first');
@@ -57,7 +57,7 @@ describe('a stream whose files are deleted under a running node', () => {
     assert.deepEqual(await nodes.read('b'), ['the first']);
   });
 
-  it('keeps every record if two holders lose different files @slow', async () => {
+  it('keeps every record if two replicas lose different files @slow', async () => {
     await begin({ strict: true, copies: 2, retention: { bytes: 1_000_000 } });
     const { copy = '' } = await nodes.info('a');
     const filler = 'x'.repeat(200_000);
@@ -84,7 +84,7 @@ describe('a stream whose files are deleted under a running node', () => {
   });
 
   for (const strict of [true, false]) {
-    it(`shows a gap and gives no sequence twice if all holders lose their files, with strict: ${strict} @slow`, async () => {
+    it(`shows a gap and gives no sequence twice if all replicas lose their files, with strict: ${strict} @slow`, async () => {
       await begin({ strict });
       await nodes.cluster.pass(2000);
       for (const name of names) nodes.cluster.disk(name).remove(removals['its files']);
@@ -165,7 +165,7 @@ describe('a stream whose oldest file is deleted while its node does not run', ()
   }
 
   for (const copies of [1, 3] as const) {
-    it(`shows a gap and goes on if no holder has it, with ${copies} of them @slow`, async () => {
+    it(`shows a gap and goes on if no replica has it, with ${copies} of them @slow`, async () => {
       await beginWithFiles({ copies, strict: copies > 1 });
       await nodes.stop(...names);
       for (const node of names.slice(0, copies)) removeOldest(node);

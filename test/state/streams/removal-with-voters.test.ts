@@ -3,7 +3,7 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('the removal of a stream whose holders are voters', () => {
+describe('the removal of a stream whose replicas are voters', () => {
   for (const full of [['a'], names]) {
     for (const strict of [true, false]) {
       it(`frees the disks of ${full.join(', ')}, which its records have filled, with strict: ${strict} @slow`, async () => {

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { textToBytes } from '../../../src/core/text.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const strict = { copies: 2, strict: true } as const;
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 /** Node a is the home. A consumer has handled the only record. The `others` hold nothing. */
 async function begin(settings: StreamSettings, others: readonly string[] = []): Promise<void> {
-  nodes = new HolderCluster(['a', 'b', ...others]);
+  nodes = new ReplicaCluster(['a', 'b', ...others]);
   await nodes.start('a', 'b');
   await nodes.define('a', settings);
   await nodes.use('a', (stream) => stream.append(new Uint8Array(30_000)));
@@ -240,7 +240,7 @@ describe('the removal of a stream', () => {
     });
   }
 
-  it('reaches a holder with old records from a term without the node that removes it', async () => {
+  it('reaches a replica with old records from a term without the node that removes it', async () => {
     await begin({ copies: 2 }, ['c']);
     await nodes.stop('a');
     await nodes.cluster.pass(3000);
@@ -258,7 +258,7 @@ describe('the removal of a stream', () => {
 
   for (const [kind, by, others] of [
     ['an earlier release has noted it too', '', ['a']],
-    ['an earlier release has removed it, and only a node that was no holder knows that', 'd', []],
+    ['an earlier release has removed it, and only a node that was no replica knows that', 'd', []],
   ] as const) {
     it(`spares later records whose home has crashed, if ${kind}`, async () => {
       await missRemoval(['d']);
@@ -273,7 +273,7 @@ describe('the removal of a stream', () => {
     });
   }
 
-  it('by an earlier release reaches a home with old records through a node that was no holder', async () => {
+  it('by an earlier release reaches a home with old records through a node that was no replica', async () => {
     await begin({ copies: 2 }, ['d']);
     const id = (await nodes.info('a')).id ?? assert.fail();
     nodes.killAll();
@@ -313,7 +313,7 @@ describe('the removal of a stream', () => {
     assert.deepEqual([notesOf('a').has('1'), notesOf('a').has('10000')], [true, false]);
   });
 
-  it('frees the room, but fails, while a holder is away and no disk can note it', async () => {
+  it('frees the room, but fails, while a replica is away and no disk can note it', async () => {
     await begin({ copies: 2 });
     nodes.cluster.kill('b', 'reset');
     nodes.cluster.disk('a').faults.totalBytes = 1;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a holder that gives its records to another home', () => {
+describe('a replica that gives its records to another home', () => {
   const names = ['a', 'b', 'c'];
-  let nodes: HolderCluster;
+  let nodes: ReplicaCluster;
   const cutOff = (name: string): Promise<unknown> => {
     const others = names.filter((other) => other !== name);
     nodes.cluster.network.faults.partition([name], others);
@@ -15,7 +15,7 @@ describe('a holder that gives its records to another home', () => {
   };
 
   beforeEach(() => {
-    nodes = new HolderCluster(names);
+    nodes = new ReplicaCluster(names);
     return nodes.start(...names);
   });
   afterEach(() => nodes.killAll());

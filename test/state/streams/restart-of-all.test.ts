@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('a strict stream whose three holders have all stopped', () => {
-  let nodes: HolderCluster;
+describe('a strict stream whose three replicas have all stopped', () => {
+  let nodes: ReplicaCluster;
 
   beforeEach(async () => {
-    nodes = new HolderCluster(names);
+    nodes = new ReplicaCluster(names);
     await nodes.start(...names);
     await nodes.define('a', { copies: 3, strict: true });
     await nodes.append('a', 'one');
@@ -53,7 +53,7 @@ describe('a strict stream whose three holders have all stopped', () => {
     assert.deepEqual((await nodes.read('a')).slice(0, 2), ['one', 'two']);
   }
 
-  it('names the missing node and the command if the other holder has crashed', async () => {
+  it('names the missing node and the command if the other replica has crashed', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     nodes.killAll();
@@ -72,7 +72,7 @@ describe('a strict stream whose three holders have all stopped', () => {
     await expectWaitForC();
   });
 
-  it('needs both last holders if a home of an earlier release has listed them', async () => {
+  it('needs both last replicas if a home of an earlier release has listed them', async () => {
     await nodes.stop('a');
     await nodes.append('b', 'two');
     await nodes.stop('b');

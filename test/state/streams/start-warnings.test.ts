@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
-describe('the holders of a strict stream after a restart of all nodes', () => {
-  let nodes: HolderCluster;
+describe('the replicas of a strict stream after a restart of all nodes', () => {
+  let nodes: ReplicaCluster;
   let lines: string[];
 
   beforeEach(async () => {
-    nodes = new HolderCluster(['a', 'b', 'c']);
+    nodes = new ReplicaCluster(['a', 'b', 'c']);
     await nodes.start('a', 'b', 'c');
     await nodes.define('a', { copies: 3, strict: true });
     await nodes.append('a', 'one');

@@ -87,7 +87,7 @@ describe('a replicated stream that an earlier release wrote', () => {
     }
   });
 
-  it('goes on with its records and consumers after it got three holders', async () => {
+  it('goes on with its records and consumers after it got three replicas', async () => {
     const disk = makeFolder();
     cpSync('test/fixtures/stream-copies-format-2', disk.path, { recursive: true });
     const node = createNode({ name: 'writer', port: 0, seeds: [], data: disk.path, logger: false });

@@ -4,7 +4,7 @@ import type { CopyParts } from '../../../src/state/streams/copies/copy-context.j
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
 import { StrictEntry } from '../../../src/state/streams/copies/strict-entry.js';
 
-const holders = [
+const replicas = [
   { name: 'a', holder: 'disk of a' },
   { name: 'b', holder: 'disk of b' },
 ];
@@ -30,14 +30,14 @@ async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; 
 describe('the first list of a new home, if the entry has changed since the takeover', () => {
   it('is written at the second try if the term is the same', async () => {
     const { entry, stored } = await takeOverAndChange({});
-    assert.equal(await entry.list('first', holders), true);
+    assert.equal(await entry.list('first', replicas), true);
     assert.match(stored.value, /"holders":\["disk of a","disk of b"\]/);
   });
 
   it('is not written if another node has taken over', async () => {
     const { entry, stored } = await takeOverAndChange({ home: 'b', term: 'second' });
     const { value } = stored;
-    assert.equal(await entry.list('first', holders), false);
+    assert.equal(await entry.list('first', replicas), false);
     assert.equal(stored.value, value);
   });
 });

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 describe('a home that is replaced while a recorded event waits for its copies', () => {
   it('warns, shows a gap, fails the publisher, and blames no handler', async () => {
     const lines: string[] = [];
     const note = (message: string): void => void lines.push(message);
-    const nodes = new HolderCluster(['a', 'b', 'c'], { logger: { ...silentLogger, warn: note, error: note } });
+    const nodes = new ReplicaCluster(['a', 'b', 'c'], { logger: { ...silentLogger, warn: note, error: note } });
     const { cluster } = nodes;
     await nodes.start('a', 'b', 'c');
     await nodes.define('a', { copies: 3, strict: true, topics: ['/jobs/*'] });

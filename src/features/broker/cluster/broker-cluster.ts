@@ -273,7 +273,7 @@ export class BrokerCluster {
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
       isLost: (node) => this.missing.isLost(node),
-      mayLackHolders: (awayCount) => this.missing.mayLackHolders(awayCount),
+      mayLackReplicas: (awayCount) => this.missing.mayLackReplicas(awayCount),
       findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
       hasMember: (shared, except) => this.routes.findGroup(shared)?.hasOtherThan(except) === true,
       hasConnectedMember: (shared, except) =>

@@ -52,8 +52,8 @@ export class MissingNodes {
     return this.#lost.has(node);
   }
 
-  /** See `SlotHost.mayLackHolders`. A broker that is alone cannot tell what a single other one has accepted without it. */
-  mayLackHolders(awayCount: number): boolean {
+  /** See `SlotHost.mayLackReplicas`. A broker that is alone cannot tell what a single other one has accepted without it. */
+  mayLackReplicas(awayCount: number): boolean {
     const { keeping, peers } = this.#deps;
     // A third copy may lag behind.
     return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
@@ -105,13 +105,13 @@ export class MissingNodes {
     this.#reportGivenUp(away, slots);
     const nodes = away.filter((node) => !this.isLost(node));
     const cause = `sessions may be on ${nodes.join(', ')} only`;
-    const lacksHolders = this.mayLackHolders(nodes.length);
-    const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause, lacksHolders);
+    const lacksReplicas = this.mayLackReplicas(nodes.length);
+    const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause, lacksReplicas);
     if (concern?.message !== this.#raised?.message) {
       this.#raised?.clear();
       this.#raised = concern && { message: concern.message, clear: this.#raise(concern) };
     }
-    const hasLost = lacksHolders && slots.some(({ hasOverflowed }) => hasOverflowed);
+    const hasLost = lacksReplicas && slots.some(({ hasOverflowed }) => hasOverflowed);
     // A loss is never cleared: it stays true when the nodes are back.
     if (hasLost && !this.#hasLost) {
       const message = `${cause}; if so, they lack the acknowledged messages beyond missingQueueMax`;
@@ -144,7 +144,7 @@ export class MissingNodes {
     return concerns.raise(concern);
   }
 
-  #findConcern(slots: readonly SlotGaps[], cause: string, lacksHolders: boolean): Concern | undefined {
+  #findConcern(slots: readonly SlotGaps[], cause: string, lacksReplicas: boolean): Concern | undefined {
     if (slots.some(({ holdsClients }) => holdsClients)) {
       const publishers = this.isCrowded ? ', and so do publishers at QoS 1 and 2' : '';
       const message = `${cause}; clients that ask for an unknown session wait${publishers}`;
@@ -157,8 +157,8 @@ export class MissingNodes {
       const remedy = 'start a second node; in a new cluster that stays alone, remove the seeds or set restoreWait to 0';
       return { subject, kind: 'stopped', message, remedy };
     }
-    // If holders may be away, a full gap is reported as a loss.
-    if (lacksHolders && !slots.some(({ isKeeping }) => isKeeping)) return undefined;
+    // If replicas may be away, a full gap is reported as a loss.
+    if (lacksReplicas && !slots.some(({ isKeeping }) => isKeeping)) return undefined;
     const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
     return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
   }

@@ -156,7 +156,7 @@ class NodeWanted implements RunningWanted {
   async #read(): Promise<void> {
     const { digest, isPartial, rows } = await this.#table.call('table', 'read', this.#digest);
     if (rows === undefined) return;
-    // Both holders of the table are lost, or in the other half of the cluster. Each node that has read it is a further copy.
+    // Both replicas of the table are lost, or in the other half of the cluster. Each node that has read it is a further copy.
     const lost = isPartial ? this.#wishes.listNewerThan(rows) : [];
     for (let at = 0; at < lost.length; at += restoredAtOnce) {
       await this.#table.call('table', 'restore', lost.slice(at, at + restoredAtOnce));

@@ -65,7 +65,7 @@ export class HistoryStreams {
   }
 
   /** The nodes that have one of the streams. */
-  findHolders(): readonly string[] {
+  findReplicas(): readonly string[] {
     const places = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
     return [...new Set(places.flatMap(({ home, copies = [] }) => copies.concat(home)))];
   }

@@ -198,7 +198,7 @@ export class Keeper {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
     const { next } = await streams.checkedEnds('inbox');
-    const tries = streams.findHolders().length > 1 ? roomTries.withCopies : roomTries.alone;
+    const tries = streams.findReplicas().length > 1 ? roomTries.withCopies : roomTries.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
       const [untilMs, shortagesMax] = [clock.now() + compactMs, compactor.shortages + tries];
       while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {

@@ -22,7 +22,7 @@ export async function readRooms(
     // The work does not end with the call of `compact` that has begun it.
     return outsideCalls(() => client.readRoom(undefined, { node, instanceId: history, timeoutMs: answerMs }));
   };
-  const rooms = streams.findHolders().map(async (node) => {
+  const rooms = streams.findReplicas().map(async (node) => {
     try {
       const room = await within(clock, answerMs, ask(node), `the disk of node ${node} does not answer`);
       return room === undefined ? [] : [{ ...room, node }];

@@ -27,7 +27,7 @@ const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonl
 
 /**
  * Knows the nodes that work, but would delay everybody who waits for them. Each node judges itself, and says it in a row. The row is only a
- * hint for the choice of holders: no promise about data depends on it, so it may be late, wrong or unknown to an earlier release.
+ * hint for the choice of replicas: no promise about data depends on it, so it may be late, wrong or unknown to an earlier release.
  */
 export class DegradedNodes {
   readonly #host: FeatureHost;
@@ -68,12 +68,12 @@ export class DegradedNodes {
   }
 
   /** See `chooseAvoided`. */
-  findAvoided(listHolders: () => readonly string[]): readonly string[] {
+  findAvoided(listReplicas: () => readonly string[]): readonly string[] {
     const degraded = this.list();
     if (degraded.length === 0) return nobody;
     const { membership, zoneOf } = this.#host.clusterParts;
     const hostOf = (name: string): string | undefined => findAddress(membership.findMember(name)?.address ?? '')?.host;
-    return chooseAvoided(listHolders(), degraded, [hostOf, zoneOf]);
+    return chooseAvoided(listReplicas(), degraded, [hostOf, zoneOf]);
   }
 
   /** True if two nodes may fail at once, so that no data may do with two disks. */

@@ -21,8 +21,8 @@ export async function findGivenUpSlots(
   for (const { path, value, revision } of entries) {
     const [role = '', kind, slot] = path.slice(claimsPath.length + 1).split('/');
     if (kind !== 'slots' || revision < (endedAt.get(`${claimsPath}/${role}/ended`) ?? 0)) continue;
-    const holders = textToClaim(value)?.holders ?? [];
-    if (holders.length === 0 || !holders.every((node) => nodes.has(node))) continue;
+    const replicas = textToClaim(value)?.holders ?? [];
+    if (replicas.length === 0 || !replicas.every((node) => nodes.has(node))) continue;
     const slots = roles.get(role) ?? [];
     slots.push(Number(slot));
     roles.set(role, slots);

@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { NodeId } from '../../../core/ids.js';
-import { holderLeaseMs } from './holder-leases.js';
+import { replicaLeaseMs } from './replica-leases.js';
 import { doubtMs, leaseMs } from './lease.js';
 import type { Term } from './term.js';
 
@@ -51,7 +51,7 @@ export class ClusterView {
 
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
-    for (const [node, givenAt] of this.#givenBefore) if (now - givenAt > holderLeaseMs) this.#givenBefore.delete(node);
+    for (const [node, givenAt] of this.#givenBefore) if (now - givenAt > replicaLeaseMs) this.#givenBefore.delete(node);
     for (const [node, epoch] of this.#present) {
       const givenAt = this.#givenAt.get(node);
       if (givenAt !== undefined && nodes.get(node) !== epoch) {
@@ -95,12 +95,12 @@ export class ClusterView {
   }
 
   /**
-   * True if the owner of a term is gone, and has no lease of this node as a holder, also none from before a restart of this node. If it returns,
+   * True if the owner of a term is gone, and has no lease of this node as a replica, also none from before a restart of this node. If it returns,
    * its next lease shows the break.
    */
   hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
-    return now - (this.#givenBefore.get(node) ?? this.#startedAt) > holderLeaseMs;
+    return now - (this.#givenBefore.get(node) ?? this.#startedAt) > replicaLeaseMs;
   }
 
   /** True for a node that is back after its removal, until it has had the time to get a lease. */

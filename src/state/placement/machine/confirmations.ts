@@ -12,7 +12,7 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   if (number <= ownership.confirmed || context.isStale) return;
   ownership.confirmed = number;
   ownership.progressAt = context.now;
-  answerWaiting(ownership, isSingle ? 1 : Math.max(2, countHolders(context, ownership)));
+  answerWaiting(ownership, isSingle ? 1 : Math.max(2, countReplicas(context, ownership)));
 }
 
 function answerWaiting({ waiting, confirmed }: Ownership, copies: number): void {
@@ -45,7 +45,7 @@ export function isComplete(context: RoleContext, ownership: Ownership): boolean 
 }
 
 /** The nodes that have all confirmed changes of an owned slot, up to the number that the role asks for. */
-export function countHolders({ settings }: RoleContext, { followers, confirmed }: Ownership): number {
+export function countReplicas({ settings }: RoleContext, { followers, confirmed }: Ownership): number {
   let count = 1;
   for (const { phase, held } of followers.values()) if (phase === 'live' && held >= confirmed) count += 1;
   return Math.min(count, settings.copies);
@@ -72,7 +72,7 @@ export function hasAll({ confirmed }: Ownership, follower: Follower | undefined)
   return follower?.phase === 'live' && !follower.isSilent && follower.held >= confirmed;
 }
 
-/** True if this owner has listed the holders, and no other list is on its way. */
+/** True if this owner has listed the replicas, and no other list is on its way. */
 export function isListed({ entry, proposed }: StrictOwnership): boolean {
   return proposed === undefined && entry.listedIn === entry.term.counter;
 }
@@ -82,7 +82,7 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
   return settings.copies === 1 || (followers.size === 0 && settings.confirmAlone && !ranking.hasOther(self));
 }
 
-/** One copy must have a change. With three holders it also waits for a second one, unless that is silent or still being filled. */
+/** One copy must have a change. With three replicas it also waits for a second one, unless that is silent or still being filled. */
 function heldByCopies(context: RoleContext, { followers }: Ownership): number {
   const { only } = followers;
   if (only?.isRetiring === false && isApart(context, only.node)) return only.held;

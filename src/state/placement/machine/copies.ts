@@ -228,7 +228,7 @@ function needsNewTerm({ strict, taken }: Ownership, own: History, node: string, 
   return !own.covers(history) && taken.get(node)?.equals(history) !== true;
 }
 
-/** True if the registry may list the node as a holder. */
+/** True if the registry may list the node as a replica. */
 function isNeeded({ strict }: Ownership, node: string): boolean {
   return strict !== undefined && (!isListed(strict) || strict.entry.holders.includes(node));
 }

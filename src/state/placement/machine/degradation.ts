@@ -76,16 +76,16 @@ export function chooseAnnouncedMs(syncMs: number, announcedMs: number): number {
  * and one machine or zone must not get all disks of a record. Each of `places` names such a place of a node.
  */
 export function chooseAvoided(
-  holders: readonly string[],
+  replicas: readonly string[],
   degraded: readonly string[],
   places: readonly ((node: string) => string | undefined)[],
 ): readonly string[] {
-  const sound = holders.filter((name) => !degraded.includes(name));
+  const sound = replicas.filter((name) => !degraded.includes(name));
   const staysSpread = places.every((placeOf) => {
     const isSpread = (names: readonly string[]): boolean =>
       new Set(names.flatMap((name) => placeOf(name) ?? [])).size > 1;
-    return isSpread(sound) === isSpread(holders);
+    return isSpread(sound) === isSpread(replicas);
   });
-  const canDoWithout = 2 * sound.length > holders.length && staysSpread;
-  return canDoWithout ? holders.filter((name) => degraded.includes(name)) : [];
+  const canDoWithout = 2 * sound.length > replicas.length && staysSpread;
+  return canDoWithout ? replicas.filter((name) => degraded.includes(name)) : [];
 }

@@ -7,7 +7,7 @@ export type OutsideEnds = ReadonlyMap<string, SlotEnd | undefined>;
 
 /**
  * The living members with a data folder that have not joined a role. Their promises say nothing of their disks, and the records of the others may
- * be too old to name them. So they are asked for a strict slot whose holders the registry does not know, or have all restarted.
+ * be too old to name them. So they are asked for a strict slot whose replicas the registry does not know, or have all restarted.
  */
 export interface Outsiders {
   /** True while an answer is probably on its way. */

@@ -3,7 +3,7 @@ import type { NodeId } from '../../../core/ids.js';
 import { RateLimit } from '../../../core/time/rate-limit.js';
 import { ClusterView } from './cluster-view.js';
 import { noHistory } from './history.js';
-import { HolderLeases } from './holder-leases.js';
+import { ReplicaLeases } from './replica-leases.js';
 import { Lease, leaseAskMs } from './lease.js';
 import type { OwnerDirectory } from './owner-directory.js';
 import { placementLimits } from './placement-limits.js';
@@ -26,7 +26,7 @@ export class PlacementMachine {
   readonly view: ClusterView;
   readonly lease: Lease;
   readonly roles: Map<string, RoleMachine> = new Map();
-  readonly #holderLeases = new HolderLeases();
+  readonly #replicaLeases = new ReplicaLeases();
   readonly #effects: PlacementEffects;
   /** The bytes of records that all roles may send, so that calls and events keep their speed while slots move. */
   readonly #budget: RateLimit;
@@ -50,7 +50,7 @@ export class PlacementMachine {
     const context = new RoleContext({
       view: this.view,
       lease: this.lease,
-      holderLeases: this.#holderLeases,
+      replicaLeases: this.#replicaLeases,
       directory,
       limits: placementLimits,
       effects: {
@@ -80,7 +80,7 @@ export class PlacementMachine {
   /** A node left, failed, or has a new life. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.#askers.delete(node);
-    this.#holderLeases.remove(node);
+    this.#replicaLeases.remove(node);
     for (const role of this.roles.values()) role.nodeGone(node, now);
   }
 
@@ -138,7 +138,7 @@ export class PlacementMachine {
         this.lease.checkWitness(message.seenMs, now);
         this.#checkLease(now);
         this.lease.granted(message.question, from);
-        this.#holderGranted(from, message, now);
+        this.#replicaGranted(from, message, now);
         this.#unanswered.delete(from);
         if (now - (this.lease.sentAtOf(message.question) ?? 0) > tickMs) this.#effects.woken?.();
         return;
@@ -181,18 +181,18 @@ export class PlacementMachine {
     this.#leaseAskedAt = now;
     this.#askPauseMs = leaseAskMs;
     for (const node of present.keys()) {
-      const isHolder = strictRoles.some(({ context }) => context.peers.has(node));
-      if (!isHolder) this.#holderLeases.remove(node);
-      else if (this.#holderLeases.asked(node, question, skipped)) for (const role of strictRoles) role.review(now);
-      if (!isHolder && !nodes.includes(node)) continue;
+      const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
+      if (!isReplica) this.#replicaLeases.remove(node);
+      else if (this.#replicaLeases.asked(node, question, skipped)) for (const role of strictRoles) role.review(now);
+      if (!isReplica && !nodes.includes(node)) continue;
       this.#unanswered.add(node);
       this.#effects.sendNode(node, { kind: 'lease', question });
     }
   }
 
-  #holderGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {
+  #replicaGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {
     const sentAt = this.lease.sentAtOf(question);
-    const result = sentAt === undefined ? 'same' : this.#holderLeases.granted(from, { question, sentAt, seenMs }, now);
+    const result = sentAt === undefined ? 'same' : this.#replicaLeases.granted(from, { question, sentAt, seenMs }, now);
     if (result === 'same') return;
     for (const role of this.#strictRoles) {
       if (result === 'broken') role.reconnected(from, now);
@@ -226,7 +226,7 @@ export interface RoleParts {
 /** How often the driver calls `tick`. */
 export const tickMs = 100;
 
-/** The same at rest, unless a role needs the short lease of the node. It leaves a second of the lease of a holder. */
+/** The same at rest, unless a role needs the short lease of the node. It leaves a second of the lease of a replica. */
 const restMs = 500;
 
 /** A new owner starts within this time, or asks again. */

@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { ClusterView } from './cluster-view.js';
-import type { HolderLeases } from './holder-leases.js';
+import type { ReplicaLeases } from './replica-leases.js';
 import type { Lease } from './lease.js';
 import type { Outsiders } from './outsiders.js';
 import type { OwnerDirectory } from './owner-directory.js';
@@ -27,7 +27,7 @@ export interface RoleEffects {
   drain(slot: number): void;
   /** Another owner takes the slot and will merge its records: write now what is only in memory. */
   flush?(slot: number): void;
-  /** The handover was given up, or the holders are listed: let calls run again. */
+  /** The handover was given up, or the replicas are listed: let calls run again. */
   resume(slot: number): void;
   /** A record changed. */
   changed(slot: SlotState, key: string): void;
@@ -39,7 +39,7 @@ export interface RoleEffects {
   paused(): void;
   /** Something has happened, so `tick` must come regularly for a while. */
   woken?(): void;
-  /** A strict slot goes on without holders that are declared lost, and that may have had more changes. */
+  /** A strict slot goes on without replicas that are declared lost, and that may have had more changes. */
   gaveUp?(nodes: readonly string[]): void;
   count(event: PlacementEvent): void;
 }
@@ -61,7 +61,7 @@ export class RoleContext {
   readonly slots: SlotState[];
   readonly view: ClusterView;
   readonly lease: Lease;
-  readonly holderLeases: HolderLeases;
+  readonly replicaLeases: ReplicaLeases;
   readonly directory: OwnerDirectory;
   readonly limits: PlacementLimits;
   readonly effects: RoleEffects;
@@ -102,14 +102,23 @@ export class RoleContext {
   constructor(
     parts: Pick<
       RoleContext,
-      'view' | 'lease' | 'holderLeases' | 'directory' | 'limits' | 'effects' | 'settings' | 'ledger' | 'ranking' | 'now'
+      | 'view'
+      | 'lease'
+      | 'replicaLeases'
+      | 'directory'
+      | 'limits'
+      | 'effects'
+      | 'settings'
+      | 'ledger'
+      | 'ranking'
+      | 'now'
     >,
   ) {
     this.memory = new RecordMemory(parts.settings.isShared);
     this.ledger = parts.ledger;
     this.view = parts.view;
     this.lease = parts.lease;
-    this.holderLeases = parts.holderLeases;
+    this.replicaLeases = parts.replicaLeases;
     this.directory = parts.directory;
     this.limits = parts.limits;
     this.effects = parts.effects;
@@ -204,7 +213,7 @@ export class RoleContext {
 
   #hasLeases({ followers }: Ownership, copies: readonly Follower[], now: MonotonicMs): boolean {
     for (const copy of copies) {
-      if (followers.get(copy.node) !== copy || !this.holderLeases.isValid(copy.node, now)) return false;
+      if (followers.get(copy.node) !== copy || !this.replicaLeases.isValid(copy.node, now)) return false;
     }
     return true;
   }
@@ -214,7 +223,7 @@ export class RoleContext {
 export interface RoleSettings {
   readonly slots: number;
   readonly copies: 1 | 2 | 3;
-  /** False also in a strict role, which has the leases of its holders. */
+  /** False also in a strict role, which has the leases of its replicas. */
   readonly lease: boolean;
   readonly confirmAlone: boolean;
   /** A change is confirmed only when two hosts have it, if the role has nodes on two. */

@@ -7,7 +7,7 @@ import { Copies } from './copies.js';
 import { Followings } from './following.js';
 import { Handovers } from './handovers.js';
 import { noHistory } from './history.js';
-import { listHolders } from './holder-list.js';
+import { listReplicas } from './replica-list.js';
 import type { KeyChange, RecordsMessage, SlotMessage } from './placement-messages.js';
 import { type Candidate, Ranking } from './ranking.js';
 import type { RoleContext } from './role-context.js';
@@ -80,7 +80,7 @@ export class RoleMachine {
     this.context.revision += 1;
   }
 
-  /** Names the degraded nodes of a strict role. If there are more nodes than holders, the ranking moves their copies, and no slot has fewer holders meanwhile. */
+  /** Names the degraded nodes of a strict role. If there are more nodes than replicas, the ranking moves their copies, and no slot has fewer replicas meanwhile. */
   avoid(nodes: readonly string[], now: MonotonicMs): void {
     const { ranking, settings, self } = this.context;
     const trailing = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
@@ -419,7 +419,7 @@ export class RoleMachine {
     if (ownership.quietSince === context.revision && isOnTime) return isConfirmed;
     if (waitedMs > context.limits.confirmMs) for (const { done } of ownership.waiting.splice(0)) done(undefined);
     const areCopied = this.#copies.care(slot, ownership);
-    const areListed = listHolders(context, slot, ownership, (isDone) => this.#listed(slot, ownership, isDone));
+    const areListed = listReplicas(context, slot, ownership, (isDone) => this.#listed(slot, ownership, isDone));
     const isInOrder = this.#handovers.care(slot, ownership) && areCopied && areListed && isComplete(context, ownership);
     ownership.quietSince = isInOrder ? context.revision : undefined;
     return false;

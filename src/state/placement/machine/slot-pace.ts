@@ -1,5 +1,5 @@
 import type { MonotonicMs } from '../../../core/clock.js';
-import { holderLeaseMs } from './holder-leases.js';
+import { replicaLeaseMs } from './replica-leases.js';
 
 /** A role with up to this many slots is not paced: all of them together are little work. */
 export const unpacedSlotsMax = 256;
@@ -8,7 +8,7 @@ const startsMin = 32;
 const lateMs = 140;
 
 /**
- * Limits how many slots of a large strict role begin to get an owner or holders in one tick. Each of them costs claims in the registry, which all
+ * Limits how many slots of a large strict role begin to get an owner or replicas in one tick. Each of them costs claims in the registry, which all
  * nodes process. Thousands at once would make every round trip of the cluster slow, also those of the takeovers that calls wait for.
  */
 export class SlotPace {
@@ -28,7 +28,7 @@ export class SlotPace {
     if (this.#behindSince === undefined) this.#startsMax = startsMin;
     else if (now - this.#tickedAt > lateMs) this.#startsMax = Math.max(startsMin, this.#startsMax / 2);
     // No claim is written before the lease of the old owner has ended, so until then the load does not show.
-    else if (now - this.#behindSince >= holderLeaseMs) this.#startsMax *= 1.5;
+    else if (now - this.#behindSince >= replicaLeaseMs) this.#startsMax *= 1.5;
     this.#tickedAt = now;
     this.#starts = 0;
     this.#isBehind = false;

@@ -1,5 +1,5 @@
 import { compareNewest, type History } from './history.js';
-import { isHolder, type SlotClaim, type StrictLedger } from './strict-ledger.js';
+import { isReplica, type SlotClaim, type StrictLedger } from './strict-ledger.js';
 
 /** A node, and what it has of a slot. */
 export type Source = readonly [node: string, history: History];
@@ -16,7 +16,7 @@ export function chooseSources(all: readonly Source[]): readonly Source[] {
 }
 
 /**
- * The nodes that have the confirmed changes of a strict slot; none if they are not here. It is the holder with the most changes, because a
+ * The nodes that have the confirmed changes of a strict slot; none if they are not here. It is the replica with the most changes, because a
  * shortened file looks whole. Earlier nodes are preferred.
  */
 export function chooseStrictSources(
@@ -27,14 +27,14 @@ export function chooseStrictSources(
   if (claim === undefined || claim.holders.length === 0) {
     return ledger.followsPlain ? chooseSources(all) : chooseUnlisted(all);
   }
-  // Each strict term is claimed first, so a holder with a later one shows that the claim is outdated.
+  // Each strict term is claimed first, so a replica with a later one shows that the claim is outdated.
   const isLater = ([node, { newest }]: Source): boolean =>
     claim.holders.includes(node) && (newest?.term.counter ?? 0) > claim.term.counter;
   if (all.some(isLater)) return chooseUnlisted(all);
   const countOf = ([, { entries }]: Source): number =>
     entries.find(({ term }) => term.counter === claim.listedIn)?.last ?? 0;
-  const holders = all.filter(([node, history]) => isHolder(claim, node, history));
-  if (holders.length > 0) return holders.toSorted((left, right) => countOf(right) - countOf(left)).slice(0, 1);
+  const replicas = all.filter(([node, history]) => isReplica(claim, node, history));
+  if (replicas.length > 0) return replicas.toSorted((left, right) => countOf(right) - countOf(left)).slice(0, 1);
   // Each of them had every confirmed change, so together they lack only what all of them have lost.
   const damaged = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
   if (damaged.length === claim.holders.length) return damaged;

@@ -36,7 +36,7 @@ export class SlotState {
   offerAt: number = Number.NEGATIVE_INFINITY;
   /** Since when this node has records that began without earlier ones. */
   partialAt: MonotonicMs | undefined;
-  /** The holders that the last question of this node lacked; see `findAwaitedHolders`. */
+  /** The replicas that the last question of this node lacked; see `findAwaitedReplicas`. */
   awaited: readonly string[] | undefined;
   /** The last change that each member without the role has reported. It is kept while that node restarts. */
   outsideEnds: Map<string, SlotEnd> | undefined;
@@ -65,9 +65,9 @@ export interface Question {
   readonly wasFree: boolean;
   /** Only for a slot that the registry does not know. It is from the beginning, because a member may promise and then join. */
   readonly outside: OutsideEnds | undefined;
-  /** The listed holders that have had the role since the beginning. The promise of another one may say nothing of its disk. */
+  /** The listed replicas that have had the role since the beginning. The promise of another one may say nothing of its disk. */
   joined: readonly string[];
-  /** A holder has said that the old owner has no lease of it, or when the holders were last asked that. */
+  /** A replica has said that the old owner has no lease of it, or when the replicas were last asked that. */
   isOusted: boolean;
   oustedAt: number;
   /** The claim is on its way to the registry. */

@@ -10,11 +10,11 @@ export interface SlotClaim {
   readonly session: string;
   /** The nodes that have every confirmed change. Empty before the first one. */
   readonly holders: readonly string[];
-  /** The epoch of each holder when it was listed. Earlier releases leave it out. */
+  /** The epoch of each replica when it was listed. Earlier releases leave it out. */
   readonly epochs?: readonly number[] | undefined;
-  /** The counter of the term that listed the holders. No later term has confirmed anything. */
+  /** The counter of the term that listed the replicas. No later term has confirmed anything. */
   readonly listedIn: number;
-  /** The owner serves only when it has listed the holders, and has a lease from each of them. */
+  /** The owner serves only when it has listed the replicas, and has a lease from each of them. */
   readonly isLeased: boolean;
 }
 
@@ -30,10 +30,10 @@ export type LedgerWritten = (entry: LedgerEntry | undefined, now: MonotonicMs) =
 export interface StrictLedger {
   /** The session of this node while it is valid. */
   readonly session: string | undefined;
-  /** True if slots without listed holders may have records from a time when the role was not strict. */
+  /** True if slots without listed replicas may have records from a time when the role was not strict. */
   readonly followsPlain: boolean;
   entryOf(slot: number): LedgerEntry | undefined;
-  /** True if the registry lists holders for the slot, or an operator has deleted its claim. A new registry knows no slot. */
+  /** True if the registry lists replicas for the slot, or an operator has deleted its claim. A new registry knows no slot. */
   knows(slot: number): boolean;
   /** True if an operator has given up the records of a node. */
   isLost(node: string): boolean;
@@ -44,6 +44,6 @@ export interface StrictLedger {
 }
 
 /** True if a node has every confirmed change. A listed node that started again without its records does not count. */
-export function isHolder({ holders, listedIn }: SlotClaim, node: string, history: History): boolean {
-  return holders.includes(node) && (history.newest?.term.counter ?? 0) >= listedIn;
+export function isReplica({ holders: replicas, listedIn }: SlotClaim, node: string, history: History): boolean {
+  return replicas.includes(node) && (history.newest?.term.counter ?? 0) >= listedIn;
 }

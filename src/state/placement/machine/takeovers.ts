@@ -1,5 +1,5 @@
 import type { MonotonicMs } from '../../../core/clock.js';
-import { findAwaitedHolders } from './awaited-holders.js';
+import { findAwaitedReplicas } from './awaited-replicas.js';
 import { addPiece } from './following.js';
 import type { History } from './history.js';
 import { findAhead, type Outsiders } from './outsiders.js';
@@ -89,7 +89,7 @@ export class Takeovers {
       return;
     }
     const isAhead = question !== undefined && compareTerms(question.term, term) > 0;
-    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#lacksHolders(slot)) {
+    if (ownership !== undefined || isAhead || isRestoring || this.#hasOpenLease() || this.#lacksReplicas(slot)) {
       effects.send(from, { kind: 'wait', slot: index, term });
     } else if (promised !== undefined && compareTerms(promised, term) > 0) {
       effects.send(from, { kind: 'refused', slot: index, term: promised });
@@ -114,7 +114,7 @@ export class Takeovers {
     if (view.hasOusted(owner, now)) effects.send(from, { kind: 'ousted', slot: index, term });
   }
 
-  /** A holder says that the old owner has lost its lease. */
+  /** A replica says that the old owner has lost its lease. */
   onOusted(slot: SlotState, term: Term): void {
     const { question } = slot;
     if (question === undefined || compareTerms(question.term, term) !== 0) return;
@@ -177,10 +177,10 @@ export class Takeovers {
 
   /** A node that is short of CPU still has the question in its queue. Repeating it for hundreds of slots would only put it further behind. */
   #askPauseMs(slot: SlotState, node: string, askedAt: MonotonicMs): number {
-    const { holderLeases, limits, view } = this.#context;
+    const { replicaLeases, limits, view } = this.#context;
     const isQueued =
       slot.question?.isToldToWait === false && view.present.has(node) && this.#context.isBackground(slot);
-    return isQueued || holderLeases.isBehind(node, askedAt) ? limits.askBehindMs : limits.askAgainMs;
+    return isQueued || replicaLeases.isBehind(node, askedAt) ? limits.askBehindMs : limits.askAgainMs;
   }
 
   /** A silent node may be awaited only because of an old view of another node. Each answer brings the current view. */
@@ -237,7 +237,7 @@ export class Takeovers {
     return false;
   }
 
-  /** True if the old owner cannot serve without a new claim, which would refuse the claim of this node. Otherwise it asks the holders. */
+  /** True if the old owner cannot serve without a new claim, which would refuse the claim of this node. Otherwise it asks the replicas. */
   #isOusted({ index }: SlotState, question: Question): boolean {
     const { view, self, peers, effects, limits, now } = this.#context;
     const { entry, term } = question;
@@ -286,10 +286,10 @@ export class Takeovers {
   #choose(slot: SlotState, question: Question): readonly Source[] {
     const { ledger } = this.#context;
     const all = this.#sourcesOf(slot, question);
-    const awaited = findAwaitedHolders(this.#context, slot, question, all);
+    const awaited = findAwaitedReplicas(this.#context, slot, question, all);
     slot.awaited = awaited.length > 0 ? awaited : undefined;
     if (ledger === undefined) return chooseSources(all);
-    if (this.#lacksHolders(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
+    if (this.#lacksReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
     const chosen = chooseStrictSources(all, question.entry, ledger);
     const ahead = question.outside === undefined ? [] : findAhead(question.outside, chosen);
     for (const node of ahead) this.#context.outsidersAhead.add(node);
@@ -301,8 +301,8 @@ export class Takeovers {
     return ledger?.knows(index) === false ? outsiders : undefined;
   }
 
-  /** True if the registry does not know the holders of a strict slot, and both of them may be among the nodes that are away. */
-  #lacksHolders({ index }: SlotState): boolean {
+  /** True if the registry does not know the replicas of a strict slot, and both of them may be among the nodes that are away. */
+  #lacksReplicas({ index }: SlotState): boolean {
     const { ledger, absent } = this.#context;
     if (ledger === undefined || absent.length < 2 || ledger.knows(index)) return false;
     return absent.filter((node) => !ledger.isLost(node)).length >= 2;
@@ -393,12 +393,12 @@ export class Takeovers {
     const { directory, missesMembers } = this.#context;
     const stays = histories.some(endsPartial) && staysPartial(this.#withoutStrangers(slot, question));
     if (stays) return !this.#context.hasOutgrown(slot);
-    // A holder is back after a restart of all nodes. What a late node has beyond them is probably a change that was never confirmed.
+    // A replica is back after a restart of all nodes. What a late node has beyond them is probably a change that was never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);
   }
 }
 
-/** Only damaged holders of a strict slot differ, and the newest side has the changes of the others. */
+/** Only damaged replicas of a strict slot differ, and the newest side has the changes of the others. */
 const keepNewest: MergeRecords = (_key, [newest]) => newest?.value;

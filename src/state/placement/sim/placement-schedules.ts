@@ -174,7 +174,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     await cluster.sim.pass(sessionMs);
   },
 
-  /** With three holders, two of five nodes may fail at once or one after the other, and return with empty disks. */
+  /** With three replicas, two of five nodes may fail at once or one after the other, and return with empty disks. */
   async twoFail(cluster, clients) {
     const { random, sim } = cluster;
     if (cluster.kind.copies < 3) return;
@@ -217,7 +217,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
 
 /** These end the runs with data folders. */
 export const diskSchedules: Readonly<Record<string, Schedule>> = {
-  /** One bit of one folder is wrong. What it lacks must come back from the other holder. */
+  /** One bit of one folder is wrong. What it lacks must come back from the other replica. */
   async damagedFolder(cluster) {
     const { names } = cluster;
     const disk = cluster.sim.disk(cluster.pick()).names;

@@ -105,7 +105,7 @@ export class RoleStore {
     for (const { index, contents } of context.slots) this.#weights[index] = weigh(contents);
     if (slots > 0) {
       const text =
-        'the data folder lacks records of some slots, which come back from their other holders: check the disk';
+        'the data folder lacks records of some slots, which come back from their other replicas: check the disk';
       this.#deps.logger.warn(text, { role: this.#role, slots });
     }
     this.#isWriting = true;

@@ -161,7 +161,7 @@ export class SlotTables {
   #isWhole({ index, contents }: SlotState, head: StoredHead | undefined, isStrict: boolean): boolean {
     if (head === undefined && this.#state.table(this.#format.headTable).has(`n${index}`)) return false;
     if (contents.isEmpty) return contents.records.size === 0;
-    // A slot that has lost its last write looks whole. A strict one must not go on from there while its other holder is away.
+    // A slot that has lost its last write looks whole. A strict one must not go on from there while its other replica is away.
     if (isStrict && this.#state.loss !== undefined) return false;
     return head?.checksum === undefined ? this.#state.damageId === undefined : head.checksum === contents.checksum;
   }

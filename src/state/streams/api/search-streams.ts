@@ -3,7 +3,7 @@ import type { TenantSearch } from '../../../host/tenant-part.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { registry } from '../../registry/feature.js';
 import type { NodeStreams } from '../node-streams.js';
-import { strictStreamsPath } from './strict-holders.js';
+import { strictStreamsPath } from './strict-replicas.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 

@@ -35,9 +35,9 @@ export function streamToLine({
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
   const missing = (definition.copies ?? 1) - 1 - copyNodes.length;
-  const lack = missing > 0 ? pc.yellow(copy === undefined ? ' without its replica' : ' without its third holder') : '';
-  const holders = [home, ...copyNodes].join(' and ') + lack;
-  return `${pc.cyan(name)} at ${holders}: ${records}, ${bytes ?? 0} bytes${users}`;
+  const lack = missing > 0 ? pc.yellow(copy === undefined ? ' without its replica' : ' without its third replica') : '';
+  const replicas = [home, ...copyNodes].join(' and ') + lack;
+  return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${users}`;
 }
 
 /** A consumer with its position. */

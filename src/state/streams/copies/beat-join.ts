@@ -8,7 +8,7 @@ const expectedMs = 50;
 /** A batch of this size is worth a sync of its own. */
 const recordsMax = 128;
 
-/** Lets the batches that several nodes send on one beat share one write and one sync on each holder. They would arrive in different turns. */
+/** Lets the batches that several nodes send on one beat share one write and one sync on each replica. They would arrive in different turns. */
 export class BeatJoin {
   readonly #clock: Clock;
   /** When the last batch of each node came. */

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
-import { findTerm, holdersOfTerm, type Term } from '../machine/term-history.js';
+import { findTerm, replicasOfTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
 import type { CopyNames } from '../stream-directory.js';
 import { Confirmations } from './confirmations.js';
@@ -197,7 +197,7 @@ export class CopiedHome {
 
   /**
    * The sender deletes its records now, although no copy has them yet. If this home is replaced before one has, it must hand them in again. Without
-   * the mark, the holder of a strict stream would take them for records that never got a receipt.
+   * the mark, the replica of a strict stream would take them for records that never got a receipt.
    */
   async #keepMerged(end: number): Promise<void> {
     const next = (this.#mergedEnd = Math.max(this.#mergedEnd, end));
@@ -210,7 +210,7 @@ export class CopiedHome {
   }
 
   /**
-   * The nodes that could take over. A new home needs its disk to complete a copy. Until its first confirmation, the earlier holders of a strict stream
+   * The nodes that could take over. A new home needs its disk to complete a copy. Until its first confirmation, the earlier replicas of a strict stream
    * lack nothing, and the registry decides among them.
    */
   get #heirs(): readonly string[] {
@@ -218,7 +218,7 @@ export class CopiedHome {
     const { definition, terms } = this.#held.row;
     if (names.length > 0 || definition.strict !== true || this.confirmations.next > 0) return names;
     const last = terms.findLast(({ copy }) => copy !== undefined);
-    return last === undefined ? [] : holdersOfTerm(last).filter((name) => name !== this.#parts.self);
+    return last === undefined ? [] : replicasOfTerm(last).filter((name) => name !== this.#parts.self);
   }
 
   /** If no copy has room either, the stream stays: without a home, nobody could read it. */
@@ -250,7 +250,7 @@ export class CopiedHome {
     return this.#heirs.filter((name) => able.has(name));
   }
 
-  /** A new registry must learn of the stream while its holders are there. After a failure, the others could not enter it. */
+  /** A new registry must learn of the stream while its replicas are there. After a failure, the others could not enter it. */
   async #checkEntry(): Promise<void> {
     this.#entryCheckedAt = this.#parts.clock.now();
     if (this.copy !== undefined) await this.copies.checkEntry();

@@ -18,7 +18,7 @@ import type {
   DiskRequest,
   DropAnswer,
   HeldRecords,
-  HolderStatus,
+  ReplicaStatus,
   MergeOffer,
   RangeRequest,
   RecordingEnd,
@@ -31,14 +31,14 @@ import { heldTable } from '../opening/stream-rows.js';
 import { bytesToHeldRow, type HeldRow } from './held-stream.js';
 import { InheritedCopies } from './inherited-copies.js';
 import { RemovedStreams } from './removed-streams.js';
-import { StreamHolder } from './stream-holder.js';
+import { StreamReplica } from './stream-replica.js';
 import { StrictEntry } from './strict-entry.js';
 
 /** How often failed steps are retried. One timer serves all streams, and runs only while there are any. */
 const lookMs = 250;
 /** How long `create` waits for the home of a stream that exists already. */
 const homeWaitMs = 9000;
-/** How long a node that stops stays a holder while its successors are filled. */
+/** How long a node that stops stays a replica while its successors are filled. */
 const leaveMs = 10_000;
 /** How long it then waits for the events that the members of its consumers have. No member gets a new event meanwhile, so this is short. */
 const settleMsMax = 3000;
@@ -48,7 +48,7 @@ const claimWaitMs = 500;
 /** The replicated streams of which this node has records. */
 export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   readonly #parts: CopyParts;
-  readonly #holders = new Map<string, StreamHolder>();
+  readonly #replicas = new Map<string, StreamReplica>();
   readonly #removed: RemovedStreams;
   #cancelTimer: CancelTimer | undefined;
   #unlisten: readonly Unlisten[] = [];
@@ -64,18 +64,18 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   async start(): Promise<void> {
     const { store, directory, ownCopies } = this.#parts;
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
-    const removed = [...this.#holders.values()].filter(({ row }) => this.#removed.has(row.id));
+    const removed = [...this.#replicas.values()].filter(({ row }) => this.#removed.has(row.id));
     // A deletion that fails is reported and retried.
-    await Promise.allSettled(removed.map((holder) => holder.discard()));
+    await Promise.allSettled(removed.map((replica) => replica.discard()));
     this.#unlisten = [
-      directory.listen((stream) => void this.#holders.get(stream)?.look()),
+      directory.listen((stream) => void this.#replicas.get(stream)?.look()),
       directory.listenToNodes(() => this.#look()),
     ];
     directory.offerData({ copies: ownCopies, isLeaving: false });
     if (ownCopies !== undefined) this.#inherited = new InheritedCopies(this.#parts);
     // A strict stream needs the registry, whose majority may be waiting for this node to start.
-    const holders = [...this.#holders.values()].filter(({ row }) => row.definition.strict !== true);
-    await Promise.all(holders.map((holder) => holder.look()));
+    const replicas = [...this.#replicas.values()].filter(({ row }) => row.definition.strict !== true);
+    await Promise.all(replicas.map((replica) => replica.look()));
   }
 
   /** `drainMs` is the whole `drain`: consumers got events until now, however much of it the handlers of this node have used. */
@@ -89,7 +89,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     if (waitMs > 0) await this.#parts.local.finishDeliveries(waitMs);
     for (const unlisten of this.#unlisten) unlisten();
     this.#parts.directory.offerData(undefined);
-    const results = await Promise.allSettled(Array.from(this.#holders.values(), (holder) => holder.stop()));
+    const results = await Promise.allSettled(Array.from(this.#replicas.values(), (replica) => replica.stop()));
     this.#cancelTimer?.();
     this.#removed.stop();
     const failed = results.find((result) => result.status === 'rejected');
@@ -97,7 +97,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   has(stream: string): boolean {
-    return this.#holders.has(stream);
+    return this.#replicas.has(stream);
   }
 
   isRemoved(id: string): boolean {
@@ -106,22 +106,22 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
-    const known = this.#holders.get(stream);
+    const known = this.#replicas.get(stream);
     if (known !== undefined) {
       checkSameDefinition(stream, known.row.definition, definition);
       if (await this.#waitForHome(stream)) return;
       throw new ClusterError('unavailable', `stream ${stream} exists, but it has no home yet`);
     }
     const { newId, clock, dataNodes } = this.#parts;
-    const holder = this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() });
+    const replica = this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() });
     try {
-      await holder.create();
+      await replica.create();
     } catch (error) {
       if (isEnteredByOther(error) && (await this.#waitForHome(stream))) return;
       throw error;
     }
     // The stream exists even if its copy does not come in time. The log and `info` say so.
-    if (dataNodes().length > 0) await Promise.allSettled([holder.home?.confirmations.wait(1, 0)]);
+    if (dataNodes().length > 0) await Promise.allSettled([replica.home?.confirmations.wait(1, 0)]);
   }
 
   async adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
@@ -131,14 +131,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const row: HeldRow = { format: 2, ...facts, holder: newId(), terms, isGrowing: true };
     // First, so that a registry that does not answer leaves the stream as it is.
     if (facts.definition.strict === true) await new StrictEntry(facts.stream, this.#parts).listAlone(row);
-    if (this.#isStopping || this.#holders.has(facts.stream)) throw this.#busyError(facts.stream);
+    if (this.#isStopping || this.#replicas.has(facts.stream)) throw this.#busyError(facts.stream);
     await this.#add(row).adopt(async (held) => {
       try {
         await held.save({}, await release());
       } catch (error) {
-        // The new row is in memory, so the holder must stay. Its takeover writes the row again, and reports a disk that still fails.
+        // The new row is in memory, so the replica must stay. Its takeover writes the row again, and reports a disk that still fails.
         if (this.#parts.store.table(heldTable).has(facts.stream)) return;
-        this.#holders.delete(facts.stream);
+        this.#replicas.delete(facts.stream);
         throw error;
       }
     });
@@ -150,18 +150,18 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   /** Removes a stream on all nodes. Those that do not answer learn it when they ask for its home. */
   async remove(stream: string): Promise<void> {
-    const holder = this.#find(stream);
-    if (holder.home === undefined && !(await holder.isOrphan())) {
+    const replica = this.#find(stream);
+    if (replica.home === undefined && !(await replica.isOrphan())) {
       throw new ClusterError('unavailable', `node ${this.#parts.self} is not the home of stream ${stream}`);
     }
-    await this.#removed.announce(holder.row, holder.remove());
+    await this.#removed.announce(replica.row, replica.remove());
   }
 
-  status({ stream, id, resigning }: StatusRequest): Promise<HolderStatus> {
-    if (resigning !== undefined) this.#holders.get(stream)?.home?.copies.dismiss(resigning);
+  status({ stream, id, resigning }: StatusRequest): Promise<ReplicaStatus> {
+    if (resigning !== undefined) this.#replicas.get(stream)?.home?.copies.dismiss(resigning);
     const note = this.#removed.find(id);
     if (note !== undefined) return Promise.resolve({ kind: 'removed', ...note });
-    return Promise.resolve(this.#holders.get(stream)?.status() ?? { kind: 'none' });
+    return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });
   }
 
   async open(request: CopyRequest): Promise<CopyStart> {
@@ -170,7 +170,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const isKnown = (): boolean => directory.find(stream)?.home === home;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
     if (this.#removed.tellIfRemoved(home, stream, id)) throw this.#busyError(stream);
-    return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
+    return (this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
   async update(update: CopyUpdate): Promise<void> {
@@ -205,13 +205,13 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   async drop(removal: Removal): Promise<DropAnswer> {
     const { stream, id } = removal;
-    const holder = this.#holders.get(stream);
+    const replica = this.#replicas.get(stream);
     this.#removed.add(removal);
-    if (holder?.row.id === id) {
-      if (holder.home !== undefined) {
+    if (replica?.row.id === id) {
+      if (replica.home !== undefined) {
         this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
       }
-      await holder.remove(removal);
+      await replica.remove(removal);
     }
     return this.#removed.answer({ stream, id });
   }
@@ -229,13 +229,13 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return waitUntil(clock, homeWaitMs, hasHome, (done) => directory.listen(done));
   }
 
-  #find(stream: string, id?: string): StreamHolder {
-    const holder = this.#holders.get(stream);
-    if (holder !== undefined && (id === undefined || id === holder.row.id)) return holder;
+  #find(stream: string, id?: string): StreamReplica {
+    const replica = this.#replicas.get(stream);
+    if (replica !== undefined && (id === undefined || id === replica.row.id)) return replica;
     throw new ClusterError('unavailable', `node ${this.#parts.self} has no replica of stream ${stream}`);
   }
 
-  #addNew(facts: StreamFacts, format?: 2): StreamHolder {
+  #addNew(facts: StreamFacts, format?: 2): StreamReplica {
     const { local, newId } = this.#parts;
     if (this.#isStopping || local.usesLog(facts.stream)) throw this.#busyError(facts.stream);
     const least = toEarlier(facts.definition) === facts.definition ? 1 : 2;
@@ -246,12 +246,12 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return new ClusterError('unavailable', `node ${this.#parts.self} cannot keep a replica of stream ${stream} now`);
   }
 
-  /** Stays a holder until the streams can go on without this node, so that no receipt waits for a new copy. */
+  /** Stays a replica until the streams can go on without this node, so that no receipt waits for a new copy. */
   async #waitForSuccessors(): Promise<void> {
     const { clock, directory, ownCopies } = this.#parts;
     directory.offerData({ copies: ownCopies, isLeaving: true });
-    for (const holder of this.#holders.values()) holder.home?.copies.prepareToLeave();
-    const isFree = (): boolean => ![...this.#holders.values()].some(({ isNeeded }) => isNeeded);
+    for (const replica of this.#replicas.values()) replica.home?.copies.prepareToLeave();
+    const isFree = (): boolean => ![...this.#replicas.values()].some(({ isNeeded }) => isNeeded);
     await waitUntil(
       clock,
       leaveMs,
@@ -262,24 +262,24 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   #look(): void {
-    for (const holder of this.#holders.values()) void holder.look();
+    for (const replica of this.#replicas.values()) void replica.look();
   }
 
-  #add(row: HeldRow): StreamHolder {
-    const holder = new StreamHolder(row, this.#parts, this.#removed, () => this.#holders.delete(row.stream));
-    this.#holders.set(row.stream, holder);
+  #add(row: HeldRow): StreamReplica {
+    const replica = new StreamReplica(row, this.#parts, this.#removed, () => this.#replicas.delete(row.stream));
+    this.#replicas.set(row.stream, replica);
     this.#lookLater();
-    return holder;
+    return replica;
   }
 
   #lookLater(): void {
     const { clock } = this.#parts;
     this.#cancelTimer ??= atGrid(clock, lookMs, () => {
       this.#cancelTimer = undefined;
-      if ([...this.#holders.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.look();
+      if ([...this.#replicas.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.look();
       this.#look();
       void this.#checkForDamage();
-      if (this.#holders.size > 0) this.#lookLater();
+      if (this.#replicas.size > 0) this.#lookLater();
     });
   }
 
@@ -287,7 +287,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   async #checkForDamage(): Promise<void> {
     if (this.#isChecking || this.#isStopping) return;
     this.#isChecking = true;
-    await [...this.#holders.values()].find(({ backgroundCheck }) => backgroundCheck.isDue)?.backgroundCheck.step();
+    await [...this.#replicas.values()].find(({ backgroundCheck }) => backgroundCheck.isDue)?.backgroundCheck.step();
     this.#isChecking = false;
   }
 }

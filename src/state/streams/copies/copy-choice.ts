@@ -1,14 +1,14 @@
 import type { ErrorCode } from '../../../core/errors.js';
 import { findRendezvous } from '../../../core/rendezvous.js';
 import { spreadOverZones } from '../../../core/zone-spread.js';
-import { holdersOfTerm } from '../machine/term-history.js';
+import { replicasOfTerm } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldStream } from './held-stream.js';
 
 type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'zoneOf' | 'dataNodes'>;
 
-/** Chooses the nodes for the copies of a stream. Each holder gets a zone and a host of its own if there are that many. */
+/** Chooses the nodes for the copies of a stream. Each replica gets a zone and a host of its own if there are that many. */
 export class CopyChoice {
   readonly #held: Pick<HeldStream, 'row'>;
   readonly #parts: ChoiceParts;
@@ -42,7 +42,7 @@ export class CopyChoice {
     this.#failed.delete(node);
   }
 
-  /** The same copies, with those first that share their zone, or at least their host, with no holder before them. */
+  /** The same copies, with those first that share their zone, or at least their host, with no replica before them. */
   spread<T extends { readonly name: string }>(copies: readonly T[]): readonly T[] {
     const { self, hostOf, zoneOf } = this.#parts;
     const hosts = [self, ...copies.map(({ name }) => name)].map(hostOf);
@@ -89,7 +89,7 @@ export class CopyChoice {
     const { stream, terms } = this.#held.row;
     const names = nodes.map(({ name }) => name);
     const recent = terms.filter(({ copy }) => copy !== undefined).slice(-3);
-    const partners = recent.toReversed().flatMap(holdersOfTerm);
+    const partners = recent.toReversed().flatMap(replicasOfTerm);
     const partner = partners.find((name) => names.includes(name));
     return nodes[partner === undefined ? findRendezvous(stream, names) : names.indexOf(partner)];
   }

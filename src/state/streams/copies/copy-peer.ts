@@ -7,7 +7,7 @@ import type { SequenceRange } from './damage.js';
 
 /** What a node has stored of a removal. A full disk may refuse both. */
 export interface DropAnswer {
-  /** Its disk has the id of the removed stream, so it tells holders that come later. */
+  /** Its disk has the id of the removed stream, so it tells replicas that come later. */
   readonly isNoted: boolean;
   /** It has neither files nor rows of the stream. */
   readonly isDeleted: boolean;
@@ -21,7 +21,7 @@ export interface StreamIdentity {
 
 /** What a node knows of the removal of a stream. */
 export interface RemovalNote {
-  /** A node that has been no holder since, if possible the one that removed it. Earlier releases name none. */
+  /** A node that has been no replica since, if possible the one that removed it. Earlier releases name none. */
   readonly by?: string | undefined;
   /** What the node that removed it knew of its terms; see `termsToHistory`. Earlier releases leave it out. */
   readonly history?: string | undefined;
@@ -75,7 +75,7 @@ export interface WaitingStatus extends TermHistory {
  * What a node has of a stream. With `isFailing`, it has records but cannot be the home, and `lastTerm` is the number of its newest term.
  * With `isStopping`, the reason is not its disk.
  */
-export type HolderStatus =
+export type ReplicaStatus =
   | HomeStatus
   | WaitingStatus
   | ({ readonly kind: 'removed' } & RemovalNote)
@@ -163,7 +163,7 @@ export interface RecordingEnd extends StandbyRequest {
 
 /** What nodes with a data folder ask of each other for replicated streams. */
 export interface CopyPeer {
-  status(request: StatusRequest): Promise<HolderStatus>;
+  status(request: StatusRequest): Promise<ReplicaStatus>;
   /** The node first hands in what only it has. */
   open(request: CopyRequest): Promise<CopyStart>;
   /** Resolves when the update is stored. */
@@ -174,7 +174,7 @@ export interface CopyPeer {
   standBy(request: StandbyRequest): Promise<void>;
   /** The copy has all events before the markers as records. */
   endRecording(end: RecordingEnd): Promise<void>;
-  /** Gives records to a holder whose own are damaged. Nodes of earlier releases reject this and `check`. */
+  /** Gives records to a replica whose own are damaged. Nodes of earlier releases reject this and `check`. */
   read(request: RangeRequest): Promise<HeldRecords>;
   /** The node reads the beginning of a range, and repairs what it can. */
   check(request: RangeRequest): Promise<CheckedRange>;

@@ -43,7 +43,7 @@ export interface CopySetHome {
 
 /** A node refuses a new stream until it has heard of its home. So a copy that was not complete yet has this time to succeed without a warning. */
 const quietMs = 10_000;
-/** A stream for which nobody has waited in this time keeps its degraded holders. Each file is a stream, and each change costs a write to the registry. */
+/** A stream for which nobody has waited in this time keeps its degraded replicas. Each file is a stream, and each change costs a write to the registry. */
 const idleMs = 600_000;
 /** For this time after its answer, the registry counts as working. */
 const entryFreshMs = 1000;
@@ -53,7 +53,7 @@ const entryFreshMs = 1000;
  * list. A copy that fails is taken out of both, and a new one is filled while the others go on. A degraded one is taken out before it fails.
  *
  * A takeover is safe because of three invariants, which hold whichever copies are chosen:
- * 1. Each holder that the registry may list has every confirmed record. So a copy is listed only when it is `complete`, and receipts wait for it
+ * 1. Each replica that the registry may list has every confirmed record. So a copy is listed only when it is `complete`, and receipts wait for it
  *    until a list without it is stored.
  * 2. A receipt of a strict stream needs a list with a copy, which this home has written.
  * 3. A copy that begins another session, as after its restart, is listed again before the next receipt.
@@ -207,7 +207,7 @@ export class CopySet {
   }
 
   /**
-   * True if the stream does without its avoided copies. It has fewer holders for that only if no other node can replace them, so five nodes
+   * True if the stream does without its avoided copies. It has fewer replicas for that only if no other node can replace them, so five nodes
    * still survive two failures.
    */
   get #sparesAvoided(): boolean {
@@ -422,8 +422,8 @@ export class CopySet {
     this.#isInDoubt = true;
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
     const copies = kept.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
-    const holders = [{ name: self, holder: held.row.holder, run: held.run }, ...copies];
-    if ((await strict?.list(firstTerm.id, holders)) === false) this.isReplaced = true;
+    const replicas = [{ name: self, holder: held.row.holder, run: held.run }, ...copies];
+    if ((await strict?.list(firstTerm.id, replicas)) === false) this.isReplaced = true;
     if (!kept.every((copy) => this.#has(copy))) return;
     // Only now: without a majority, each try would add a term.
     await this.#beginTerm(kept);

@@ -9,7 +9,7 @@ const restMs = 6 * 3_600_000;
 /** With one step at each look, a node reads at most 1 MiB in a second. */
 const stepBytes = 256 * 1024;
 
-/** Reads a stream slowly, so that damage is repaired while another holder still has the records. */
+/** Reads a stream slowly, so that damage is repaired while another replica still has the records. */
 export class BackgroundCheck {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
@@ -39,7 +39,7 @@ export class BackgroundCheck {
       this.#left = next < Math.min(left.next, log.end) ? { first: next, next: left.next } : undefined;
       if (this.#left !== undefined) return;
       await repairs.trim();
-      // A holder that was away may be back soon.
+      // A replica that was away may be back soon.
       this.#dueMs = clock.now() + (this.#hasFoundDamage ? 10 * firstCheckMs : restMs);
       this.#hasFoundDamage = false;
     } catch (error) {
@@ -49,14 +49,14 @@ export class BackgroundCheck {
   }
 }
 
-/** Finds out whether the present holders of a stream can read every record that an old copy has. They fetch what they cannot read. */
+/** Finds out whether the present replicas of a stream can read every record that an old copy has. They fetch what they cannot read. */
 export class SuccessorCheck {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   #term: string | undefined;
-  /** For each holder, the sequence before which it has everything. */
+  /** For each replica, the sequence before which it has everything. */
   readonly #checked = new Map<string, number>();
-  /** What the log last said about a holder of an earlier release. */
+  /** What the log last said about a replica of an earlier release. */
   #told: string | undefined;
 
   constructor(held: HeldStream, parts: CopyParts) {
@@ -64,7 +64,7 @@ export class SuccessorCheck {
     this.#parts = parts;
   }
 
-  /** Checks the next part at the holders of a term. Resolves with true when they have everything. */
+  /** Checks the next part at the replicas of a term. Resolves with true when they have everything. */
   async step(term: string | undefined, nodes: readonly string[]): Promise<boolean> {
     if (term !== this.#term) this.#checked.clear();
     this.#term = term;
@@ -89,12 +89,14 @@ export class SuccessorCheck {
   }
 
   /** An earlier release cannot check its records, so the files stay. That harms only a node that must begin its copy again. */
-  #tellOfEarlier(holder: string): void {
+  #tellOfEarlier(replica: string): void {
     const { lacksFiles, row } = this.#held;
     const text = lacksFiles
       ? 'a replica of a stream has lost files, and a home of an earlier release cannot fill it again: update the home'
       : 'an old replica of a stream stays until the nodes of the stream are upgraded';
-    if (text !== this.#told) this.#parts.logger[lacksFiles ? 'warn' : 'info'](text, { stream: row.stream, holder });
+    if (text !== this.#told) {
+      this.#parts.logger[lacksFiles ? 'warn' : 'info'](text, { stream: row.stream, holder: replica });
+    }
     this.#told = text;
   }
 

@@ -30,14 +30,14 @@ const regainedBytes = 0x4000_0000;
 export interface HeldRow extends StreamFacts {
   /** 2 once the stream is kept in a way that earlier releases do not know. They then get no copy, and do not open the folder. */
   readonly format: 1 | 2;
-  /** Random. A node that lost its disk comes back with its old name, but as another holder. */
+  /** Random. A node that lost its disk comes back with its old name, but as another replica. */
   readonly holder: string;
   readonly terms: readonly Term[];
   /** Set from the first repair on. */
   readonly repairs?: readonly Repair[];
   /** A home notes it from time to time and after a merge, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
   readonly confirmed?: ConfirmedMark;
-  /** The stream had one holder, and its first copy is not complete yet. */
+  /** The stream had one replica, and its first copy is not complete yet. */
   readonly isGrowing?: true | undefined;
   /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
   readonly mended?: number | undefined;
@@ -68,7 +68,7 @@ export function describeChange(
 
 /** The records, terms and positions of a replicated stream, on the disk of this node. */
 export class HeldStream {
-  /** Random. It names the time from the start of this holder to its stop. */
+  /** Random. It names the time from the start of this replica to its stop. */
   readonly run: string;
   /** See `CopyUpdate.released`. */
   released = 0;
@@ -122,7 +122,7 @@ export class HeldStream {
     return damageId !== undefined && damageId !== this.#row.mended;
   }
 
-  /** True if files were deleted under this node. It is no holder then, until `beginAgain`. */
+  /** True if files were deleted under this node. It is no replica then, until `beginAgain`. */
   get lacksFiles(): boolean {
     return this.#missingFrom !== undefined;
   }
@@ -191,7 +191,7 @@ export class HeldStream {
     return isComplete;
   }
 
-  /** Becomes another holder, which has only the records before its first missing file. The home MUST have all later ones. */
+  /** Becomes another replica, which has only the records before its first missing file. The home MUST have all later ones. */
   async beginAgain(): Promise<void> {
     await this.save({ holder: this.#parts.newId() });
     await this.reopen();
@@ -208,7 +208,7 @@ export class HeldStream {
   async checkRoom(): Promise<void> {
     const { readRoom, self } = this.#parts;
     const room = await readRoom?.();
-    // The room of one deleted file does not count. Otherwise two full holders would hand the stream back and forth.
+    // The room of one deleted file does not count. Otherwise two full replicas would hand the stream back and forth.
     const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
     if (room !== undefined && room.untilShortBytes < neededBytes) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
@@ -242,7 +242,7 @@ export class HeldStream {
     await this.open();
   }
 
-  /** Like `reopen`, but rejects if the files have lost records while they were open. Another holder may still have those. */
+  /** Like `reopen`, but rejects if the files have lost records while they were open. Another replica may still have those. */
   async reopenWhole(): Promise<void> {
     const { end } = this.log;
     await this.reopen();
@@ -360,7 +360,7 @@ export class HeldStream {
     try {
       await this.save(change);
     } catch (error) {
-      this.#parts.logger.debug('a holder could not note how far it has its stream', {
+      this.#parts.logger.debug('a replica could not note how far it has its stream', {
         stream: this.#row.stream,
         error,
       });

@@ -2,7 +2,7 @@ import { bytesToText, textToBytes } from '../../../core/text.js';
 import { createExemptTable } from '../../../io/storage/state/exempt-table.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 import { hasUnseenRecords, termsToHistory, toNextId } from '../machine/removal-history.js';
-import { findTerm, holdersOfTerm } from '../machine/term-history.js';
+import { findTerm, replicasOfTerm } from '../machine/term-history.js';
 import { unstoredRemovalError } from '../opening/closed-streams.js';
 import { PatientTable } from '../patient-table.js';
 import type { CopyParts } from './copy-context.js';
@@ -10,7 +10,7 @@ import type { DropAnswer, Removal, RemovalNote, StreamIdentity } from './copy-pe
 import type { HeldRow, HeldStream } from './held-stream.js';
 import { StrictEntry } from './strict-entry.js';
 
-/** Above this, the oldest note is deleted. A holder that has been away since then brings its stream back. */
+/** Above this, the oldest note is deleted. A replica that has been away since then brings its stream back. */
 const notesMax = 10_000;
 
 /** The ids of removed replicated streams. Without them, a node that was away would bring such a stream back. */
@@ -59,14 +59,14 @@ export class RemovedStreams {
   }
 
   /**
-   * For a holder that has missed a removal. If it may have records from after it, it takes a new id, which no note of a removal names, and resolves
+   * For a replica that has missed a removal. If it may have records from after it, it takes a new id, which no note of a removal names, and resolves
    * with true. It then goes on with the stream, or hands its records to a new one.
    */
   async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isHome: boolean): Promise<boolean> {
     const { stream, id, definition } = held.row;
     const all = [...notes];
     let newId = toNextId(id);
-    // Other holders may have gone on, and that stream may be removed too.
+    // Other replicas may have gone on, and that stream may be removed too.
     for (let note = this.find(newId); note !== undefined; note = this.find(newId)) {
       all.push(note);
       newId = toNextId(newId);
@@ -96,17 +96,17 @@ export class RemovedStreams {
     if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
     // The last term of a full home may have no copy, while that of an earlier term still has its files.
-    const holders = terms
+    const replicas = terms
       .slice(
         Math.max(
           0,
           terms.findLastIndex(({ copy }) => copy !== undefined),
         ),
       )
-      .flatMap(holdersOfTerm);
+      .flatMap(replicasOfTerm);
     const hasDeleted = (node: string): boolean => answers.has(node) && answers.get(node)?.isDeleted !== false;
     await this.#store(id).catch((error: unknown) => {
-      if (!holders.every((node) => node === self || hasDeleted(node))) throw unstoredRemovalError(stream, error);
+      if (!replicas.every((node) => node === self || hasDeleted(node))) throw unstoredRemovalError(stream, error);
     });
   }
 
@@ -131,7 +131,7 @@ export class RemovedStreams {
     }
   }
 
-  /** True if the holder may have records from after the removal, or is about to get some. */
+  /** True if the replica may have records from after the removal, or is about to get some. */
   #isInUse({ row, history: own }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
     const isStrict = row.definition.strict === true;
     if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
@@ -139,14 +139,14 @@ export class RemovedStreams {
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
     // Only the terms here can tell. The home has all records that its copies have.
     const hasWrittenWithout = (node: string): boolean => {
-      const later = own.terms[own.terms.findLastIndex((term) => holdersOfTerm(term).includes(node)) + 1];
+      const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < own.next;
     };
-    // A serving home can take a record at any moment, so it also stays if `by` was never a holder.
+    // A serving home can take a record at any moment, so it also stays if `by` was never a replica.
     if (isServing) return hasWrittenWithout(by);
-    // A node that was no holder has only heard of the removal, so any holder may have made it.
-    const holders = own.terms.flatMap(holdersOfTerm);
-    const removers = holders.includes(by) ? [by] : holders;
+    // A node that was no replica has only heard of the removal, so any replica may have made it.
+    const replicas = own.terms.flatMap(replicasOfTerm);
+    const removers = replicas.includes(by) ? [by] : replicas;
     return findTerm(own.terms, own.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout);
   }
 
@@ -178,12 +178,12 @@ function splitNote(note: Uint8Array): readonly (string | undefined)[] {
     .map((part) => (part === '' ? undefined : part));
 }
 
-/** Those notes of one removal that say most about the records of a holder. A note that knows less must not outvote them. */
+/** Those notes of one removal that say most about the records of a replica. A note that knows less must not outvote them. */
 export function chooseNotes(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
-  const holders = new Set(terms.flatMap(holdersOfTerm));
+  const replicas = new Set(terms.flatMap(replicasOfTerm));
   const choices = [
     notes.filter(({ history }) => history !== undefined),
-    notes.filter(({ by }) => by !== undefined && holders.has(by)),
+    notes.filter(({ by }) => by !== undefined && replicas.has(by)),
     notes.filter(({ by }) => by !== undefined),
   ];
   return choices.find((choice) => choice.length > 0) ?? notes;

@@ -3,13 +3,13 @@ import { Listeners } from '../../../core/listeners.js';
 import { createSerializer } from '../../../core/time/serializer.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
-import { findFork, holdersOfTerm, type Term } from '../machine/term-history.js';
+import { findFork, replicasOfTerm, type Term } from '../machine/term-history.js';
 import { repairsLogName } from '../definition.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CheckedRange, StreamFacts } from './copy-peer.js';
 import { batchesBefore, damageAt, leadingRecords, MendingReader, type SequenceRange } from './damage.js';
 
-/** Records that another holder gave in place of damaged ones. They begin at the sequence `at` of the log of repairs. */
+/** Records that another replica gave in place of damaged ones. They begin at the sequence `at` of the log of repairs. */
 export interface Repair extends SequenceRange {
   readonly at: number;
 }
@@ -25,8 +25,8 @@ const patienceMs = 600_000;
 const askAgainMs = 2000;
 
 /**
- * Replaces damaged records of one open log by those of other holders. They go into a second log. So a repair deletes nothing, the stream goes on
- * meanwhile, and two holders with different damage can repair each other.
+ * Replaces damaged records of one open log by those of other replicas. They go into a second log. So a repair deletes nothing, the stream goes on
+ * meanwhile, and two replicas with different damage can repair each other.
  */
 export class Repairs {
   readonly #stream: RepairedStream;
@@ -46,7 +46,7 @@ export class Repairs {
     this.#parts = parts;
   }
 
-  /** Reads the stream, and repairs damage on the way. A gap stays where no holder that answers has the records. */
+  /** Reads the stream, and repairs damage on the way. A gap stays where no replica that answers has the records. */
   read(from: number): LogReader {
     return this.#read(from, (damage) => this.#fetch(damage));
   }
@@ -56,7 +56,7 @@ export class Repairs {
     const { clock } = this.#parts;
     return this.#read(from, async (damage) => {
       for (;;) {
-        const isComplete = !this.#isHolderAway(damage);
+        const isComplete = !this.#isReplicaAway(damage);
         const batches = await this.#fetch(damage);
         if (batches[0]?.kind !== 'gap' || isComplete) return batches;
         if (clock.now() >= (this.#waitsUntilMs ??= clock.now() + patienceMs)) return batches;
@@ -115,7 +115,7 @@ export class Repairs {
     await this.#inTurn(async () => this.#repairsLog?.close());
   }
 
-  #isHolderAway({ first }: SequenceRange): boolean {
+  #isReplicaAway({ first }: SequenceRange): boolean {
     const { self, dataNodes } = this.#parts;
     const { terms } = this.#stream.row;
     const since = Math.max(
@@ -123,7 +123,7 @@ export class Repairs {
       terms.findLastIndex((term) => term.first <= first),
     );
     const present = new Set([self, ...dataNodes().map(({ name }) => name)]);
-    return terms.slice(since).some((term) => holdersOfTerm(term).some((node) => !present.has(node)));
+    return terms.slice(since).some((term) => replicasOfTerm(term).some((node) => !present.has(node)));
   }
 
   /** In the order in which they were stored. */
@@ -167,7 +167,7 @@ export class Repairs {
     if (this.#isClosed) return [];
     const records = offers.map(leadingRecords).find((batches) => batches.length > 0);
     if (records !== undefined) return (await this.#withLog((log) => this.#store(log, damage.first, records))) ?? [];
-    // Behind its own gap, a holder may have the rest.
+    // Behind its own gap, a replica may have the rest.
     const lost = { first: damage.first, next: Math.min(damage.next, ...offers.map(([gap]) => gap?.next ?? Infinity)) };
     this.#report(lost);
     return [damageAt(lost)];

@@ -1,11 +1,11 @@
-import { holdersOfTerm } from '../machine/term-history.js';
+import { replicasOfTerm } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 
 /** The log asks every 5 seconds while its disk is nearly full, so an answer serves the next two questions. */
 const answerAgeMaxMs = 12_000;
-/** How long a home with a nearly full disk keeps its records for a holder that is away or behind. */
+/** How long a home with a nearly full disk keeps its records for a replica that is away or behind. */
 const patienceMs = 600_000;
 
 /** The complete copies, and those among them that may become the home. */
@@ -14,12 +14,12 @@ interface Copies {
   readonly able: readonly string[];
 }
 
-/** What the other holders have said about their disks. */
+/** What the other replicas have said about their disks. */
 interface Answer {
   readonly atMs: number;
   /** A complete copy with room. */
   readonly refuge: string | undefined;
-  /** A holder has not answered, or it has room and is not complete yet. */
+  /** A replica has not answered, or it has room and is not complete yet. */
   readonly isOpen: boolean;
 }
 
@@ -47,7 +47,7 @@ export class RoomSearch {
     return refuge !== undefined && this.#listCopies().able.includes(refuge) ? refuge : undefined;
   }
 
-  /** See `LogOptions.mayDrop`. A disk that refuses records waits for no holder that is away. */
+  /** See `LogOptions.mayDrop`. A disk that refuses records waits for no replica that is away. */
   mayDrop(isFull: boolean): boolean {
     const answer = this.#findAnswer();
     if (!this.#isAsking) void this.#ask();
@@ -66,7 +66,7 @@ export class RoomSearch {
     const { self, clock } = this.#parts;
     const { complete, able } = this.#listCopies();
     const last = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
-    const partners = last === undefined ? [] : holdersOfTerm(last);
+    const partners = last === undefined ? [] : replicasOfTerm(last);
     const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
     this.#isAsking = true;
     const rooms = await Promise.all(names.map((name) => this.#hasRoom(name)));

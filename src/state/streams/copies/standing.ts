@@ -1,10 +1,10 @@
-/** How a holder judges itself when its stream needs a home. For a strict stream, `StrictEntry` has the last word. */
+/** How a replica judges itself when its stream needs a home. For a strict stream, `StrictEntry` has the last word. */
 import type { Logger } from '../../../core/logger.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
-import type { OtherHolders } from './other-holders.js';
+import type { OtherReplicas } from './other-replicas.js';
 
-/** What a holder knows about itself. */
+/** What a replica knows about itself. */
 export interface Standing {
   readonly held: HeldStream;
   /** It was a complete copy at its last update. */
@@ -16,7 +16,7 @@ export interface Standing {
 }
 
 /** True if this node should try to take over. With `isPatient`, it needs the answers of all nodes. */
-export function isNextHome(standing: Standing, others: OtherHolders, isPatient: boolean, logger: Logger): boolean {
+export function isNextHome(standing: Standing, others: OtherReplicas, isPatient: boolean, logger: Logger): boolean {
   if (others.hasHome || (standing.hasDiskFailed && standing.mayWait)) return false;
   // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
   if (isPatient && !others.hasAllAnswers) return false;
@@ -24,7 +24,7 @@ export function isNextHome(standing: Standing, others: OtherHolders, isPatient: 
 }
 
 /** For a stream that is not strict. False while this node waits for the other nodes of its last term. */
-function isBest({ held, hasAll, mayWait }: Standing, others: OtherHolders, logger: Logger): boolean {
+function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logger: Logger): boolean {
   const { ids, away, better } = others;
   // The terms that name the partner may be lost.
   if (mayWait && held.isDamaged && ids.length === 0) return false;
@@ -46,7 +46,7 @@ export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory
 }
 
 /** See `Term.isDoubtful`. */
-export function mayLackRecords({ held, hasAll }: Standing, { ids, missing }: OtherHolders): boolean {
+export function mayLackRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
   const isAlone = ids.length === 0 || missing.length > 0;
   return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAll));
 }

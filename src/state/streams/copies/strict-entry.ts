@@ -1,12 +1,12 @@
 import { ClusterError, readField } from '../../../core/errors.js';
 import { largeClusterNodes } from '../../placement/api/degraded-nodes.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
-import { strictStreamsPath } from '../api/strict-holders.js';
-import { holdersOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
+import { strictStreamsPath } from '../api/strict-replicas.js';
+import { replicasOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldRow } from './held-stream.js';
-import type { OtherHolders } from './other-holders.js';
+import type { OtherReplicas } from './other-replicas.js';
 
 /** What the registry says about a strict stream; see docs/reference/formats.md. */
 interface Entry {
@@ -15,11 +15,11 @@ interface Entry {
   readonly home: string;
   /** The id of the term with which the home took over. */
   readonly term: string;
-  /** The holders that have every confirmed record. */
+  /** The in-sync replicas, which have every confirmed record. */
   readonly holders: readonly string[];
-  /** The node of each holder. Earlier releases leave it out. */
+  /** The node of each replica. Earlier releases leave it out. */
   readonly nodes?: Readonly<Record<string, string>> | undefined;
-  /** The `HeldStream.run` in which each holder was listed. A home of an earlier release drops them when it takes over. */
+  /** The `HeldStream.run` in which each replica was listed. A home of an earlier release drops them when it takes over. */
   readonly runs?: Readonly<Record<string, string>> | undefined;
   /** The home has not listed its copies yet, so it has given no receipt. */
   readonly isIdle?: true | undefined;
@@ -38,8 +38,8 @@ export interface FoundEntry {
 /** How long a new home goes by the entry that it has written. In a new registry, another entry could have the same revision. */
 const enteredMs = 1000;
 
-/** A holder with the name of its node. */
-interface NamedHolder {
+/** A replica with the name of its node. */
+interface NamedReplica {
   readonly name: string;
   readonly holder: string;
   readonly run?: string;
@@ -47,7 +47,7 @@ interface NamedHolder {
 
 /** What a node knows when it takes over from another home. */
 export interface Succession {
-  readonly others: OtherHolders;
+  readonly others: OtherReplicas;
   /** The present home has a younger stream of the same name. */
   readonly isOlder: boolean;
   /** What this node has. */
@@ -56,7 +56,7 @@ export interface Succession {
   readonly isProven: boolean;
   /** See `HeldStream.stoppedRun`. */
   readonly stoppedRun: string | undefined;
-  /** It still lets a holder go first that is only as good. */
+  /** It still lets a replica go first that is only as good. */
   readonly isPatient: boolean;
   /** See `StrictEntry.readAhead`. The write fails if the entry has changed since. */
   readonly found: Promise<FoundEntry> | undefined;
@@ -71,7 +71,7 @@ export interface Admission {
 }
 
 /**
- * Keeps a strict stream from having two histories. A receipt needs all listed holders, only a listed holder takes over, and the list changes only
+ * Keeps a strict stream from having two histories. A receipt needs all listed replicas, only a listed replica takes over, and the list changes only
  * by compare-and-set. So no clock is involved.
  */
 export class StrictEntry {
@@ -93,9 +93,9 @@ export class StrictEntry {
     return this.#entered !== undefined;
   }
 
-  /** Enters this node as the home. Resolves with `undefined` if another holder goes first, and rejects if this one may lack confirmed records. */
+  /** Enters this node as the home. Resolves with `undefined` if another replica goes first, and rejects if this one may lack confirmed records. */
   async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
-    const { id, holder, terms } = row;
+    const { id, holder: replica, terms } = row;
     const { self, clock } = this.#parts;
     const { entry: found, revision } = await this.#readFor(given);
     const entry = found?.id !== id && given?.isOlder === true ? undefined : found;
@@ -103,9 +103,9 @@ export class StrictEntry {
     if (succession !== undefined && mustYield(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
-    const isListed = entry?.holders.includes(holder) === true && lost.length === 0;
-    const { holders, nodes, runs } = isListed ? entry : toList([{ name: self, holder }]);
-    const list = { holders, nodes, runs };
+    const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
+    const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
+    const list = { holders: replicas, nodes, runs };
     const base = entry === undefined ? last : (entry.base ?? 0);
     const isLargeCluster = this.#findLargeCluster(found);
     const own: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
@@ -124,23 +124,23 @@ export class StrictEntry {
     return found;
   }
 
-  /** Lists only this holder, for a stream that becomes strict or stops to be so. Rejects with `conflict` if the registry names another history. */
-  async listAlone({ id, holder, terms }: HeldRow): Promise<void> {
+  /** Lists only this replica, for a stream that becomes strict or stops to be so. Rejects with `conflict` if the registry names another history. */
+  async listAlone({ id, holder: replica, terms }: HeldRow): Promise<void> {
     const { self } = this.#parts;
     const { entry, revision } = await this.#read();
     // An entry without a term has given no receipt: its home has failed in the middle of such a change.
     const isKnown = (term: Term): boolean =>
-      entry?.term === '' ? holdersOfTerm(term).includes(entry.home) : term.id === entry?.term;
+      entry?.term === '' ? replicasOfTerm(term).includes(entry.home) : term.id === entry?.term;
     if (entry !== undefined && (entry.id !== id || !terms.some(isKnown))) {
       throw new ClusterError('conflict', `the registry names node ${entry.home} as the home of stream ${this.#stream}`);
     }
-    const list = toList([{ name: self, holder }]);
+    const list = toList([{ name: self, holder: replica }]);
     await this.#write({ format: 1, id, term: '', ...entry, home: self, ...list }, revision);
   }
 
-  async isListed({ id, holder }: HeldRow): Promise<boolean> {
+  async isListed({ id, holder: replica }: HeldRow): Promise<boolean> {
     const { entry } = await this.#read();
-    return entry?.id === id && entry.holders.includes(holder);
+    return entry?.id === id && entry.holders.includes(replica);
   }
 
   /** The stream has a home again, or it has ended on this node. */
@@ -165,7 +165,7 @@ export class StrictEntry {
   }
 
   /** Replaces the list. Returns false if another node has taken over. */
-  async list(term: string, holders: readonly NamedHolder[]): Promise<boolean> {
+  async list(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
     const entered = this.#entered;
     this.#entered = undefined;
     const isFresh = entered?.entry.term === term && this.#parts.clock.now() < entered.untilMs;
@@ -173,9 +173,9 @@ export class StrictEntry {
     if (entry?.term !== term) return false;
     const isLargeCluster = this.#findLargeCluster(entry);
     try {
-      await this.#write({ ...entry, ...toList(holders), isIdle: undefined, isLargeCluster }, revision);
+      await this.#write({ ...entry, ...toList(replicas), isIdle: undefined, isLargeCluster }, revision);
     } catch (error) {
-      if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, holders);
+      if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, replicas);
       throw error;
     }
     return true;
@@ -232,11 +232,11 @@ export class StrictEntry {
   }
 
   /**
-   * The nodes that a new registry waits for. One that answers without its holder has lost its disk, and may have gone on with a node that is away.
-   * So it is passed over only by two holders of the same term, or by any two if the options name exactly as many nodes as are here. Fewer seeds say
+   * The nodes that a new registry waits for. One that answers without its replica has lost its disk, and may have gone on with a node that is away.
+   * So it is passed over only by two replicas of the same term, or by any two if the options name exactly as many nodes as are here. Fewer seeds say
    * nothing about who is away. A living member that has not shown its disk is awaited too, because the terms here may be too old to name it.
    */
-  #findAway({ hasPartner, ids, missing, working, heard }: OtherHolders): readonly string[] {
+  #findAway({ hasPartner, ids, missing, working, heard }: OtherReplicas): readonly string[] {
     const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
     const unheard = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter((one) => !heard.includes(one));
     const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
@@ -244,9 +244,9 @@ export class StrictEntry {
   }
 
   /** Like `checkRecords`, for a node that is the home already or defines the stream. */
-  async #checkUnasked({ holder, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
+  async #checkUnasked({ holder: replica, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
     if (entry === undefined) throw this.#refusal('the registry does not know it');
-    if (entry.holders.includes(holder)) return [];
+    if (entry.holders.includes(replica)) return [];
     if (terms.length === 0 && (await isAllLost(this.#parts.registry, entry))) return Object.values(entry.nodes ?? {});
     throw this.#unlistedError(entry);
   }
@@ -256,23 +256,27 @@ export class StrictEntry {
   }
 
   /**
-   * The nodes that this one waits for. A disk does not show that it was restored, so a listed holder that has just started needs a second one.
+   * The nodes that this one waits for. A disk does not show that it was restored, so a listed replica that has just started needs a second one.
    * If that one has just started too, and the cluster must survive two failures, both may be restored. Then they need the third one.
    * The list counts and not the terms of this node, because damage or a restore may have taken the newest of them.
    */
-  #findAwaited({ holder }: HeldRow, entry: Entry, { others, history, isProven }: Succession): readonly string[] {
-    const listed = entry.holders.filter((one) => one !== holder);
+  #findAwaited(
+    { holder: replica }: HeldRow,
+    entry: Entry,
+    { others, history, isProven }: Succession,
+  ): readonly string[] {
+    const listed = entry.holders.filter((one) => one !== replica);
     const named = listed.flatMap((one) => entry.nodes?.[one] ?? []);
     const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
-    if (!entry.holders.includes(holder)) return nodes;
+    if (!entry.holders.includes(replica)) return nodes;
     const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
     if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
-    // A node that answers without its holder has lost its disk.
+    // A node that answers without its replica has lost its disk.
     const unseen = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
     const shown = listed.filter((id) => others.ids.includes(id));
     if (shown.length === 0) return unseen;
     if (shown.length === listed.length || entry.isLargeCluster !== true) return [];
-    // A failing disk is one of the two failures, so one of the other holders is whole.
+    // A failing disk is one of the two failures, so one of the other replicas is whole.
     return unseen.filter((node) => !others.answered.includes(node));
   }
 
@@ -281,12 +285,12 @@ export class StrictEntry {
     return this.#parts.dataNodes().length + 1 >= largeClusterNodes ? true : entry?.isLargeCluster;
   }
 
-  #reportWaiting({ id, holder }: HeldRow, awaited: readonly string[]): ClusterError {
+  #reportWaiting({ id, holder: replica }: HeldRow, awaited: readonly string[]): ClusterError {
     const { self, concerns } = this.#parts;
     if (awaited.length === 0) return this.#refusal('another node has more of them');
     const nodes = awaited.join(' and ');
     const message = `Strict stream ${this.#stream} has no home, because node ${nodes} may have records that node ${self} lacks.`;
-    const entry: Entry = { format: 1, id, home: self, term: '', holders: [holder] };
+    const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
     const remedy =
       `Start ${nodes} with the old data folder. If that is lost, go on with the records of ${self} and give up any others: ` +
       `scalebus lose ${awaited.join('; scalebus lose ')}. For this stream alone: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
@@ -347,8 +351,8 @@ export class StrictEntry {
   }
 }
 
-/** True if the registry lists holders for a stream, and all their nodes are declared lost. */
-export async function areHoldersLost(registry: CopyParts['registry'], stream: string): Promise<boolean> {
+/** True if the registry lists replicas for a stream, and all their nodes are declared lost. */
+export async function areReplicasLost(registry: CopyParts['registry'], stream: string): Promise<boolean> {
   const found = await registry.get(pathOf(stream));
   const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
   return isEntry(entry) && isAllLost(registry, entry);
@@ -364,9 +368,9 @@ export async function findListedNode(registry: CopyParts['registry'], stream: st
   return nodes.find((node) => !lost.includes(node));
 }
 
-async function isAllLost(registry: CopyParts['registry'], { holders, nodes }: Entry): Promise<boolean> {
-  const names = holders.flatMap((one) => nodes?.[one] ?? []);
-  return (await findLost(registry, names)).length === holders.length;
+async function isAllLost(registry: CopyParts['registry'], { holders: replicas, nodes }: Entry): Promise<boolean> {
+  const names = replicas.flatMap((one) => nodes?.[one] ?? []);
+  return (await findLost(registry, names)).length === replicas.length;
 }
 
 async function findLost(registry: CopyParts['registry'], nodes: readonly string[]): Promise<readonly string[]> {
@@ -379,33 +383,35 @@ function pathOf(stream: string): string {
 }
 
 /**
- * A holder is also proven if its disk is as it was at the end of the run that the registry lists. Each receipt under that list has needed that run, so the disk has
+ * A replica is also proven if its disk is as it was at the end of the run that the registry lists. Each receipt under that list has needed that run, so the disk has
  * every confirmed record. A restored one names no run or an earlier one.
  */
-function proveByStop({ holder }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
+function proveByStop({ holder: replica }: HeldRow, entry: Entry | undefined, succession: Succession): Succession {
   const { stoppedRun } = succession;
-  const isWhole = stoppedRun !== undefined && entry?.runs?.[holder] === stoppedRun;
+  const isWhole = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
   return isWhole ? { ...succession, isProven: true } : succession;
 }
 
-/** True if another holder should take over. If it is only as good, the wait ends, because that one may not reach the registry. */
+/** True if another replica should take over. If it is only as good, the wait ends, because that one may not reach the registry. */
 function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
   if (entry?.id !== id) return entry === undefined && others.better.length > 0;
-  const isListed = (holder: string | undefined): boolean => holder === undefined || entry.holders.includes(holder);
-  if (isPatient && others.better.some(({ holder }) => isListed(holder))) return true;
-  return !isProven && others.ahead.some((holder) => holder !== undefined && isListed(holder));
+  const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
+  if (isPatient && others.better.some(({ holder: replica }) => isListed(replica))) return true;
+  return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
 }
 
-/** True if a better holder can take over. One that is not listed waits for a listed one, so that must not wait for it too. */
-function hasBetter(row: HeldRow, entry: Entry | undefined, { better }: OtherHolders): boolean {
+/** True if a better replica can take over. One that is not listed waits for a listed one, so that must not wait for it too. */
+function hasBetter(row: HeldRow, entry: Entry | undefined, { better }: OtherReplicas): boolean {
   if (entry?.holders.includes(row.holder) !== true) return better.length > 0;
-  return better.some(({ holder }) => holder === undefined || entry.holders.includes(holder));
+  return better.some(({ holder: replica }) => replica === undefined || entry.holders.includes(replica));
 }
 
-function toList(holders: readonly NamedHolder[]): Pick<Entry, 'holders' | 'nodes' | 'runs'> {
-  const nodes = Object.fromEntries(holders.map(({ name, holder }) => [holder, name]));
-  const runs = Object.fromEntries(holders.flatMap(({ holder, run }) => (run === undefined ? [] : [[holder, run]])));
-  return { holders: holders.map(({ holder }) => holder), nodes, runs };
+function toList(replicas: readonly NamedReplica[]): Pick<Entry, 'holders' | 'nodes' | 'runs'> {
+  const nodes = Object.fromEntries(replicas.map(({ name, holder: replica }) => [replica, name]));
+  const runs = Object.fromEntries(
+    replicas.flatMap(({ holder: replica, run }) => (run === undefined ? [] : [[replica, run]])),
+  );
+  return { holders: replicas.map(({ holder: replica }) => replica), nodes, runs };
 }
 
 function isEntry(entry: unknown): entry is Entry {

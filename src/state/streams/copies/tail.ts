@@ -1,10 +1,10 @@
-/** The tail of a holder is the records at its end that the home does not have. */
+/** The tail of a replica is the records at its end that the home does not have. */
 import { syncOf } from '../keeping.js';
 import { type Candidate, findConfirmedEnd, hasHomeLostTail, isTailUnconfirmed } from '../machine/term-history.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { HomeStatus } from './copy-peer.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
-import { isSameStream } from './other-holders.js';
+import { isSameStream } from './other-replicas.js';
 import type { StrictEntry } from './strict-entry.js';
 
 /** What the log says about each kind of tail. */
@@ -41,7 +41,7 @@ export async function giveUpTail(held: HeldStream, handover: Handover, parts: Co
   if (tail !== 'unconfirmed') await handIn(held, handover, parts);
   // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
   if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
-    // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
+    // The registry may still list this replica. After a crash, a part of its files must not count as the whole stream.
     await held.save({ holder: parts.newId() });
     return false;
   }

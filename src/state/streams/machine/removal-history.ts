@@ -1,10 +1,10 @@
-/** The note of a removal names the terms that the removing node knew. So a holder that has missed it can tell old records from later ones. */
+/** The note of a removal names the terms that the removing node knew. So a replica that has missed it can tell old records from later ones. */
 import {
   type ConfirmedMark,
   findConfirmedEnd,
   findFork,
   findTerm,
-  holdersOfTerm,
+  replicasOfTerm,
   isTailUnconfirmed,
   type Term,
   type TermHistory,
@@ -17,16 +17,16 @@ const idLength = 8;
 type NotedTerm = readonly [id: string, number: number, first: number, home: string];
 
 /** The first item is 1 if the records of the last term needed the removing node for their receipts. */
-type NotedHistory = readonly [isHolder: 0 | 1, ...terms: NotedTerm[]];
+type NotedHistory = readonly [isReplica: 0 | 1, ...terms: NotedTerm[]];
 
 /** The text for `Removal.history`. */
 export function termsToHistory(terms: readonly Term[], remover: string): string {
-  const isHolder = terms.slice(-1).flatMap(holdersOfTerm).includes(remover);
+  const isReplica = terms.slice(-1).flatMap(replicasOfTerm).includes(remover);
   const noted = terms.slice(-termsMax).map(({ id, number, first, home }): NotedTerm => [cut(id), number, first, home]);
-  return JSON.stringify([isHolder ? 1 : 0, ...noted] satisfies NotedHistory);
+  return JSON.stringify([isReplica ? 1 : 0, ...noted] satisfies NotedHistory);
 }
 
-/** True if a holder has records that may have got a receipt, and that the removing node never saw. `undefined` if the note does not reach back so far. */
+/** True if a replica has records that may have got a receipt, and that the removing node never saw. `undefined` if the note does not reach back so far. */
 export function hasUnseenRecords(
   { terms, next }: TermHistory,
   history: string,
@@ -44,7 +44,7 @@ export function hasUnseenRecords(
   return !isTailUnconfirmed(own, seen) || fork < findConfirmedEnd({ terms, next }, confirmed);
 }
 
-/** The id with which a stream goes on after a removal that it has missed. Its holders come to the same one without asking each other. */
+/** The id with which a stream goes on after a removal that it has missed. Its replicas come to the same one without asking each other. */
 export function toNextId(id: string): string {
   return BigInt.asUintN(128, BigInt(`0x${id}`) + 1n)
     .toString(16)
@@ -58,9 +58,9 @@ function cut(id: string): string {
 function readHistory(text: string): TermHistory | undefined {
   const parsed: unknown = JSON.parse(text);
   if (!isNotedHistory(parsed)) return undefined;
-  const [isHolder, ...noted] = parsed;
+  const [isReplica, ...noted] = parsed;
   const terms = noted.map(([id, number, first, home]) => ({ id, number, first, home }));
-  return { terms, next: isHolder === 1 ? Infinity : (terms.at(-1)?.first ?? 1) };
+  return { terms, next: isReplica === 1 ? Infinity : (terms.at(-1)?.first ?? 1) };
 }
 
 function isNotedHistory(value: unknown): value is NotedHistory {

@@ -10,7 +10,7 @@ export interface Term {
   readonly copy?: string;
   /** Further such nodes. A node of an earlier release never takes part in such a term. */
   readonly others?: readonly string[];
-  /** Its home had damage and took over without the other holder, so it may lack confirmed records. */
+  /** Its home had damage and took over without the other replica, so it may lack confirmed records. */
   readonly isDoubtful?: boolean;
 }
 
@@ -28,7 +28,7 @@ export function copiesOfTerm(term: Term | undefined): readonly string[] {
 }
 
 /** The home and the copies of a term. */
-export function holdersOfTerm(term: Term): readonly string[] {
+export function replicasOfTerm(term: Term): readonly string[] {
   return [term.home, ...copiesOfTerm(term)];
 }
 
@@ -51,7 +51,7 @@ export function recallTerms(own: Candidate, home: TermHistory): TermHistory {
   const index = home.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
   if (own.isDamaged !== true || index === -1) return own;
   const later = home.terms.slice(index + 1);
-  const end = later.findIndex((term) => !holdersOfTerm(term).includes(own.node));
+  const end = later.findIndex((term) => !replicasOfTerm(term).includes(own.node));
   return { terms: [...own.terms, ...(end === -1 ? later : later.slice(0, end))], next: own.next };
 }
 
@@ -67,7 +67,7 @@ export function isTailUnconfirmed(own: TermHistory, home: TermHistory): boolean 
   const last = reachedTerms(own).at(-1);
   if (last?.copy === undefined) return false;
   const successor = findSuccessor(home, last);
-  return successor !== undefined && holdersOfTerm(last).includes(successor.home);
+  return successor !== undefined && replicasOfTerm(last).includes(successor.home);
 }
 
 /**

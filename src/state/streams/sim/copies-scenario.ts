@@ -18,7 +18,7 @@ export const copiesScenario: SimScenario = {
   name: 'copies',
   weight: 3,
   summary:
-    'a stream with two or three holders: lost, full, slow and hanging disks, lost files, kills, pauses, partitions, flapping, new settings; then every confirmed record once',
+    'a stream with two or three replicas: lost, full, slow and hanging disks, lost files, kills, pauses, partitions, flapping, new settings; then every confirmed record once',
   run: (seed) => new CopiesRun(seed).run(),
 };
 
@@ -28,7 +28,7 @@ interface Plan {
   readonly nodes: 3 | 5;
   /** Without it, the stream follows the option `copies: 3` of the nodes. */
   readonly settings?: StreamSettings;
-  /** So many nodes at a time are lost, also with their disks, and at last one holder has a wrong bit. Without it, faults overlap, partitions included. */
+  /** So many nodes at a time are lost, also with their disks, and at last one replica has a wrong bit. Without it, faults overlap, partitions included. */
   readonly losses?: 1 | 2;
   /** Before each fault the stream gets one of these settings. */
   readonly changes?: readonly StreamSettings[];
@@ -144,21 +144,21 @@ class CopiesRun {
 
   async #lose(count: number): Promise<void> {
     const { cluster, random } = this.#run;
-    let holders: readonly string[] = [];
+    let replicas: readonly string[] = [];
     this.#endGrayFailure?.();
     await this.#until(async () => {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
       const info = await this.#info();
-      holders = holdersOf(info);
-      return holders.length === info.definition.copies ? [] : ['the copies are not complete'];
+      replicas = replicasOf(info);
+      return replicas.length === info.definition.copies ? [] : ['the copies are not complete'];
     });
-    const backups = new Map(holders.map((name) => [name, cluster.disk(name).backUp()]));
+    const backups = new Map(replicas.map((name) => [name, cluster.disk(name).backUp()]));
     // A node that flaps has failed at times. It would be the third of five, and a stream that is not strict would merge.
     const grayKinds = count === 1 && this.#plan.settings === undefined ? grayFailures : (['slowDisk'] as const);
-    if (random.below(2) === 0) await this.#degrade(pickRandom(random, holders), pickRandom(random, grayKinds));
+    if (random.below(2) === 0) await this.#degrade(pickRandom(random, replicas), pickRandom(random, grayKinds));
     for (let lost = 0; lost < count; lost += 1) {
       await this.#load();
-      const left = holders.filter((name) => cluster.running.includes(name));
+      const left = replicas.filter((name) => cluster.running.includes(name));
       const name = pickRandom(random, [...left.slice(0, 1), ...left]);
       if (count === 1 && random.below(4) === 0) return this.#blockDisk(name);
       if (random.below(4) === 0) await this.#removeFiles(name);
@@ -201,7 +201,7 @@ class CopiesRun {
     }
   }
 
-  /** The disk of a running node is full, hangs or opens no file, often for longer than the other holders wait. */
+  /** The disk of a running node is full, hangs or opens no file, often for longer than the other replicas wait. */
   async #blockDisk(name: string): Promise<void> {
     const { cluster, random } = this.#run;
     const outage = pickRandom(random, diskOutages);
@@ -248,7 +248,7 @@ class CopiesRun {
     await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
   }
 
-  /** One holder has a wrong bit, and the other one is away until a third node has a copy. */
+  /** One replica has a wrong bit, and the other one is away until a third node has a copy. */
   async #flipBit(): Promise<void> {
     const { cluster, random } = this.#run;
     const { home, copy = home } = await cluster.settle(this.#info());
@@ -345,11 +345,11 @@ class CopiesRun {
     const first = await this.#info();
     const { copies = 1 } = first.definition;
     if (infos.some(({ home }) => home !== first.home)) return ['there is not one home'];
-    if (holdersOf(first).length !== copies) return ['the home does not have all its copies'];
-    const holders = names.filter((name) =>
+    if (replicasOf(first).length !== copies) return ['the home does not have all its copies'];
+    const replicas = names.filter((name) =>
       this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );
-    if (holders.length > copies) return ['a further node still has records'];
+    if (replicas.length > copies) return ['a further node still has records'];
     const events: StreamEvent[] = [];
     for await (const event of (await this.#open('a')).read({ untilNow: true })) events.push(event);
     return this.#checker.judge(events, this.#plan.keepsSequences);
@@ -365,6 +365,6 @@ class CopiesRun {
 }
 
 /** The home comes first. */
-function holdersOf({ home, copy, copyNodes = copy === undefined ? [] : [copy] }: StreamInfo): readonly string[] {
+function replicasOf({ home, copy, copyNodes = copy === undefined ? [] : [copy] }: StreamInfo): readonly string[] {
   return [home, ...copyNodes];
 }

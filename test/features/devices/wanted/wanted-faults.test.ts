@@ -74,7 +74,7 @@ describe('desired state under failures', function faults() {
     for (const name of nodes) assert.equal((await cluster.settle(cluster.node(name).devices.wanted())).length, 1);
   });
 
-  it('keeps the other values of a target that is changed just after both holders of the wishes have died @slow', async () => {
+  it('keeps the other values of a target that is changed just after both replicas of the wishes have died @slow', async () => {
     const { cluster, devices } = await startFleet();
     await cluster.settle(devices.want('p/*', { limit: 80 }));
     await cluster.pass(15_000);

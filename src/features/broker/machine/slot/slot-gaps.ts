@@ -148,12 +148,12 @@ export class SlotGaps {
     const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
     const presentMs = awaited.map((node) => host.findPresentMs(node));
     const backMs = Math.min(ageMs, ...presentMs);
-    const lacksHolders = host.mayLackHolders(presentMs.filter((ms) => ms < mergedMs).length);
+    const lacksReplicas = host.mayLackReplicas(presentMs.filter((ms) => ms < mergedMs).length);
     const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
     if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
     if (isOver) this.#close();
     if (isOver || backMs >= mergedMs) this.state = 'closed';
-    else if (lacksHolders && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
+    else if (lacksReplicas && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
     else this.state = this.hasOverflowed ? 'full' : 'keeping';
     this.#clients.subscriptions.wantAll(this.isKeeping);
   }

@@ -68,7 +68,7 @@ export interface SlotHost {
   nameJob(slot: number): Serial;
   /** The slots are strict, so all brokers have the switch `copies`. */
   readonly isStrict?: () => boolean;
-  /** The state store of a holder of the slot is full. */
+  /** The state store of a replica of the slot is full. */
   readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */
   readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
@@ -81,8 +81,8 @@ export interface SlotHost {
   findPresentMs(node: string): number;
   /** Whether an operator has declared that the node will not come back. */
   isLost(node: string): boolean;
-  /** True if this many absent nodes can be all the holders of a slot. */
-  mayLackHolders(awayCount: number): boolean;
+  /** True if this many absent nodes can be all the replicas of a slot. */
+  mayLackReplicas(awayCount: number): boolean;
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
   hasMember(shared: string, except: string): boolean;

@@ -1,6 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 
-interface HolderLease {
+interface ReplicaLease {
   /** The last question that the node answered, and when it was sent. */
   question: number;
   heldFrom: number;
@@ -12,15 +12,15 @@ interface HolderLease {
 }
 
 /**
- * The leases that each other node has given to this one. The owner of a strict slot serves only with a lease of every listed holder. So one holder
+ * The leases that each other node has given to this one. The owner of a strict slot serves only with a lease of every listed replica. So one replica
  * can tell a new owner that the old one has stopped, long before its session in the registry ends.
  */
-export class HolderLeases {
-  readonly #leases = new Map<string, HolderLease>();
+export class ReplicaLeases {
+  readonly #leases = new Map<string, ReplicaLease>();
 
   isValid(node: string, now: MonotonicMs): boolean {
     const lease = this.#leases.get(node);
-    return lease !== undefined && now - lease.heldFrom < holderLeaseMs;
+    return lease !== undefined && now - lease.heldFrom < replicaLeaseMs;
   }
 
   /** True if a node has left many questions unanswered. Counting questions keeps a pause of this node from blaming the others. */
@@ -62,7 +62,7 @@ export class HolderLeases {
     const lease = this.#leases.get(node);
     if (lease === undefined) return 'same';
     const isBroken = now - seenMs > lease.trustedAt;
-    const isBack = lease.isLapsed && now - sentAt < holderLeaseMs;
+    const isBack = lease.isLapsed && now - sentAt < replicaLeaseMs;
     lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
     lease.question = Math.max(lease.question, question);
     lease.skipped = 0;
@@ -77,6 +77,6 @@ export class HolderLeases {
   }
 }
 
-/** How long the lease of a holder lasts. Nodes of all releases MUST agree on it. */
-export const holderLeaseMs = 1500;
+/** How long the lease of a replica lasts. Nodes of all releases MUST agree on it. */
+export const replicaLeaseMs = 1500;
 const questionsMax = 7;

@@ -1,13 +1,13 @@
-import { findFork, holdersOfTerm, isBetterHome, reachedTerms, type Candidate } from '../machine/term-history.js';
+import { findFork, replicasOfTerm, isBetterHome, reachedTerms, type Candidate } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
-import type { HolderStatus, HomeStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
+import type { ReplicaStatus, HomeStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** What a node said when it was asked for a stream. */
-interface HolderAnswer {
+interface ReplicaAnswer {
   readonly node: string;
   /** Not set if it did not answer. */
-  readonly status: HolderStatus | undefined;
+  readonly status: ReplicaStatus | undefined;
 }
 
 /** False for a stream of the same name that was defined while its nodes knew nothing of this one. Nodes of earlier releases send no id. */
@@ -17,7 +17,7 @@ export function isSameStream(row: HeldRow, { id, terms }: HomeStatus | WaitingSt
 }
 
 /** What the other nodes have of a stream that looks for a home. */
-export class OtherHolders {
+export class OtherReplicas {
   /** The other nodes of the last term that have not answered. */
   readonly away: readonly string[];
   readonly hasAllAnswers: boolean;
@@ -37,19 +37,19 @@ export class OtherHolders {
   readonly proven: readonly string[];
   /** Those that should take over rather than this node. */
   readonly better: readonly (Candidate & WaitingStatus)[];
-  /** The ids of the better holders with records that this node lacks. */
+  /** The ids of the better replicas with records that this node lacks. */
   readonly ahead: readonly (string | undefined)[];
   /** The nodes that may have every confirmed record, by the terms of this node, and that do not show the stream. */
   readonly missing: readonly string[];
-  /** One of the nodes that may have every confirmed record shows the stream. A holder of an earlier term knows nothing of later ones. */
+  /** One of the nodes that may have every confirmed record shows the stream. A replica of an earlier term knows nothing of later ones. */
   readonly hasPartner: boolean;
 
-  constructor(row: HeldRow, own: Candidate, asked: readonly HolderAnswer[]) {
+  constructor(row: HeldRow, own: Candidate, asked: readonly ReplicaAnswer[]) {
     const answers = asked.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
-    const holders = answers.flatMap(({ node, status }) => {
+    const replicas = answers.flatMap(({ node, status }) => {
       return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
     });
-    const partners = row.terms.slice(-1).flatMap(holdersOfTerm);
+    const partners = row.terms.slice(-1).flatMap(replicasOfTerm);
     this.away = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
     this.hasAllAnswers = answers.length === asked.length;
     this.answered = answers
@@ -65,22 +65,22 @@ export class OtherHolders {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
       return isSameStream(row, status);
     });
-    this.ids = holders.map(({ holder }) => holder);
-    this.proven = holders.filter(({ isProven }) => isProven === true).flatMap(({ holder }) => holder ?? []);
+    this.ids = replicas.map(({ holder: replica }) => replica);
+    this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
     // A node of an earlier release ignores damage, and all must come to the same order.
-    const knowsDamage = holders.every(({ isDamaged }) => isDamaged !== undefined);
-    const [successor] = knowsDamage ? [own, ...holders].flatMap((one) => one.successor ?? []).toSorted() : [];
-    this.better = holders.filter((holder) => isBetterHome(holder, own, knowsDamage, successor));
-    this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder }) => holder);
+    const knowsDamage = replicas.every(({ isDamaged }) => isDamaged !== undefined);
+    const [successor] = knowsDamage ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
+    this.better = replicas.filter((replica) => isBetterHome(replica, own, knowsDamage, successor));
+    this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
-    const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(holdersOfTerm));
-    this.missing = [...nodes].filter((name) => name !== own.node && !holders.some(({ node }) => node === name));
-    this.hasPartner = holders.some(({ node }) => nodes.has(node));
+    const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(replicasOfTerm));
+    this.missing = [...nodes].filter((name) => name !== own.node && !replicas.some(({ node }) => node === name));
+    this.hasPartner = replicas.some(({ node }) => nodes.has(node));
   }
 }
 
 /** Asks every node with a data folder. */
-export async function askOthers(row: HeldRow, own: Candidate, parts: CopyParts): Promise<OtherHolders> {
+export async function askOthers(row: HeldRow, own: Candidate, parts: CopyParts): Promise<OtherReplicas> {
   const { stream, id } = row;
   const nodes = parts.dataNodes().map(({ name }) => name);
   const results = await Promise.allSettled(nodes.map((node) => parts.peer(node).status({ stream, id })));
@@ -88,5 +88,5 @@ export async function askOthers(row: HeldRow, own: Candidate, parts: CopyParts):
     const result = results[index];
     return { node, status: result?.status === 'fulfilled' ? result.value : undefined };
   });
-  return new OtherHolders(row, own, answers);
+  return new OtherReplicas(row, own, answers);
 }

@@ -14,7 +14,7 @@ async function start(names: readonly string[], joins = true): Promise<void> {
   for (const name of names) await nodes.start(name, { data: 'data', registry, seeds: ['a:7700', 'c:7700'], joins });
 }
 
-/** The holders are a, b and c. Further nodes come when those are listed. */
+/** The replicas are a, b and c. Further nodes come when those are listed. */
 async function begin(names: readonly string[]): Promise<void> {
   nodes = new PlacedNodes(1, five, { slots: 1, strict: true, copies: 3 });
   registry = new MemoryRegistry(nodes.cluster.simulator);
@@ -25,7 +25,7 @@ async function begin(names: readonly string[]): Promise<void> {
   await nodes.call('a', 'k', 'one');
 }
 
-/** Kills the holders after a change that the restored ones lack. */
+/** Kills the replicas after a change that the restored ones lack. */
 async function killAndRestore(...restored: readonly string[]): Promise<void> {
   const backups = restored.map((name) => [name, nodes.cluster.disk(name).backUp()] as const);
   await nodes.call('a', 'k', 'two');
@@ -33,7 +33,7 @@ async function killAndRestore(...restored: readonly string[]): Promise<void> {
   for (const [name, backup] of backups) nodes.cluster.disk(name).restore(backup);
 }
 
-/** The holders are a and c. The first is restored, and the second runs without the role. */
+/** The replicas are a and c. The first is restored, and the second runs without the role. */
 async function restoreOneOfTwo(): Promise<void> {
   await begin(three);
   nodes.kill('b');
@@ -59,8 +59,8 @@ async function assertWaitsForLast(): Promise<void> {
   assert.match(reported, /node (b and )?c may have/);
 }
 
-describe('strict keys whose holders have all restarted', () => {
-  it('wait for a third holder that runs when two of five nodes were restored', async () => {
+describe('strict keys whose replicas have all restarted', () => {
+  it('wait for a third replica that runs when two of five nodes were restored', async () => {
     await begin(five);
     await killAndRestore('a', 'b');
     await start(['c'], false);
@@ -68,7 +68,7 @@ describe('strict keys whose holders have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('wait while two of three holders are away @slow', async () => {
+  it('wait while two of three replicas are away @slow', async () => {
     await begin(five);
     await killAndRestore('a');
     await start(['a']);
@@ -76,7 +76,7 @@ describe('strict keys whose holders have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('wait for a holder that has not joined yet, when one was restored and one wiped @slow', async () => {
+  it('wait for a replica that has not joined yet, when one was restored and one wiped @slow', async () => {
     await begin(five);
     await killAndRestore('a');
     nodes.cluster.disk('b').erase();
@@ -85,12 +85,12 @@ describe('strict keys whose holders have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('wait for a second holder that runs when one of three nodes was restored @slow', async () => {
+  it('wait for a second replica that runs when one of three nodes was restored @slow', async () => {
     await restoreOneOfTwo();
     await assertWaitsForLast();
   });
 
-  it('wait on while that holder restarts to define them @slow', async () => {
+  it('wait on while that replica restarts to define them @slow', async () => {
     await restoreOneOfTwo();
     await nodes.cluster.pass(13_000);
     assert.match(concerns(), /Let c define/);
@@ -98,7 +98,7 @@ describe('strict keys whose holders have all restarted', () => {
     await assertWaitsForLast();
   });
 
-  it('go on when the records of that holder are given up, and say so @slow', async () => {
+  it('go on when the records of that replica are given up, and say so @slow', async () => {
     await restoreOneOfTwo();
     await nodes.cluster.pass(13_000);
     await nodes.cluster.settle(nodes.cluster.node('a').registry.put('/placement/words/lost', 'c'));
@@ -115,14 +115,14 @@ describe('strict keys whose holders have all restarted', () => {
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on with two holders of three nodes @slow', async () => {
+  it('go on with two replicas of three nodes @slow', async () => {
     await begin(three);
     await killAndRestore('a');
     await start(['a', 'b']);
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on when the other holders answer with empty folders @slow', async () => {
+  it('go on when the other replicas answer with empty folders @slow', async () => {
     await begin(five);
     await killAndRestore();
     for (const name of ['a', 'b']) nodes.cluster.disk(name).erase();
@@ -130,7 +130,7 @@ describe('strict keys whose holders have all restarted', () => {
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on when the third holder has nothing newer, although it does not join @slow', async () => {
+  it('go on when the third replica has nothing newer, although it does not join @slow', async () => {
     await begin(five);
     await killAndRestore();
     await start(['a', 'b']);
@@ -138,7 +138,7 @@ describe('strict keys whose holders have all restarted', () => {
     assert.equal(await nodes.call('a', 'k', 'three', patient), 'one two three');
   });
 
-  it('go on when the third holder is declared lost, and say so @slow', async () => {
+  it('go on when the third replica is declared lost, and say so @slow', async () => {
     await begin(five);
     await killAndRestore();
     nodes.cluster.disk('b').erase();

@@ -8,7 +8,7 @@ import type { SlotClaim } from './strict-ledger.js';
  * A copy that began again is listed again, because it may have forgotten a promise. `written` gets false if another node may have taken the slot.
  * Returns true if the list needs no change.
  */
-export function listHolders(
+export function listReplicas(
   context: RoleContext,
   slot: SlotState,
   ownership: Ownership,
@@ -22,13 +22,13 @@ export function listHolders(
   const { entry } = strict;
   if (copies.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
   if (copies.length > 0 && isSame(strict, copies)) return true;
-  const holders = [context.self, ...copies.map(({ node }) => node)];
-  const epochs = holders.map((node) => context.view.findEpoch(node) ?? 0);
+  const replicas = [context.self, ...copies.map(({ node }) => node)];
+  const epochs = replicas.map((node) => context.view.findEpoch(node) ?? 0);
   // Without a copy the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
   const claim: SlotClaim =
     copies.length === 0
       ? { ...entry, isLeased: false }
-      : { term, session: entry.session, holders, epochs, listedIn: term.counter, isLeased: true };
+      : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
   strict.proposed = copies;
   context.ledger?.write(slot.index, claim, entry.revision, (next, now) => {
     if (slot.ownership !== ownership) return;
@@ -45,9 +45,9 @@ export function listHolders(
 
 /** The copies for the list; `undefined` if a missing one is only a message away. */
 function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
-  const { holderLeases, now, settings, trailing } = context;
-  const answering = ownership.followers.values().filter((one) => !one.isRetiring && !holderLeases.isLapsed(one.node));
-  const copies = answering.filter((one) => hasAll(ownership, one) && holderLeases.isValid(one.node, now));
+  const { replicaLeases, now, settings, trailing } = context;
+  const answering = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
+  const copies = answering.filter((one) => hasAll(ownership, one) && replicaLeases.isValid(one.node, now));
   const sound = copies.filter(({ node }) => node !== trailing);
   if (trailing !== undefined && sound.some(({ node }) => isApart(context, node))) return sound;
   const isSafe = copies.some(({ node }) => isApart(context, node));
@@ -57,9 +57,9 @@ function chooseCopies(context: RoleContext, ownership: Ownership): readonly Foll
 }
 
 /** An owner that is partitioned may still reach the registry. Where changes must go on, it keeps the slot only to fill a new copy. */
-function mayServeAlone({ settings, holderLeases }: RoleContext, { followers }: Ownership): boolean {
+function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: Ownership): boolean {
   if (settings.needsTwoHosts !== true) return true;
-  return followers.values().some(({ node, transfer }) => transfer !== undefined && !holderLeases.isLapsed(node));
+  return followers.values().some(({ node, transfer }) => transfer !== undefined && !replicaLeases.isLapsed(node));
 }
 
 function isSame(strict: StrictOwnership, copies: readonly Follower[]): boolean {

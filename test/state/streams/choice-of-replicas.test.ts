@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { CopyChoice } from '../../../src/state/streams/copies/copy-choice.js';
-import type { HolderStatus } from '../../../src/state/streams/copies/copy-peer.js';
+import type { ReplicaStatus } from '../../../src/state/streams/copies/copy-peer.js';
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
-import { OtherHolders } from '../../../src/state/streams/copies/other-holders.js';
+import { OtherReplicas } from '../../../src/state/streams/copies/other-replicas.js';
 import { type Candidate, isBetterHome } from '../../../src/state/streams/machine/term-history.js';
 
 const terms = [{ id: 'term', number: 1, first: 1, home: 'a', copy: 'b' }];
@@ -22,12 +22,12 @@ function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
   if (own.isDamaged === undefined) return !others.some((other) => isBetterHome(other, own, false));
   const answers = others.map(({ node, ...rest }) => ({
     node,
-    status: { kind: 'holder', ...rest } satisfies HolderStatus,
+    status: { kind: 'holder', ...rest } satisfies ReplicaStatus,
   }));
-  return new OtherHolders(row, own, answers).better.length === 0;
+  return new OtherReplicas(row, own, answers).better.length === 0;
 }
 
-describe('three holders with the same records', () => {
+describe('three replicas with the same records', () => {
   it('choose exactly one home, whichever of them are damaged or have an earlier release', () => {
     const kinds = [{}, { isDamaged: false }, { isDamaged: true }];
     for (let mix = 0; mix < 27; mix += 1) {

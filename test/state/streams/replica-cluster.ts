@@ -5,7 +5,7 @@ import type { AppendReceipt, EventStream, StreamInfo, StreamSettings } from '../
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 /** Simulated nodes with data folders and a registry, and the stream `jobs`. */
-export class HolderCluster {
+export class ReplicaCluster {
   readonly cluster: SimCluster;
   readonly registry: MemoryRegistry;
   /** What nodes get from their next start on. */

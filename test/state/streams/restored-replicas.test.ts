@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { StreamHolder } from '../../../src/state/streams/copies/stream-holder.js';
-import { HolderCluster } from './holder-cluster.js';
+import { StreamReplica } from '../../../src/state/streams/copies/stream-replica.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c', 'd', 'e'];
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
-/** The holders are a, b and c, and the cluster grows after they are listed. */
+/** The replicas are a, b and c, and the cluster grows after they are listed. */
 async function beginAndGrow(): Promise<void> {
   await begin('a', 'b', 'c');
   await nodes.start('d', 'e');
@@ -15,13 +15,13 @@ async function beginAndGrow(): Promise<void> {
 }
 
 async function begin(...first: readonly string[]): Promise<void> {
-  nodes = new HolderCluster(names);
+  nodes = new ReplicaCluster(names);
   await nodes.start(...first);
   await nodes.define('a', { copies: 3, strict: true });
   await nodes.append('a', 'one');
 }
 
-describe('the three holders of a strict stream in a cluster of five', () => {
+describe('the three replicas of a strict stream in a cluster of five', () => {
   afterEach(() => nodes.killAll());
 
   for (const hasGrown of [false, true]) {
@@ -47,8 +47,8 @@ describe('the three holders of a strict stream in a cluster of five', () => {
     await begin(...names);
     const { copy = '', copyNodes = [] } = await nodes.info('a');
     nodes.killAll();
-    // The holder of a ends, and the others do not know yet that its node stops.
-    const look = mock.method(StreamHolder.prototype, 'look', function (this: StreamHolder) {
+    // The replica of a ends, and the others do not know yet that its node stops.
+    const look = mock.method(StreamReplica.prototype, 'look', function (this: StreamReplica) {
       return this.stop();
     });
     await nodes.start('a');

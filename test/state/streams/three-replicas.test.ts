@@ -4,18 +4,18 @@ import { concernsOf } from '../../../src/host/concerns.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 async function begin(names: readonly string[], settings: StreamSettings): Promise<void> {
-  nodes = new HolderCluster(['a', 'b', 'c', 'd', 'e']);
+  nodes = new ReplicaCluster(['a', 'b', 'c', 'd', 'e']);
   await nodes.start(...names);
   await nodes.define('a', settings);
   await nodes.append('a', 'one');
 }
 
-describe('a stream with three holders', () => {
+describe('a stream with three replicas', () => {
   afterEach(() => nodes.killAll());
 
   describe('and a new registry', () => {
@@ -30,7 +30,7 @@ describe('a stream with three holders', () => {
       await nodes.cluster.pass(12_000);
     }
 
-    it('goes on by itself with two intact holders and a wiped one @slow', async () => {
+    it('goes on by itself with two intact replicas and a wiped one @slow', async () => {
       await begin(['a', 'b', 'c'], { copies: 3, strict: true });
       await restartWithWipedA('a', 'b', 'c');
       assert.deepEqual(await nodes.append('a', 'two'), { sequence: 2, repeated: false, copies: 3 });
@@ -38,7 +38,7 @@ describe('a stream with three holders', () => {
     });
 
     it('goes on if its last copy is wiped, an earlier one is intact, and no node is away', async () => {
-      nodes = new HolderCluster(['a', 'b', 'c']);
+      nodes = new ReplicaCluster(['a', 'b', 'c']);
       await nodes.start('b', 'c');
       await nodes.define('b', { strict: true });
       await nodes.start('a');
@@ -94,7 +94,7 @@ describe('a stream with three holders', () => {
       assert.deepEqual(await nodes.read('a'), ['one', 'two', 'three']);
     });
 
-    it('is not begun empty by a new node while a living holder waits for the others', async () => {
+    it('is not begun empty by a new node while a living replica waits for the others', async () => {
       await begin(['a', 'b'], { strict: true });
       await restartWithWipedA('b', 'c');
       await assert.rejects(nodes.define('c', { strict: true }), { code: 'unavailable' });
@@ -111,7 +111,7 @@ describe('a stream with three holders', () => {
     });
   });
 
-  it('is unavailable, and not unknown, to a new node while all its holders are away', async () => {
+  it('is unavailable, and not unknown, to a new node while all its replicas are away', async () => {
     await begin(['a', 'b'], { strict: true });
     nodes.killAll();
     await nodes.start('c');
@@ -168,7 +168,7 @@ describe('a stream with three holders', () => {
     await assert.rejects(appending, { code: 'deadline-exceeded' });
   });
 
-  it('lets a restored holder wait for the other disk of the last receipts @slow', async () => {
+  it('lets a restored replica wait for the other disk of the last receipts @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     const backup = nodes.cluster.disk('b').backUp();
     await nodes.stop('c');
@@ -193,7 +193,7 @@ describe('a stream with three holders', () => {
     assert.equal((await nodes.append('a', 'two')).sequence, 2);
   });
 
-  it('goes on with an old copy when all listed holders are declared lost', async () => {
+  it('goes on with an old copy when all listed replicas are declared lost', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     await nodes.stop('c');
     await nodes.append('a', 'two');
@@ -290,7 +290,7 @@ describe('a stream with three holders', () => {
       await begin(['a', 'b', 'c'].slice(0, copies), { copies, strict: true });
       for (let index = 0; index < 12; index += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
       await nodes.start('d');
-      // With two holders, d is the only second disk. A receipt may need three of its writes and syncs in a row: the end of the filling, the
+      // With two replicas, d is the only second disk. A receipt may need three of its writes and syncs in a row: the end of the filling, the
       // term and the record. These six delays must fit into the limit.
       nodes.cluster.disk('d').faults.delayMaxMs = copies === 2 ? 120 : 300;
       const { clock } = nodes.cluster.network.machine('registry');

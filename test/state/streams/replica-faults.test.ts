@@ -4,14 +4,14 @@ import { concernsOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const strictThree = { copies: 3, strict: true } as const;
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 async function begin(settings: StreamSettings): Promise<void> {
-  nodes = new HolderCluster(names);
+  nodes = new ReplicaCluster(names);
   await nodes.start(...names);
   await nodes.define('a', settings);
   await nodes.append('a', 'one');
@@ -43,7 +43,7 @@ async function appendsInTime(node: string, id: string): Promise<void> {
   assert.ok(clock.now() - startMs < 14_000, `${clock.now() - startMs} ms`);
 }
 
-describe('the holders of a stream', () => {
+describe('the replicas of a stream', () => {
   afterEach(() => nodes.killAll());
 
   for (const strict of [false, true]) {
@@ -58,7 +58,7 @@ describe('the holders of a stream', () => {
     }
 
     it(`do not wait for a node whose disk hangs while it begins its copy, with strict: ${strict} @slow`, async () => {
-      nodes = new HolderCluster(names);
+      nodes = new ReplicaCluster(names);
       await nodes.start(...names);
       nodes.cluster.disk('c').faults.delayMaxMs = 1e9;
       await nodes.define('a', { copies: 3, strict });
@@ -126,7 +126,7 @@ describe('the holders of a stream', () => {
   it('can become strict after a home has failed in the middle of that change', async () => {
     await begin({ copies: 3 });
     const { id } = await nodes.info('a');
-    const entry = { format: 1, id, home: 'a', term: '', holders: ['the holder at a'] };
+    const entry = { format: 1, id, home: 'a', term: '', holders: ['the replica at a'] };
     await nodes.cluster.settle(nodes.cluster.node('a').registry.put('/streams/jobs', JSON.stringify(entry)));
     nodes.cluster.kill('a', 'reset');
     await nodes.append('b', 'two');
@@ -174,7 +174,7 @@ describe('the holders of a stream', () => {
   });
 
   it('are not replaced by a definition while the home opens its files', async () => {
-    nodes = new HolderCluster(names);
+    nodes = new ReplicaCluster(names);
     await nodes.start('a');
     await nodes.define('a', {});
     await nodes.append('a', 'one');

@@ -4,10 +4,10 @@ import { ClusterError } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { CopiedStreams } from '../../../src/state/streams/copies/copied-streams.js';
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 describe('a stream whose home has an earlier release', () => {
-  let nodes: HolderCluster;
+  let nodes: ReplicaCluster;
   let lines: string[];
 
   beforeEach(async () => {
@@ -15,7 +15,9 @@ describe('a stream whose home has an earlier release', () => {
     const note = (level: string) => (text: string, fields?: object) => {
       if (fields !== undefined && 'stream' in fields) lines.push(`${level}: ${text}`);
     };
-    nodes = new HolderCluster(['a', 'b', 'c'], { logger: { ...silentLogger, warn: note('warn'), info: note('info') } });
+    nodes = new ReplicaCluster(['a', 'b', 'c'], {
+      logger: { ...silentLogger, warn: note('warn'), info: note('info') },
+    });
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2 });
     await nodes.append('a', 'the first');

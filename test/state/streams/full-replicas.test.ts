@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const count = 12;
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 /** Node a is the home of a stream with `drop-oldest`, which has several files and is below its retention. */
 async function begin(names: readonly string[], settings: StreamSettings = {}): Promise<void> {
-  nodes = new HolderCluster(['a', 'b', 'c']);
+  nodes = new ReplicaCluster(['a', 'b', 'c']);
   await nodes.start(...names);
   await nodes.define('a', { copies: 2, retention: { bytes: 200_000 }, ...settings });
   for (let index = 0; index < count; index += 1) await appendLarge('a');
@@ -89,7 +89,7 @@ describe('a replicated stream and drop-oldest', () => {
     assert.deepEqual([hasLost('a'), (await nodes.append('a', 'later')).copies], [true, 1]);
   });
 
-  it('drops on both holders when neither has room, and stays at its home @slow', async () => {
+  it('drops on both replicas when neither has room, and stays at its home @slow', async () => {
     await begin(['a', 'b']);
     for (const name of ['a', 'b']) fill(name, 0.04);
     for (let round = 0; round < 6; round += 1) {
@@ -102,7 +102,7 @@ describe('a replicated stream and drop-oldest', () => {
     assert.deepEqual([hasLost('a'), hasLost('b')], [true, true]);
   });
 
-  it('gets a home again when all its holders start with a full disk @slow', async () => {
+  it('gets a home again when all its replicas start with a full disk @slow', async () => {
     await begin(['a', 'b']);
     await nodes.stop('a', 'b');
     for (const name of ['a', 'b']) fill(name, 0.01);

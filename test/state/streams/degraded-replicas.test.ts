@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { HolderCluster } from './holder-cluster.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const three = ['a', 'b', 'c'];
-let nodes: HolderCluster;
+let nodes: ReplicaCluster;
 
 /** The home is a. */
 async function begin(names: readonly string[], copies: 2 | 3 = 3): Promise<void> {
-  nodes = new HolderCluster(names);
+  nodes = new ReplicaCluster(names);
   await nodes.start(...names);
   await nodes.define('a', { copies, strict: true, topics: ['/jobs'] });
 }
@@ -21,7 +21,7 @@ async function slowDown(...names: readonly string[]): Promise<void> {
   await write(20_000);
 }
 
-async function findHolders(): Promise<readonly string[]> {
+async function findReplicas(): Promise<readonly string[]> {
   const { home, copy = home, copyNodes = [copy] } = await nodes.info('b');
   return [home, ...copyNodes].toSorted();
 }
@@ -32,7 +32,7 @@ async function expectBothRecords(): Promise<void> {
   assert.deepEqual((await nodes.read('c')).filter((value) => value !== 'gap').slice(-2), ['last', 'next']);
 }
 
-describe('a strict stream with a degraded holder', () => {
+describe('a strict stream with a degraded replica', () => {
   afterEach(() => nodes.killAll());
 
   for (const [slow, role] of Object.entries({ a: 'home', c: 'copy' })) {
@@ -40,11 +40,11 @@ describe('a strict stream with a degraded holder', () => {
       await begin(three);
       await slowDown(slow);
       assert.ok((await write(3000)) < 30);
-      assert.equal((await findHolders()).includes(slow), false);
+      assert.equal((await findReplicas()).includes(slow), false);
       assert.match(concernsOf(nodes.cluster.node(slow)).list()[0]?.message ?? '', /has a slow disk/);
       nodes.cluster.disk(slow).faults.delayMaxMs = 2;
       await nodes.cluster.pass(12_000);
-      assert.deepEqual(await findHolders(), three);
+      assert.deepEqual(await findReplicas(), three);
       assert.deepEqual(concernsOf(nodes.cluster.node(slow)).list(), []);
       assert.equal((await nodes.read('b')).includes('gap'), false);
     });
@@ -73,7 +73,7 @@ describe('a strict stream with a degraded holder', () => {
     });
   }
 
-  it('is not taken over by the holder that only follows', async () => {
+  it('is not taken over by the replica that only follows', async () => {
     await begin(three);
     await slowDown('c');
     nodes.cluster.kill('c', 'reset');
@@ -95,10 +95,10 @@ describe('a strict stream with a degraded holder', () => {
     assert.equal((await nodes.info('b')).home, 'a');
   });
 
-  it('keeps all holders if most disks are slow', async () => {
+  it('keeps all replicas if most disks are slow', async () => {
     await begin(three);
     await slowDown('a', 'c');
-    assert.deepEqual(await findHolders(), three);
+    assert.deepEqual(await findReplicas(), three);
   });
 
   for (const [names, copies] of [[three, 2] as const, [[...three, 'd', 'e'], 3] as const]) {
@@ -110,8 +110,8 @@ describe('a strict stream with a degraded holder', () => {
         assert.ok(((await nodes.append('a', `${count}`)).copies ?? 1) >= copies);
       }
       await nodes.cluster.pass(1000);
-      const holders = await findHolders();
-      assert.deepEqual([holders.length, holders.includes(slow)], [copies, false]);
+      const replicas = await findReplicas();
+      assert.deepEqual([replicas.length, replicas.includes(slow)], [copies, false]);
     });
   }
 });

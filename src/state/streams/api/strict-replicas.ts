@@ -1,10 +1,10 @@
 import { readField } from '../../../core/errors.js';
 import type { Registry } from '../../registry/api.js';
 
-/** Each strict stream has a key below this one, which lists its holders. */
+/** Each strict stream has a key below this one, which lists its replicas. */
 export const strictStreamsPath = '/streams';
 
-/** The strict streams that list this node as their home or as a holder of every confirmed record. Rejects like `Registry.list`. */
+/** The strict streams that list this node as their home or as an in-sync replica. Rejects like `Registry.list`. */
 export async function findStrictStreams(registry: Pick<Registry, 'list'>, node: string): Promise<readonly string[]> {
   const { entries } = await registry.list(strictStreamsPath);
   return entries

@@ -10,7 +10,7 @@ import type {
   CopyStart,
   CopyUpdate,
   HeldRecords,
-  HolderStatus,
+  ReplicaStatus,
   HomeStatus,
   RecordingEnd,
   Removal,
@@ -22,7 +22,7 @@ import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { isDiskError, isDiskFull } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { logDisagreement } from './log-disagreement.js';
-import { askOthers } from './other-holders.js';
+import { askOthers } from './other-replicas.js';
 import { Standby } from './recording-handover.js';
 import { chooseNotes, type RemovedStreams } from './removed-streams.js';
 import { isNextHome, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
@@ -31,7 +31,7 @@ import { giveUpTail } from './tail.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
 const partnerWaitMs = 10_000;
-/** How long a holder of a strict stream lets another one go first although it has all confirmed records itself. */
+/** How long a replica of a strict stream lets another one go first although it has all confirmed records itself. */
 const patienceMs = 2000;
 
 /** The home whose updates this node takes. */
@@ -45,7 +45,7 @@ interface Session {
  * One stream with copies on this node, which is its home, keeps its copy, or has records left from earlier. Steps that change the role or the files
  * run one after the other.
  */
-export class StreamHolder {
+export class StreamReplica {
   readonly backgroundCheck: BackgroundCheck;
   readonly #successorCheck: SuccessorCheck;
   readonly #held: HeldStream;
@@ -97,13 +97,13 @@ export class StreamHolder {
     return this.#home?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
   }
 
-  status(): HolderStatus {
-    const { id, holder, terms } = this.row;
+  status(): ReplicaStatus {
+    const { id, holder: replica, terms } = this.row;
     const [lastTerm, isStopping] = [terms.at(-1)?.number, this.#isEnded];
     if (isStopping || this.#hasDiskFailed) return { kind: 'none', isFailing: true, isStopping, lastTerm };
     const { history, isDamaged, isProven } = this.#held;
     return this.#home === undefined
-      ? { kind: 'holder', id, holder, isDamaged, isProven, successor: this.#successor, ...history }
+      ? { kind: 'holder', id, holder: replica, isDamaged, isProven, successor: this.#successor, ...history }
       : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#home.copyNames, ...history };
   }
 
@@ -330,15 +330,15 @@ export class StreamHolder {
     if (status !== undefined) await this.#giveUpFiles(place.home, status);
   }
 
-  /** For a node that has lost files or is not needed. It may have records that the holders cannot read, so these check them first. */
+  /** For a node that has lost files or is not needed. It may have records that the replicas cannot read, so these check them first. */
   async #giveUpFiles(home: string, status: HomeStatus): Promise<void> {
     const term = status.terms.at(-1)?.id;
     if (this.#held.lacksFiles) {
       this.#session = undefined;
       if (await this.#successorCheck.step(term, [home])) await this.#held.beginAgain();
     } else if (status.copy !== undefined && isSpare(this.#parts.self, status)) {
-      const holders = [home, ...(status.copies ?? [status.copy])];
-      if (await this.#successorCheck.step(term, holders)) await this.#delete();
+      const replicas = [home, ...(status.copies ?? [status.copy])];
+      if (await this.#successorCheck.step(term, replicas)) await this.#delete();
     }
   }
 
@@ -366,7 +366,7 @@ export class StreamHolder {
     return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
   }
 
-  /** A holder with room takes over within its time to wait. If none does, only deleting gives the stream a home again. */
+  /** A replica with room takes over within its time to wait. If none does, only deleting gives the stream a home again. */
   #mayDrop(isFull: boolean): boolean {
     const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
     return this.#home?.room.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
@@ -471,7 +471,7 @@ export class StreamHolder {
   async #remove(note?: RemovalNote): Promise<void> {
     this.#checkOpen();
     const isFirst = note === undefined;
-    // A full holder enters itself in the registry, and then fails to take over.
+    // A full replica enters itself in the registry, and then fails to take over.
     if (isFirst || this.#entry.hasEntered || this.#home !== undefined) await this.#strict?.delete(this.row.id);
     await this.discard(note);
   }

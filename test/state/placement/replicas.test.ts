@@ -52,7 +52,7 @@ function modes(): readonly boolean[] {
   return Array.from(nodes.roles.values(), ({ isStrict }) => isStrict);
 }
 
-describe('strict keys with a slow disk among their holders', () => {
+describe('strict keys with a slow disk among their replicas', () => {
   async function slowDown(name: string): Promise<void> {
     nodes.cluster.disk(name).faults.delayMaxMs = 400;
     for (let count = 0; count < 40; count += 1) {
@@ -62,7 +62,7 @@ describe('strict keys with a slow disk among their holders', () => {
   }
 
   for (const [rank, role] of ['owner', 'copy'].entries()) {
-    it(`do not wait for their ${role}, and have three holders again when it is well`, async () => {
+    it(`do not wait for their ${role}, and have three replicas again when it is well`, async () => {
       await begin(three, { strict: true }, { copies: 3 });
       const slow = ranked()[rank] ?? '';
       await slowDown(slow);
@@ -86,7 +86,7 @@ describe('strict keys with a slow disk among their holders', () => {
     });
   }
 
-  it('get another third holder among five nodes', async () => {
+  it('get another third replica among five nodes', async () => {
     await begin(five, { strict: true }, { copies: 3 });
     const [owner, slow] = ranked();
     await slowDown(slow);
@@ -96,7 +96,7 @@ describe('strict keys with a slow disk among their holders', () => {
 });
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys with three holders @slow`, () => {
+  describe(`${strict ? 'strict' : 'default'} keys with three replicas @slow`, () => {
     it('are confirmed by three nodes, then by two, and never by one', async () => {
       await begin(three, { strict }, { copies: 3 });
       const [owner, second, third] = ranked();
@@ -171,7 +171,7 @@ for (const strict of [false, true]) {
       await nodes.calm();
     }
 
-    it('have three holders if there is only one host', async () => {
+    it('have three replicas if there is only one host', async () => {
       await beginOnHosts(['a', 'a2', 'a3']);
       assert.equal(await copiesOfWrite(ranked()[0]), 3);
     });
@@ -293,7 +293,7 @@ describe('a change of `strict` @slow', () => {
   });
 });
 
-describe('strict keys whose holders are declared lost', () => {
+describe('strict keys whose replicas are declared lost', () => {
   it('are named before, and begin empty afterwards @slow', async () => {
     await begin(['a', 'b', 'c', 'd'], { strict: true, slots: 1 });
     const [owner, second, third] = ranked();
