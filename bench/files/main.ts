@@ -1,4 +1,4 @@
-/** `npm run bench -- files [MEBIBYTES]`: one file goes into three real nodes, its home is killed, and it comes out again by `get` and by HTTP. */
+/** `npm run bench -- files [MEBIBYTES]`: one file goes into three real nodes, its leader is killed, and it comes out again by `get` and by HTTP. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { createCipheriv, createHash } from 'node:crypto';
@@ -25,25 +25,25 @@ async function measure(mebibytes: number): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-files-'));
   const ports = [await freePort(), await freePort(), await freePort()].map(String);
   const nodes = ports.map((port) => fork(fileURLToPath(import.meta.url), ['node', join(folder, port), port, ...ports]));
-  const [home, second, third] = nodes;
-  assert.ok(home && second && third);
+  const [leader, second, third] = nodes;
+  assert.ok(leader && second && third);
   try {
     await Promise.all(nodes.map((node) => once(node, 'message')));
-    const [sha256, putS] = await timed(() => tell(home, { put: mebibytes }));
-    const homeMoreMB = Number(await tell(home, 'memory'));
-    home.kill('SIGKILL');
+    const [sha256, putS] = await timed(() => tell(leader, { put: mebibytes }));
+    const leaderMoreMB = Number(await tell(leader, 'memory'));
+    leader.kill('SIGKILL');
     const [got, getS] = await timed(() => tell(second, 'get'));
     const url = await tell(second, 'sign');
     const [fetched, httpS] = await timed(async () => hashAll((await once(get(url), 'response'))[0]));
     assert.deepEqual([got, fetched], [sha256, sha256]);
     const [readerMoreMB, thirdMoreMB] = [Number(await tell(second, 'memory')), Number(await tell(third, 'memory'))];
     const name = `${mebibytes} MiB`;
-    const value = Math.max(homeMoreMB, readerMoreMB, thirdMoreMB);
+    const value = Math.max(leaderMoreMB, readerMoreMB, thirdMoreMB);
     const goals = [{ name, metric: 'moreMB', value, atMost: moreMegabytesMax }];
-    const rows = [{ name, putS, getS, httpS, homeMoreMB, readerMoreMB, thirdMoreMB, moreMB: value }];
+    const rows = [{ name, putS, getS, httpS, homeMoreMB: leaderMoreMB, readerMoreMB, thirdMoreMB, moreMB: value }];
     const text =
-      `${name}: put ${putS} s, get after the loss of its home ${getS} s, HTTP ${httpS} s; the peak of the resident memory grew by ` +
-      `${homeMoreMB} MB (uploader and home), ${readerMoreMB} MB (reader) and ${thirdMoreMB} MB; the goal is ${moreMegabytesMax} MB`;
+      `${name}: put ${putS} s, get after the loss of its leader ${getS} s, HTTP ${httpS} s; the peak of the resident memory grew by ` +
+      `${leaderMoreMB} MB (uploader and leader), ${readerMoreMB} MB (reader) and ${thirdMoreMB} MB; the goal is ${moreMegabytesMax} MB`;
     console.log(process.argv.includes('--json') ? JSON.stringify({ rows, goals }) : text);
   } finally {
     const living = nodes.filter((node) => node.exitCode === null && node.signalCode === null);

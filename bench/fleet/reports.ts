@@ -44,7 +44,7 @@ async function measure(nodes: Nodes) {
   const calm = await runRound(shards, 0);
   const usedUs = readEach().map((after, index) => after - (before[index] ?? 0));
   const [totalUs, memoryMiB] = [usedUs.reduce((sum, one) => sum + one), Math.round(readMemoryMiB(nodes.pids()))];
-  const wiping = pause(roundSeconds * 200).then(() => nodes.wipeHome(roundSeconds * 200));
+  const wiping = pause(roundSeconds * 200).then(() => nodes.wipeLeader(roundSeconds * 200));
   const [killed] = await Promise.all([runRound(shards, 1), wiping]);
   await nodes.untilSettled();
   const sent: Sent = { count: 3 * count, devices: count, firstHot: 1 };

@@ -12,10 +12,10 @@ export interface Nodes {
   readonly ports: readonly number[];
   readonly keepers: readonly [Agent, ...Agent[]];
   readonly pids: () => readonly number[];
-  /** Stops the home of the stream in order, and starts it again. Says how long that took. */
-  readonly restartHome: () => Promise<string>;
-  /** Kills the home of the stream, and starts it after this time with an empty data folder. */
-  readonly wipeHome: (awayMs: number) => Promise<void>;
+  /** Stops the leader of the stream in order, and starts it again. Says how long that took. */
+  readonly restartLeader: () => Promise<string>;
+  /** Kills the leader of the stream, and starts it after this time with an empty data folder. */
+  readonly wipeLeader: (awayMs: number) => Promise<void>;
   /** Resolves when all slots have their copies. */
   readonly untilSettled: () => Promise<void>;
 }
@@ -41,12 +41,12 @@ export async function startNodes(
     (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
   const untilSettled = (): Promise<void> => until('the copies', isSettled, 120_000, settlePollMs);
   await untilSettled();
-  const findHome = async (): Promise<number> => {
-    const home = await keepers[0].ask<string>('home');
-    return keepers.findIndex(({ name }) => name === home);
+  const findLeader = async (): Promise<number> => {
+    const leader = await keepers[0].ask<string>('home');
+    return keepers.findIndex(({ name }) => name === leader);
   };
-  const restartHome = async (): Promise<string> => {
-    const index = await findHome();
+  const restartLeader = async (): Promise<string> => {
+    const index = await findLeader();
     const startMs = performance.now();
     const since = (): string => `${((performance.now() - startMs) / 1000).toFixed(1)} s`;
     await keepers[index]?.ask('leave', undefined, 120_000);
@@ -55,14 +55,21 @@ export async function startNodes(
     keepers[index] = await add(index);
     const started = since();
     await untilSettled();
-    return `n${index}, the home of the stream, stopped after ${stopped}, ran again after ${started}, and had its copies after ${since()}`;
+    return `n${index}, the leader of the stream, stopped after ${stopped}, ran again after ${started}, and had its copies after ${since()}`;
   };
-  const wipeHome = async (awayMs: number): Promise<void> => {
-    const index = await findHome();
+  const wipeLeader = async (awayMs: number): Promise<void> => {
+    const index = await findLeader();
     keepers[index]?.signal('SIGKILL');
     await pause(awayMs);
     rmSync(join(folder, `n${index}`), { recursive: true });
     keepers[index] = await add(index);
   };
-  return { ports: mqttPorts, keepers, restartHome, wipeHome, untilSettled, pids: () => keepers.map(({ pid }) => pid) };
+  return {
+    ports: mqttPorts,
+    keepers,
+    restartLeader,
+    wipeLeader,
+    untilSettled,
+    pids: () => keepers.map(({ pid }) => pid),
+  };
 }

@@ -61,7 +61,7 @@ async function takeSamples(system: System, periodMs: number, { json }: BenchOpti
   const samples: Sample[] = [];
   const startMs = performance.now();
   while (samples.length < sampleCount) {
-    if (samples.length === restartSample) print([await system.restartHome()]);
+    if (samples.length === restartSample) print([await system.restartLeader()]);
     const [sentBefore, cpuBefore] = [await fleet.ask<number>('sent'), readCpuUs(pids())];
     await pause(periodMs);
     const cpuUs = (readCpuUs(pids()) - cpuBefore) / ((await fleet.ask<number>('sent')) - sentBefore);

@@ -22,8 +22,8 @@ export interface System {
   readonly keepers: readonly [Agent, ...Agent[]];
   readonly fleet: Agent;
   readonly crew: Crew;
-  /** Stops the node that is the home of the stream in order, and starts it again. Says how long that took. */
-  readonly restartHome: () => Promise<string>;
+  /** Stops the node that is the leader of the stream in order, and starts it again. Says how long that took. */
+  readonly restartLeader: () => Promise<string>;
 }
 
 /** What a system is started for. */
@@ -35,7 +35,7 @@ export interface Setup {
   readonly hasHistory?: boolean;
 }
 
-interface Started extends Pick<System, 'pids' | 'keepers' | 'restartHome'> {
+interface Started extends Pick<System, 'pids' | 'keepers' | 'restartLeader'> {
   readonly ports: readonly number[];
 }
 
@@ -116,7 +116,7 @@ async function startLimit({ crew, folder }: Place): Promise<Started> {
     ports: mqttPorts,
     keepers,
     pids: () => keepers.map(({ pid }) => pid),
-    restartHome: () => Promise.reject(new Error('the bare limit has no failover')),
+    restartLeader: () => Promise.reject(new Error('the bare limit has no failover')),
   };
 }
 
@@ -138,6 +138,6 @@ async function startPeer(name: 'mosquitto' | 'stack', { crew, folder, ends }: Pl
     ports: [mqttPort],
     keepers: [agent],
     pids,
-    restartHome: () => Promise.reject(new Error(`${name} has no nodes`)),
+    restartLeader: () => Promise.reject(new Error(`${name} has no nodes`)),
   };
 }

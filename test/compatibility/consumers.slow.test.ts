@@ -1,4 +1,4 @@
-/** Streams and consumers whose home and workers are of the release 98126cf8 and of today. */
+/** Streams and consumers whose leader and workers are of the release 98126cf8 and of today. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,42 +28,42 @@ async function settleNext(consumer: StreamConsumer, settle: (event: Delivery) =>
   return [next.value.value, next.value.attempt];
 }
 
-for (const [homeVersion, workerVersion] of [
+for (const [leaderVersion, workerVersion] of [
   ['today', 'old'],
   ['old', 'today'],
 ] as const) {
-  describe(`a stream with the home ${homeVersion} and the worker ${workerVersion}`, function mixedConsumers() {
+  describe(`a stream with the leader ${leaderVersion} and the worker ${workerVersion}`, function mixedConsumers() {
     this.timeout(180_000);
     const common = { port: 0, joinTimeoutMs, logger: quiet, label: `consumers-${process.pid}` };
     let products: Record<Version, Product>;
     let data: string;
-    let home: ClusterNode;
+    let leader: ClusterNode;
     let worker: ClusterNode;
 
-    const restartHome = async (version: Version): Promise<void> => {
-      await home.stop();
-      home = products[version].createNode({ ...common, name: 'home', seeds: [worker.address], data });
-      await home.start();
+    const restartLeader = async (version: Version): Promise<void> => {
+      await leader.stop();
+      leader = products[version].createNode({ ...common, name: 'home', seeds: [worker.address], data });
+      await leader.start();
     };
 
     beforeEach(async function start() {
       needRelease(this, '98126cf8');
       products = { old: await loadPackage(buildRelease('98126cf8')), today: await loadSources(todayFolder) };
       data = mkdtempSync(join(tmpdir(), 'scalebus-consumers-'));
-      home = products[homeVersion].createNode({ ...common, name: 'home', seeds: [], data });
-      await home.start();
-      await home.streams.define('orders', { retention: { age: '7d' } });
-      worker = products[workerVersion].createNode({ ...common, name: 'worker', seeds: [home.address] });
+      leader = products[leaderVersion].createNode({ ...common, name: 'home', seeds: [], data });
+      await leader.start();
+      await leader.streams.define('orders', { retention: { age: '7d' } });
+      worker = products[workerVersion].createNode({ ...common, name: 'worker', seeds: [leader.address] });
       await worker.start();
     });
     afterEach(async () => {
       await worker.stop();
-      await home.stop();
+      await leader.stop();
       rmSync(data, { recursive: true });
     });
 
     it('is defined by both, and raised only by today', async () => {
-      const [today, old] = homeVersion === 'today' ? [home, worker] : [worker, home];
+      const [today, old] = leaderVersion === 'today' ? [leader, worker] : [worker, leader];
       await worker.streams.define('orders', { retention: { age: '7d' } });
       await assert.rejects(old.streams.define('orders', { retention: { age: '30d' } }), { code: 'incompatible' });
       for (const age of ['30d', '1d'] as const) {
@@ -82,17 +82,17 @@ for (const [homeVersion, workerVersion] of [
       assert.equal((await consumer.info()).deadLettered, 1);
     });
 
-    it('keeps paused and crashed events while its home changes the release in both directions', async () => {
+    it('keeps paused and crashed events while its leader changes the release in both directions', async () => {
       const orders = await worker.streams.open('orders');
       const consumer = orders.consumer('billing', { topics: '/a' });
       await orders.append('paused', { topic: '/a', key: '1' });
       assert.deepEqual(await settleNext(consumer, (event) => event.later(3_600_000)), ['paused', 1]);
       await orders.append('crashed', { topic: '/a', key: '2' });
       for (const attempt of [1, 2]) assert.deepEqual(await abandon(consumer, 1), [['crashed', attempt]]);
-      await restartHome(workerVersion);
+      await restartLeader(workerVersion);
       // 98126cf8 neither stores nor reads a pause.
       assert.deepEqual(await settleNext(consumer, (event) => event.done()), ['paused', 2]);
-      await restartHome(homeVersion);
+      await restartLeader(leaderVersion);
       const seen: unknown[] = [];
       const stop = consumer.handle(({ value }) => seen.push(value));
       await eventually('the other event comes', () => seen.length > 0);

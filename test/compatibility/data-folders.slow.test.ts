@@ -86,8 +86,8 @@ for (const release of recordedReleases) {
 
         it('have the same streams, which programs define again without a conflict', async () => {
           for (const [name, definition] of Object.entries(definitions)) await plant.b.streams.define(name, definition);
-          // A stream shows no id until its home serves it again.
-          await eventually('each stream has a home', async () =>
+          // A stream shows no id until its leader serves it again.
+          await eventually('each stream has a leader', async () =>
             (await plant.a.streams.list()).every(({ available }) => available),
           );
           assert.deepEqual(await describeStreams(plant.a), written.streams);

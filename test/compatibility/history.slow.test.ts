@@ -80,7 +80,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
 
   async function listReplicas(node: ClusterNode): Promise<readonly string[]> {
     const infos = await Promise.all(streams.map(async (name) => (await node.streams.open(name)).info()));
-    return [...new Set(infos.map(({ home, copy }) => [home, copy ?? []].flat().toSorted().join('+')))];
+    return [...new Set(infos.map(({ home: leader, copy }) => [leader, copy ?? []].flat().toSorted().join('+')))];
   }
 
   it('records the devices of that node, and names it to the operator until it is upgraded', async () => {

@@ -79,24 +79,24 @@ for (const release of recordedReleases) {
         });
 
         it('keep copies of streams for each other', async () => {
-          for (const [home, other] of bothWays()) {
-            const [name, definition] = [`of-${home.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
-            await home.streams.define(name, definition);
+          for (const [leader, other] of bothWays()) {
+            const [name, definition] = [`of-${leader.name}`, { copies: 2, retention: { ageMs: 3_600_000 } }] as const;
+            await leader.streams.define(name, definition);
             const stream = await other.streams.define(name, definition);
             assert.deepEqual(await stream.append('one'), { sequence: 1, repeated: false, copies: 2 });
             for await (const delivery of stream.consumer('billing')) {
               await delivery.done();
               break;
             }
-            assert.deepEqual(await readValues(home, name), ['one']);
-            assert.equal((await (await home.streams.open(name)).consumer('billing').info()).pending, 0);
+            assert.deepEqual(await readValues(leader, name), ['one']);
+            assert.equal((await (await leader.streams.open(name)).consumer('billing').info()).pending, 0);
           }
         });
 
         it('store each record once that the other node appends in a batch', async () => {
-          for (const [home, other] of bothWays()) {
-            const name = `batches-of-${home.name}`;
-            await home.streams.define(name, { copies: 2 });
+          for (const [leader, other] of bothWays()) {
+            const name = `batches-of-${leader.name}`;
+            await leader.streams.define(name, { copies: 2 });
             const stream = await other.streams.define(name, { copies: 2 });
             const sequences: number[] = [];
             for (const batch of [
@@ -107,7 +107,7 @@ for (const release of recordedReleases) {
               sequences.push(...receipts.map(({ sequence }) => sequence));
             }
             assert.deepEqual(sequences, [1, 2, 3, 4, 5]);
-            assert.deepEqual(await readValues(home, name), sequences);
+            assert.deepEqual(await readValues(leader, name), sequences);
           }
         });
 
@@ -308,7 +308,7 @@ async function prepare(plant: Plant, { call, clusterAlarms, defineService }: Pro
 /** Replaces what differs from run to run. A point in time becomes the hours from now, so that a wrong unit still shows. */
 function toStable(name: string, value: unknown): unknown {
   if (['message', 'epoch', 'home', 'oldestMs'].includes(name)) return `some ${typeof value}`;
-  // A node names the streams whose home it is. Its first point is about all stored data.
+  // A node names the streams whose leader it is. Its first point is about all stored data.
   if (name === 'weakPoints' && Array.isArray(value)) return value.slice(0, 1);
   if (typeof value === 'number' && value > 1e12) return `in ${Math.round((value - Date.now()) / 3_600_000)} hours`;
   if (typeof value !== 'string') return value;

@@ -37,11 +37,11 @@ describe('nodes with the tag zone during an upgrade', function mixedZones() {
     // Other systems have only one address on the loopback.
     if (process.platform !== 'linux') this.skip();
     const today = await loadSources(todayFolder);
-    const home = await start(today, 'x1');
+    const leader = await start(today, 'x1');
     const old = await start(await loadPackage(buildRelease('98126cf8')), 'x2');
     for (const name of ['x3', 'y4']) await start(today, name);
     const names = Array.from({ length: 8 }, (_, index) => `s${index}`);
-    const streams = await Promise.all(names.map((name) => home.streams.define(name, { copies: 2 })));
+    const streams = await Promise.all(names.map((name) => leader.streams.define(name, { copies: 2 })));
     const readReplicas = async (): Promise<string[][]> => {
       const infos = await Promise.all(streams.map((stream) => stream.info()));
       return infos.map((info) => (info.copy === undefined ? [info.home] : [info.home, info.copy]));

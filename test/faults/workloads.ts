@@ -85,7 +85,7 @@ function reports(way: ReportWay): WorkloadKind {
   };
 }
 
-/** Each node is the first home of one stream, so every fault hits a home and a copy. */
+/** Each node is the first leader of one stream, so every fault hits a leader and a copy. */
 async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'): Promise<Workload> {
   const { node, names, isFirstStart, hasCopies, onArrival } = context;
   const strict = kind === 'strict';

@@ -24,7 +24,7 @@ describe('a rolling restart of three processes under load', function () {
   let ports: number[];
   let voters: string[];
   /** Only sends the load. The three processes have the streams and the registry. */
-  let home: ClusterNode;
+  let leader: ClusterNode;
 
   beforeEach(() => {
     programs = new Programs();
@@ -33,12 +33,12 @@ describe('a rolling restart of three processes under load', function () {
     const port = drawVoterPort();
     ports = [port, port + 1, port + 2];
     voters = ports.map((one) => `127.0.0.1:${one}`);
-    home = createNode({ name: 'home', label, port: 0, seeds: voters, joinTimeoutMs });
+    leader = createNode({ name: 'home', label, port: 0, seeds: voters, joinTimeoutMs });
   });
 
   afterEach(async () => {
     await programs.stop();
-    await home.stop();
+    await leader.stop();
     rmSync(folder, { recursive: true });
   });
 
@@ -57,14 +57,14 @@ describe('a rolling restart of three processes under load', function () {
   }
 
   async function createSenders(): Promise<Record<string, Send>> {
-    const orders = await home.streams.open('orders');
-    const cart = (id: string): Record<string, Send | undefined> => home.objects.get('cart', id);
+    const orders = await leader.streams.open('orders');
+    const cart = (id: string): Record<string, Send | undefined> => leader.objects.get('cart', id);
     return {
-      call: (id) => home.rpc.invoke('shop', 'order', id),
-      event: async (id) => home.bus.publish('/order', id),
-      request: (id) => home.bus.request('/question', id),
+      call: (id) => leader.rpc.invoke('shop', 'order', id),
+      event: async (id) => leader.bus.publish('/order', id),
+      request: (id) => leader.bus.request('/question', id),
       consumer: (id) => orders.append(id),
-      job: (id) => home.jobs.start('bill', { id }),
+      job: (id) => leader.jobs.start('bill', { id }),
       object: async (id) => cart(id)['pay']?.(id),
     };
   }
@@ -72,14 +72,14 @@ describe('a rolling restart of three processes under load', function () {
   for (const framework of ['Node.js', 'Fastify', 'NestJS']) {
     it(`fails no call, loses and repeats no event, and never gives a lock to two, with ${framework}`, async () => {
       const running = await Promise.all(names.map(async (name) => ({ name, old: await start(framework, name) })));
-      await home.start();
-      await eventually('the sender knows the others', () => home.rpc.instances('shop').length === 3);
+      await leader.start();
+      await eventually('the sender knows the others', () => leader.rpc.instances('shop').length === 3);
       const hasRegistry = async (): Promise<boolean> =>
-        (await Promise.allSettled([home.registry.get('/load')]))[0].status === 'fulfilled';
+        (await Promise.allSettled([leader.registry.get('/load')]))[0].status === 'fulfilled';
       await eventually('the voters have a leader', hasRegistry);
       const senders = await createSenders();
       const stored: unknown[] = [];
-      (await home.streams.open('done')).consumer('test').handle(({ value }) => void stored.push(value));
+      (await leader.streams.open('done')).consumer('test').handle(({ value }) => void stored.push(value));
       const sent: string[] = [];
       const failures: string[] = [];
       let isLoading = true;
@@ -107,7 +107,7 @@ describe('a rolling restart of three processes under load', function () {
         }
         const caller = new AbortController();
         const options = { node: name, signal: caller.signal };
-        loads.push(run(`late-${name}`, (id) => assert.rejects(home.rpc.invoke('shop', 'linger', id, options))));
+        loads.push(run(`late-${name}`, (id) => assert.rejects(leader.rpc.invoke('shop', 'linger', id, options))));
         await old.until(/handler lingers/);
         caller.abort();
         const before = old.errors;

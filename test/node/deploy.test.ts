@@ -54,16 +54,16 @@ class Deploy {
   }
 
   /** The sender of each kind has one piece of work open. Rejects if a call fails. */
-  async load(home: ClusterNode): Promise<void> {
-    const orders = await home.streams.open('orders');
-    (await home.streams.open('done')).consumer('test').handle(({ value }) => void this.stored.add(value));
-    const cart = (id: string): Record<string, Send | undefined> => home.objects.get('cart', id);
+  async load(leader: ClusterNode): Promise<void> {
+    const orders = await leader.streams.open('orders');
+    (await leader.streams.open('done')).consumer('test').handle(({ value }) => void this.stored.add(value));
+    const cart = (id: string): Record<string, Send | undefined> => leader.objects.get('cart', id);
     const senders = Object.entries<Send>({
-      call: (id) => home.rpc.invoke('shop', 'order', id),
-      event: async (id) => home.bus.publish('/order', id),
-      request: (id) => home.bus.request('/question', id),
+      call: (id) => leader.rpc.invoke('shop', 'order', id),
+      event: async (id) => leader.bus.publish('/order', id),
+      request: (id) => leader.bus.request('/question', id),
       consumer: (id) => orders.append(id),
-      job: (id) => home.jobs.start('bill', { id }),
+      job: (id) => leader.jobs.start('bill', { id }),
       object: async (id) => cart(id)['pay']?.(id),
     });
     await Promise.all(senders.map(([kind, send]) => this.#keepSending(kind, send)));
@@ -92,8 +92,8 @@ describe('a rolling restart of three simulated nodes under load', () => {
       await cluster.settle(Promise.all(names.map((name) => deploy.start(name))));
       // Other nodes learn of the voters only when these have founded the registry.
       await cluster.settle(cluster.node('a').registry.get('/load'));
-      const home = await cluster.settle(cluster.start('home'));
-      await cluster.settle(home.rpc.whenAvailable(shop));
+      const leader = await cluster.settle(cluster.start('home'));
+      await cluster.settle(leader.rpc.whenAvailable(shop));
       const letRun = (count = stored.size + 6 + random.below(12)): Promise<void> =>
         cluster.until(() => stored.size > count);
       const restartAll = async (): Promise<void> => {
@@ -111,7 +111,7 @@ describe('a rolling restart of three simulated nodes under load', () => {
         await letRun();
         deploy.isLoading = false;
       };
-      const load = deploy.load(home);
+      const load = deploy.load(leader);
       await Promise.race([load, restartAll()]);
       await cluster.settle(load);
       await cluster.pass(1000);

@@ -10,13 +10,13 @@ import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 describe('the work outside of handlers on a node that stops', () => {
   let cluster: SimCluster;
-  let home: ClusterNode;
+  let leader: ClusterNode;
   let worker: ClusterNode;
-  const pause = (ms: number): Promise<void> => sleep(home.parts.clock, ms);
+  const pause = (ms: number): Promise<void> => sleep(leader.parts.clock, ms);
 
   beforeEach(async () => {
     cluster = new SimCluster(1, ['home', 'worker']);
-    home = await cluster.settle(cluster.start('home', { data: '/data', registry: true }));
+    leader = await cluster.settle(cluster.start('home', { data: '/data', registry: true }));
     worker = await cluster.settle(cluster.start('worker', { drainMs: 30_000 }));
   });
 
@@ -25,7 +25,7 @@ describe('the work outside of handlers on a node that stops', () => {
   });
 
   it('lets a loop over a consumer finish its event, and then ends the loop', async () => {
-    const orders = await cluster.settle(home.streams.define('orders'));
+    const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all([orders.append(1), orders.append(2)]));
     const steps: unknown[] = [];
     const loop = (async () => {
@@ -47,8 +47,8 @@ describe('the work outside of handlers on a node that stops', () => {
     [2000, [1, 'stopped', 2]],
     [20_000, [1, 'stopped', 1, 2]],
   ] as const) {
-    it(`lets the home of a stream wait a short time for a handler of ${workMs} ms on another node`, async () => {
-      const orders = await cluster.settle(home.streams.define('orders'));
+    it(`lets the leader of a stream wait a short time for a handler of ${workMs} ms on another node`, async () => {
+      const orders = await cluster.settle(leader.streams.define('orders'));
       await cluster.settle(Promise.all([orders.append(1), orders.append(2)]));
       const steps: unknown[] = [];
       (await cluster.settle(worker.streams.open('orders'))).consumer('billing').handle(async ({ value }) => {
@@ -63,15 +63,15 @@ describe('the work outside of handlers on a node that stops', () => {
     });
   }
 
-  it('lets the home of a stream wait for a handler on another node also when its own handlers have used up the drain', async () => {
-    const orders = await cluster.settle(home.streams.define('orders'));
+  it('lets the leader of a stream wait for a handler on another node also when its own handlers have used up the drain', async () => {
+    const orders = await cluster.settle(leader.streams.define('orders'));
     const attempts: unknown[] = [];
     (await cluster.settle(worker.streams.open('orders'))).consumer('billing').handle(async ({ attempt }) => {
       attempts.push(attempt);
       await sleep(cluster.simulator, 1000);
     });
-    home.bus.subscribe('/slow', () => sleep(cluster.simulator, 4900));
-    home.bus.publish('/slow', 1);
+    leader.bus.subscribe('/slow', () => sleep(cluster.simulator, 4900));
+    leader.bus.publish('/slow', 1);
     const stopped = cluster.stop('home');
     await cluster.pass(4500);
     await cluster.settle(Promise.all([orders.append(1), stopped]));
@@ -81,7 +81,7 @@ describe('the work outside of handlers on a node that stops', () => {
   });
 
   it('lets an Observable of a consumer settle the events that it has got, and leaves later ones to others', async () => {
-    const orders = await cluster.settle(home.streams.define('orders'));
+    const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all([orders.append(1, { key: 'a' }), orders.append(2, { key: 'b' })]));
     const steps: unknown[] = [];
     const work = concatMap(async (delivery: Delivery) => {
@@ -99,7 +99,7 @@ describe('the work outside of handlers on a node that stops', () => {
   });
 
   it('does not wait for a loop that has acknowledged its events together', async () => {
-    const orders = await cluster.settle(home.streams.define('orders'));
+    const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all([orders.append(1, { key: 'a' }), orders.append(2, { key: 'b' })]));
     const loop = (async () => {
       const own = await worker.streams.open('orders');
@@ -113,8 +113,8 @@ describe('the work outside of handlers on a node that stops', () => {
     await loop;
   });
 
-  it('does not wait for an event that a loop has skipped and the home has taken back', async () => {
-    const orders = await cluster.settle(home.streams.define('orders'));
+  it('does not wait for an event that a loop has skipped and the leader has taken back', async () => {
+    const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(orders.append(1));
     const options = { ackWaitMs: 2000 };
     const seen: unknown[] = [];
@@ -133,7 +133,7 @@ describe('the work outside of handlers on a node that stops', () => {
   });
 
   it('does not wait for a loop that has settled its event', async () => {
-    await cluster.settle(home.streams.define('orders').then((orders) => orders.append(1)));
+    await cluster.settle(leader.streams.define('orders').then((orders) => orders.append(1)));
     const loop = (async () => {
       for await (const delivery of (await worker.streams.open('orders')).consumer('billing')) {
         await delivery.done();
@@ -148,7 +148,7 @@ describe('the work outside of handlers on a node that stops', () => {
     const steps: string[] = [];
     const [short, long] = await cluster.settle(Promise.all([worker.registry.lock('a'), worker.registry.lock('b')]));
     long.lost.addEventListener('abort', () => steps.push('b lost'));
-    const taken = ['a', 'b'].map((name) => home.registry.lock(name).then(() => steps.push(`${name} taken`)));
+    const taken = ['a', 'b'].map((name) => leader.registry.lock(name).then(() => steps.push(`${name} taken`)));
     const working = pause(2000).then(() => (steps.push('a released'), short.release()));
     await cluster.settle(Promise.all([cluster.stop('worker'), working, ...taken]));
     assert.deepEqual(steps, ['a released', 'a taken', 'b lost', 'b taken']);
@@ -161,12 +161,12 @@ describe('the work outside of handlers on a node that stops', () => {
     await startRules(worker, [file]).finally(() => rmSync(folder, { recursive: true }));
     worker.bus.subscribe('/slow', () => pause(4000));
     let echoes = 0;
-    home.bus.subscribe('/out', () => void (echoes += 1));
+    leader.bus.subscribe('/out', () => void (echoes += 1));
     await cluster.pass(3000);
     worker.bus.publish('/slow', 1);
     void worker.stop();
     await cluster.pass(1000);
-    home.bus.publish('/in', 1);
+    leader.bus.publish('/in', 1);
     await cluster.until(() => echoes === 1, 1000);
   });
 });

@@ -23,48 +23,48 @@ const prices = defineService('prices', {
 
 describe('the handlers of a node that stops', () => {
   let cluster: SimCluster;
-  let home: ClusterNode;
+  let leader: ClusterNode;
   let worker: ClusterNode;
-  const pause = (ms: number): Promise<void> => sleep(home.parts.clock, ms);
+  const pause = (ms: number): Promise<void> => sleep(leader.parts.clock, ms);
 
   /** Each gives `work` to the worker as a handler, and returns what makes it run. */
   const kinds: Record<string, (work: Work) => Promise<() => unknown>> = {
     async call(work) {
       worker.rpc.register(shop, { order: work, note: work });
-      return () => home.rpc.client(shop).order(1, { timeoutMs: drainMs });
+      return () => leader.rpc.client(shop).order(1, { timeoutMs: drainMs });
     },
     async 'one-way call'(work) {
       worker.rpc.register(shop, { order: work, note: work });
-      return () => home.rpc.client(shop).note(1, { timeoutMs: drainMs });
+      return () => leader.rpc.client(shop).note(1, { timeoutMs: drainMs });
     },
     async event(work) {
       worker.bus.subscribe('/order', work);
-      return () => home.bus.publish('/order', 1);
+      return () => leader.bus.publish('/order', 1);
     },
     async request(work) {
       worker.bus.respond('/order', work);
-      return () => home.bus.request('/order', 1, { timeoutMs: drainMs });
+      return () => leader.bus.request('/order', 1, { timeoutMs: drainMs });
     },
     async consumer(work) {
-      const orders = await home.streams.define('orders');
+      const orders = await leader.streams.define('orders');
       (await worker.streams.open('orders')).consumer('billing').handle(work);
       return () => orders.append(1);
     },
     async job(work) {
       await worker.jobs.define('bill', {}, work);
-      return () => home.jobs.start('bill', { id: 'one' });
+      return () => leader.jobs.start('bill', { id: 'one' });
     },
     async object(work) {
       const cart = defineObject('cart', { state: {}, methodMax: '60s', methods: { pay: work } });
       await worker.objects.define(cart);
-      return () => home.objects.get(cart, 'one').pay(undefined, { timeoutMs: drainMs });
+      return () => leader.objects.get(cart, 'one').pay(undefined, { timeoutMs: drainMs });
     },
   };
 
   async function measureStop(): Promise<number> {
-    const startMs = home.parts.clock.now();
+    const startMs = leader.parts.clock.now();
     await cluster.settle(cluster.stop('worker'));
-    return home.parts.clock.now() - startMs;
+    return leader.parts.clock.now() - startMs;
   }
 
   async function begin(kind: string, work: Work): Promise<{ readonly result: Promise<unknown> }> {
@@ -83,7 +83,7 @@ describe('the handlers of a node that stops', () => {
 
   beforeEach(async () => {
     cluster = new SimCluster(1, ['home', 'worker', 'other']);
-    home = await cluster.settle(cluster.start('home', { data: '/data', registry: true, history: true }));
+    leader = await cluster.settle(cluster.start('home', { data: '/data', registry: true, history: true }));
     worker = await cluster.settle(cluster.start('worker', { drainMs }));
   });
 
@@ -94,7 +94,7 @@ describe('the handlers of a node that stops', () => {
   for (const kind of Object.keys(kinds)) {
     it(`lets a running ${kind} keep its lock, store, and call its own node`, async () => {
       const steps: string[] = [];
-      await cluster.settle(home.streams.define('bills'));
+      await cluster.settle(leader.streams.define('bills'));
       const bills = await cluster.settle(worker.streams.open('bills'));
       worker.rpc.register(prices, { find: () => 'called', async *watch() {} });
       const { result } = await begin(kind, async () => {
@@ -106,7 +106,7 @@ describe('the handlers of a node that stops', () => {
         await lock.release();
       });
       await cluster.until(() => steps.length > 0);
-      const taken = home.registry.lock('books', { wait: '60s' }).then(() => steps.push('taken'));
+      const taken = leader.registry.lock('books', { wait: '60s' }).then(() => steps.push('taken'));
       assert.ok((await measureStop()) < drainMs);
       await cluster.settle(taken);
       assert.deepEqual([steps, await cluster.settle(result)], [['locked', 'called', 'taken'], 'done']);
@@ -121,14 +121,14 @@ describe('the handlers of a node that stops', () => {
   }
 
   it('lets a running handler be the first on its node to use shared data', async () => {
-    await cluster.settle(home.shared.map('stock').set('a', 1));
+    await cluster.settle(leader.shared.map('stock').set('a', 1));
     const { result } = await begin('call', async () => {
       await pause(1000);
       await worker.shared.map('stock').set('b', 2);
     });
     assert.ok((await measureStop()) < drainMs);
     assert.equal(await cluster.settle(result), 'done');
-    const stock = home.shared.map('stock');
+    const stock = leader.shared.map('stock');
     assert.deepEqual(await cluster.settle(Promise.all([stock.get('a'), stock.get('b')])), [1, 2]);
   });
 
@@ -138,7 +138,7 @@ describe('the handlers of a node that stops', () => {
     jobs: () => worker.jobs.start('bill', { id: 'one' }),
     objects: async () => {
       const cart = defineObject('cart', { state: {}, methods: { pay: () => 1 } });
-      await home.objects.define(cart);
+      await leader.objects.define(cart);
       return worker.objects.get(cart, 'one').pay();
     },
     resources: () => worker.resources.get(),
@@ -163,7 +163,7 @@ describe('the handlers of a node that stops', () => {
   it('acknowledges the event of a running consumer, and takes no other', async () => {
     let count = 0;
     await begin('consumer', () => pause(1000 * ++count));
-    const orders = await cluster.settle(home.streams.open('orders'));
+    const orders = await cluster.settle(leader.streams.open('orders'));
     await cluster.settle(Promise.all([cluster.stop('worker'), orders.append(2)]));
     const seen: unknown[] = [];
     orders.consumer('billing').handle(({ value }) => void seen.push(value));
@@ -172,7 +172,7 @@ describe('the handlers of a node that stops', () => {
   });
 
   it('lets a handler whose caller has gone keep its lock and store', async () => {
-    await cluster.settle(home.streams.define('bills'));
+    await cluster.settle(leader.streams.define('bills'));
     const bills = await cluster.settle(worker.streams.open('bills'));
     const steps: unknown[] = [];
     const order = async (): Promise<void> => {
@@ -182,24 +182,24 @@ describe('the handlers of a node that stops', () => {
     };
     worker.rpc.register(shop, { order, note: order });
     await cluster.pass(3000);
-    await assert.rejects(cluster.settle(home.rpc.client(shop).order(1, { timeoutMs: 1000 })));
+    await assert.rejects(cluster.settle(leader.rpc.client(shop).order(1, { timeoutMs: 1000 })));
     assert.ok((await measureStop()) < 9000);
     assert.deepEqual(steps, [true, 'stored']);
   });
 
   it('drops no running call, whoever awaits the stop', async () => {
     const { result } = await begin('call', () => pause(1000));
-    home.bus.subscribe('/shutdown', async function awaitHandlersAndExit() {
+    leader.bus.subscribe('/shutdown', async function awaitHandlersAndExit() {
       await worker.stop();
     });
-    home.bus.publish('/shutdown', 1);
+    leader.bus.publish('/shutdown', 1);
     assert.equal(worker.stop(), worker.stop());
     assert.equal(await cluster.settle(result), 'done');
   });
 
   it('does not wait for the handler of a consumer that awaits the stop, but for those beside it', async () => {
     const steps: string[] = [];
-    const orders = await cluster.settle(home.streams.define('orders'));
+    const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(
       Promise.all(['work', 'stop', 'stop'].map((value, at) => orders.append(value, { key: `${at}` }))),
     );
@@ -219,7 +219,7 @@ describe('the handlers of a node that stops', () => {
 
   it('waits for the other handlers of a consumer after one has given up its wait for the stop', async () => {
     const steps: string[] = [];
-    const orders = await cluster.settle(home.streams.define('orders'));
+    const orders = await cluster.settle(leader.streams.define('orders'));
     await cluster.settle(Promise.all(['work', 'stop'].map((value) => orders.append(value, { key: value }))));
     const handle = async ({ value }: { readonly value: unknown }): Promise<void> => {
       await pause(value === 'work' ? 5000 : 10);
@@ -234,7 +234,7 @@ describe('the handlers of a node that stops', () => {
   it('waits for its own consumer while that of another node awaits the stop', async () => {
     let state = '';
     await begin('consumer', () => pause(2000).then(() => void ({ state } = worker)));
-    const orders = await cluster.settle(home.streams.open('orders'));
+    const orders = await cluster.settle(leader.streams.open('orders'));
     orders.consumer('operator', { from: 'start' }).handle(() => worker.stop());
     await cluster.until(() => state !== '');
     assert.equal(state, 'stopping');
@@ -252,16 +252,16 @@ describe('the handlers of a node that stops', () => {
 
   it('does not wait for a job that has timed out', async () => {
     await cluster.settle(worker.jobs.define('bill', { timeout: '1s' }, () => new Promise(() => undefined)));
-    await cluster.settle(home.jobs.start('bill', { id: 'one' }));
-    assert.equal((await cluster.settle(home.jobs.wait('bill', 'one'))).state, 'failed');
+    await cluster.settle(leader.jobs.start('bill', { id: 'one' }));
+    assert.equal((await cluster.settle(leader.jobs.wait('bill', 'one'))).state, 'failed');
     assert.ok((await measureStop()) < 2000);
   });
 
   it('runs a long job only once', async () => {
     await begin('job', () => pause(20_000));
-    await cluster.settle(home.jobs.define('bill', {}, () => undefined));
+    await cluster.settle(leader.jobs.define('bill', {}, () => undefined));
     await measureStop();
-    const { node, attempt } = await cluster.settle(home.jobs.wait('bill', 'one'));
+    const { node, attempt } = await cluster.settle(leader.jobs.wait('bill', 'one'));
     assert.deepEqual([node, attempt], ['worker', 1]);
   });
 
@@ -287,20 +287,20 @@ describe('the handlers of a node that stops', () => {
       methodMax: '60s',
       methods: { add: ({ state }, ms: number) => pause(ms).then(() => (state.count += 1)) },
     });
-    await cluster.settle(Promise.all([home.objects.define(cart), worker.objects.define(cart)]));
+    await cluster.settle(Promise.all([leader.objects.define(cart), worker.objects.define(cart)]));
     await cluster.pass(15_000);
     await begin('call', () => pause(1000));
     const stopped = cluster.stop('worker');
     await cluster.pass(500);
     const addToAll = (ms: number): Promise<number[]> =>
-      Promise.all(Array.from('abcdefgh', (key) => home.objects.get(cart, key).add(ms, { timeoutMs: drainMs })));
+      Promise.all(Array.from('abcdefgh', (key) => leader.objects.get(cart, key).add(ms, { timeoutMs: drainMs })));
     await cluster.settle(Promise.all([addToAll(20_000), stopped]));
     assert.deepEqual(new Set(await cluster.settle(addToAll(1))), new Set([2]));
   });
 
   for (const kind of ['call', 'request']) {
     it(`ends the endless answer to a ${kind} while another handler runs, and waits for its \`finally\``, async () => {
-      await cluster.settle(home.streams.define('bills'));
+      await cluster.settle(leader.streams.define('bills'));
       const bills = await cluster.settle(worker.streams.open('bills'));
       const steps: string[] = [];
       async function* watch(): AsyncGenerator<number> {
@@ -315,7 +315,9 @@ describe('the handlers of a node that stops', () => {
       worker.bus.respond('/prices', watch);
       await begin('event', () => pause(4500).then(() => void steps.push('handled')));
       const items =
-        kind === 'call' ? home.rpc.client(prices).watch(1) : home.bus.requestMany('/prices', 1, { timeoutMs: 60_000 });
+        kind === 'call'
+          ? leader.rpc.client(prices).watch(1)
+          : leader.bus.requestMany('/prices', 1, { timeoutMs: 60_000 });
       const reading = Promise.allSettled([lastValueFrom(from<AsyncIterable<unknown>>(items))]).then(() =>
         steps.push('told'),
       );
@@ -354,12 +356,12 @@ describe('the handlers of a node that stops', () => {
       const options = { group: { name: 'billing', strategy: 'random' }, concurrencyMax: 1, overflow } as const;
       const seen: unknown[] = [];
       worker.bus.subscribe('/order', ({ value }) => pause(50).then(() => seen.push(value)), options);
-      home.bus.subscribe('/order', ({ value }) => void seen.push(value), options);
+      leader.bus.subscribe('/order', ({ value }) => void seen.push(value), options);
       await cluster.pass(500);
       let count = 0;
       const publishing = (async () => {
         for (; worker.state !== 'stopped'; await pause(10)) {
-          home.bus.publish('/order', count++);
+          leader.bus.publish('/order', count++);
           // At its very end the worker can send nothing, and its receipt says so.
           if (worker.bus.publish('/order', count).dropped === 0) count += 1;
         }
@@ -381,7 +383,7 @@ describe('the handlers of a node that stops', () => {
     void worker.stop();
     await cluster.pass(1000);
     seen.length = 0;
-    home.bus.publish('/order', 2);
+    leader.bus.publish('/order', 2);
     await cluster.until(() => seen.includes('module'), 2000);
     assert.deepEqual(seen, ['built-in', 'module']);
   });
@@ -391,7 +393,7 @@ describe('the handlers of a node that stops', () => {
     const { result } = await begin('call', async () => void (await answer));
     void worker.stop();
     await cluster.pass(500);
-    home.bus.publish('/answer', 1);
+    leader.bus.publish('/answer', 1);
     assert.equal(await cluster.settle(result), 'done');
   });
 
@@ -417,8 +419,8 @@ describe('the handlers of a node that stops', () => {
           for (; goesOn(); await pause(100)) yield ++sent;
         },
       });
-      await cluster.settle(home.rpc.whenAvailable(prices));
-      const last = lastValueFrom(home.rpc.client(prices).watch(1, options).toObservable()).catch(String);
+      await cluster.settle(leader.rpc.whenAvailable(prices));
+      const last = lastValueFrom(leader.rpc.client(prices).watch(1, options).toObservable()).catch(String);
       await cluster.until(() => sent > 0);
       assert.ok((await measureStop()) < sent * 100 + 1000);
       assert.equal(await cluster.settle(last), sent);
@@ -434,8 +436,8 @@ describe('the handlers of a node that stops', () => {
         worker.stopping.throwIfAborted();
       },
     });
-    await cluster.settle(home.rpc.whenAvailable(prices));
-    const told = assert.rejects(home.rpc.client(prices).watch(1).drain(1, String), { code: 'stopped' });
+    await cluster.settle(leader.rpc.whenAvailable(prices));
+    const told = assert.rejects(leader.rpc.client(prices).watch(1).drain(1, String), { code: 'stopped' });
     await cluster.pass(100);
     assert.ok((await measureStop()) < 1000);
     await cluster.settle(told);
@@ -443,18 +445,18 @@ describe('the handlers of a node that stops', () => {
 
   it('sends new calls to another node', async () => {
     await begin('call', () => pause(4000));
-    home.rpc.register(shop, { order: () => 'home', note: () => undefined });
+    leader.rpc.register(shop, { order: () => 'home', note: () => undefined });
     await cluster.pass(500);
     void worker.stop();
     await cluster.pass(500);
     assert.equal(await cluster.settle(worker.rpc.client(shop).order(1)), 'home');
-    assert.equal(home.rpc.instances(shop).length, 1);
+    assert.equal(leader.rpc.instances(shop).length, 1);
   });
 
   it('is not held up by events that keep coming', async () => {
     await begin('event', () => pause(300));
     const publishing = (async () => {
-      for (; cluster.running.includes('worker'); await pause(50)) home.bus.publish('/order', 1);
+      for (; cluster.running.includes('worker'); await pause(50)) leader.bus.publish('/order', 1);
     })();
     assert.ok((await measureStop()) < 2000);
     await cluster.settle(publishing);
@@ -473,7 +475,7 @@ describe('the handlers of a node that stops', () => {
       await cluster.settle(responder.ready({ scope: 'cluster' }));
       let last: unknown;
       const reading = (async () => {
-        for await (const { value } of home.bus.requestMany('/prices', 1, { timeoutMs: 60_000 })) last = value;
+        for await (const { value } of leader.bus.requestMany('/prices', 1, { timeoutMs: 60_000 })) last = value;
       })();
       await cluster.until(() => signal !== undefined);
       assert.equal(Math.floor((await measureStop()) / 1000), seconds);
@@ -490,9 +492,9 @@ describe('the handlers of a node that stops', () => {
         for ({ signal } = context; ; await pause(100)) yield 1;
       },
     });
-    await cluster.settle(home.rpc.whenAvailable(prices));
+    await cluster.settle(leader.rpc.whenAvailable(prices));
     const reading = (async () => {
-      for await (const price of home.rpc.client(prices).watch(1)) assert.equal(price, 1);
+      for await (const price of leader.rpc.client(prices).watch(1)) assert.equal(price, 1);
     })();
     const told = assert.rejects(reading, { code: 'stopped' });
     await cluster.until(() => signal !== undefined);

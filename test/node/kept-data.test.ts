@@ -8,7 +8,7 @@ import { Outage, timeToWork, startNodes } from './outages.js';
 
 const three = ['a', 'b', 'c'];
 
-/** Three voters with the switch. Node a is the home of a stream. */
+/** Three voters with the switch. Node a is the leader of a stream. */
 async function begin(seed: number): Promise<SimCluster> {
   const { cluster } = await startNodes(seed, three, () => withCopies(three));
   await cluster.settle(cluster.node('a').streams.define('jobs'));

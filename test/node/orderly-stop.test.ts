@@ -24,7 +24,7 @@ const counter = defineObject('counter', {
   methods: { add: ({ state }) => ++state.count },
 });
 
-/** Three brokers whose reports go to a stream, a rule and a bridge. Each node is the home of one more stream. */
+/** Three brokers whose reports go to a stream, a rule and a bridge. Each node is the leader of one more stream. */
 async function startPlant(): Promise<SimCluster> {
   const brokers = new SimBrokers(1, names, { slots: 8 }, { ...withCopies(names), accounts: { edge: edgeKey } });
   const { cluster } = brokers;
@@ -70,7 +70,7 @@ async function createWrites(cluster: SimCluster, name: string, victim: string): 
   };
 }
 
-/** A write ends when the hub has it. The victim is the home of the stream that collects. */
+/** A write ends when the hub has it. The victim is the leader of the stream that collects. */
 async function createEdgeWrite(cluster: SimCluster, victim: string): Promise<Write> {
   const { streams, parts } = cluster.node('edge');
   const sources = [{ edge: '*', stream: 'readings' }];

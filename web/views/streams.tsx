@@ -31,7 +31,7 @@ export function Streams({ session }: ViewProps): VNode {
                   ['Stream', (one) => <Link of={one.name} href={linkTo('streams', { name: one.name })} />],
                   ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
                   ['Topics', ({ definition }) => <Code of={definition.topics?.join(' ') ?? ''} />, 'wide'],
-                  ['Home', ({ home }) => home],
+                  ['Leader', ({ home }) => home],
                   ['Replica', ({ copy }) => copy],
                   [
                     'Sequences',

@@ -29,12 +29,12 @@ export interface QueueRecord {
 /** The records that a stream did not take, by their index. */
 export type Refusals = ReadonlyMap<number, ClusterError>;
 
-/** A queue whose home is this node. */
-export interface QueueHome {
+/** A queue whose leader is this node. */
+export interface QueueLeader {
   readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
   /** Only one half of a partition can store a position. */
   readonly isStrict: boolean;
-  /** Both halves of a partition can have a home. Their records are merged afterwards, but only one progress remains. */
+  /** Both halves of a partition can have a leader. Their records are merged afterwards, but only one progress remains. */
   readonly canMerge: boolean;
   /** Reads in chunks. `next` waits for records, and resolves with `undefined` after `close`. */
   read(from: number): { next(): Promise<readonly (StreamEvent | StreamGap)[] | undefined>; close(): void };
@@ -46,15 +46,15 @@ export interface QueueHome {
 /** The streams of the cluster, as bridges use them. */
 export interface Queues extends Pick<Streams, 'open'> {
   has(stream: string): boolean;
-  /** Makes the stream on this node if it is new. At its home, it changes the definition. */
+  /** Makes the stream on this node if it is new. At its leader, it changes the definition. */
   define(stream: string, definition: StreamDefinition): Promise<void>;
   /** The nodes with a data folder, sorted. */
   dataNodes(): readonly string[];
   /** The same object as long as the stream stays open on this node. */
-  findHome(stream: string): QueueHome | undefined;
+  findLeader(stream: string): QueueLeader | undefined;
   listen(onChange: () => void): Unlisten;
   encode(value: unknown): Uint8Array;
-  /** With `mayRepeat`, ids that the stream has are not stored again. Without it, the home does not look. */
+  /** With `mayRepeat`, ids that the stream has are not stored again. Without it, the leader does not look. */
   append(stream: string, records: readonly QueueRecord[], mayRepeat: boolean): Promise<Refusals>;
 }
 
@@ -106,8 +106,8 @@ export interface BridgeDeps {
   readonly self: string;
   readonly bus: BusApi;
   readonly queues: Queues;
-  /** Until the result is called, a home that does not run the bridge hands this queue to a node that does. */
-  readonly wishForHome: (queue: string) => () => void;
+  /** Until the result is called, a leader that does not run the bridge hands this queue to a node that does. */
+  readonly wishForLeader: (queue: string) => () => void;
   /** Only under the switch `copies`. */
   readonly sinks?: Sinks | undefined;
   /** Also without the switch, because other nodes may have it. */

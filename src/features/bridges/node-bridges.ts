@@ -177,8 +177,8 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     self: node.name,
     bus: node.bus,
     queues: createQueues(streams),
-    wishForHome: (queue) =>
-      streams.local === undefined ? () => undefined : streams.parts.directory.wishForHome(queue),
+    wishForLeader: (queue) =>
+      streams.local === undefined ? () => undefined : streams.parts.directory.wishForLeader(queue),
     sinks: keeperOf(node),
     claims: nodeSinksOf(node),
     clock,

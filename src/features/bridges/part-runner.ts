@@ -9,7 +9,7 @@ import { type Progress, progressToBytes, type SendProgress } from './machine/pro
 import type { BridgePartInfo, BridgeState } from './api.js';
 import type { WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import { type BridgeParts, type FoundRetained, type QueueHome, queueName, type QueueState } from './bridge-parts.js';
+import { type BridgeParts, type FoundRetained, type QueueLeader, queueName, type QueueState } from './bridge-parts.js';
 import { DeadLetters } from './dead-letters.js';
 import type { EndStateOwner } from './end-state.js';
 import type { BridgeFile } from './file/read-bridge.js';
@@ -32,7 +32,7 @@ const saveMs = 100;
 /** Keys that wait among others that pass make the progress large. So many open spans add 1 ms to the pause, up to `lookMs`. */
 const spansPerMs = 20;
 const lookMs = 1000;
-/** With `when_split: one`, a node sends for this time after its copy has confirmed it as the home. The next home waits longer. */
+/** With `when_split: one`, a node sends for this time after its copy has confirmed it as the leader. The next leader waits longer. */
 const leaseMs = 4000;
 const drainMs = 2000;
 /** A failover or a restart of the server is no concern. */
@@ -40,10 +40,10 @@ const troubleMs = 10_000;
 /** Keeps the answer to another node small. */
 const topicCharsMax = 256 * 1024;
 
-/** One part of a bridge, on the home of its queue. It stores the progress, and decides whether the part may be connected. */
+/** One part of a bridge, on the leader of its queue. It stores the progress, and decides whether the part may be connected. */
 export class PartRunner {
   readonly file: BridgeFile;
-  readonly home: QueueHome;
+  readonly leader: QueueLeader;
   readonly #part: number;
   readonly #parts: BridgeParts;
   readonly #dead: DeadLetters;
@@ -68,18 +68,18 @@ export class PartRunner {
   constructor(
     file: BridgeFile,
     parts: BridgeParts,
-    { part, home }: { readonly part: number; readonly home: QueueHome },
+    { part, leader }: { readonly part: number; readonly leader: QueueLeader },
     progress: Progress,
   ) {
     const { clock, self } = parts;
     this.file = file;
-    this.home = home;
+    this.leader = leader;
     this.#part = part;
     this.#parts = parts;
     this.#progress = progress;
     const owner: EndStateOwner = {
       queue: file.queue,
-      canMerge: home.canMerge,
+      canMerge: leader.canMerge,
       save: () => this.#save(),
       giveUp: (message, reason, text) => this.#sender.giveUpConfirmed(message, reason, text),
       countLost: (count) => this.#sender.countGivenUp('queue-limit', count),
@@ -96,7 +96,7 @@ export class PartRunner {
       this.#progressListeners.tell();
       this.#alarm.set(clock.now() + Math.min(lookMs, saveMs + this.#openSpans / spansPerMs));
     };
-    this.#sender = new Sender(file, { ...parts, home, dead, findLinks, onProgress }, progress);
+    this.#sender = new Sender(file, { ...parts, leader, dead, findLinks, onProgress }, progress);
     this.#look();
   }
 
@@ -110,7 +110,7 @@ export class PartRunner {
       ...(error === undefined ? {} : { trouble: error }),
       queue: queueName(this.file.name, this.#part),
       deadLetters: this.#dead.name,
-      counters: this.#sender.window.counters(this.home.log.end),
+      counters: this.#sender.window.counters(this.leader.log.end),
       servers: this.file.servers.map(({ label }, index) => ({
         url: label,
         state: 'standby',
@@ -132,7 +132,7 @@ export class PartRunner {
       node: this.#parts.self,
       part: this.#part,
       oldest: oldestOf(this.#sender.window.progress()),
-      end: this.home.log.end,
+      end: this.leader.log.end,
       // The bridge that asks may have connected while this one still pauses.
       standstillMs: sendTimeoutMs + failover.backoffMaxMs,
     };
@@ -141,7 +141,7 @@ export class PartRunner {
   /** Waits until the messages that the queue has now are finished. With `passesWaiting`, the keys that wait for the end do not count. */
   async awaitSent(timeoutMs: number, passesWaiting: boolean): Promise<SentState> {
     const { clock } = this.#parts;
-    const { end } = this.home.log;
+    const { end } = this.leader.log;
     const { window } = this.#sender;
     const leftOut = (): ReadonlySet<string> => (passesWaiting ? window.waitingKeys : new Set());
     const waitMs = this.#progress.paused || this.lastingTrouble !== undefined ? 0 : timeoutMs;
@@ -153,7 +153,7 @@ export class PartRunner {
       [...new Set([...waiting, ...(this.file.endState?.keys ?? [])])],
     ];
     if (from >= end) return { untilMs: Infinity, waitingKeys };
-    const reader = this.home.read(from);
+    const reader = this.leader.read(from);
     const chunk = await within(clock, drainMs, reader.next()).finally(() => reader.close());
     const first = chunk?.find((entry) => !('sequence' in entry) || entry.sequence >= from);
     return { untilMs: first !== undefined && 'sequence' in first ? first.timeMs : 0, waitingKeys };
@@ -209,7 +209,7 @@ export class PartRunner {
     this.#sender.stop();
     this.#receiver.stop();
     this.#dead.stop();
-    if (this.#isHome()) {
+    if (this.#isLeader()) {
       await within(this.#parts.clock, drainMs, this.#save()).catch((error: unknown) => this.#warnUnsaved(error));
     }
   }
@@ -233,7 +233,7 @@ export class PartRunner {
   }
 
   get #hasBacklog(): boolean {
-    const { waiting, inFlight } = this.#sender.window.counters(this.home.log.end);
+    const { waiting, inFlight } = this.#sender.window.counters(this.leader.log.end);
     return waiting + inFlight > 0;
   }
 
@@ -261,10 +261,10 @@ export class PartRunner {
 
   #look(): void {
     this.#alarm.set(this.#parts.clock.now() + lookMs);
-    this.#sender.skip(this.home.log.first, 'queue-limit');
+    this.#sender.skip(this.leader.log.first, 'queue-limit');
     this.#connectOrClose();
     this.#showTrouble();
-    if (this.#isSaving || !this.#isHome() || !(this.#isChanged || this.home.isStrict)) return;
+    if (this.#isSaving || !this.#isLeader() || !(this.#isChanged || this.leader.isStrict)) return;
     this.#isSaving = true;
     void this.#save()
       .catch((error: unknown) => this.#warnUnsaved(error))
@@ -279,20 +279,20 @@ export class PartRunner {
     const { endState } = this.file;
     this.#openSpans = sending.open.length + (endState?.keys.length ?? 0);
     const needed = sending.open[0]?.[0] ?? sending.position;
-    const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, { needed, end: this.home.log.next });
+    const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, { needed, end: this.leader.log.next });
     const stored = endState?.toStored();
     const endStateAt = stored === undefined ? undefined : sending.delivered;
     const progress = { ...this.#progress, ...sending, past, endState: stored, endStateAt };
     this.#isChanged = false;
     try {
-      await this.home.saveProgress(progressToBytes(progress));
+      await this.leader.saveProgress(progressToBytes(progress));
     } catch (error) {
       // The queue itself may have filled the disk. Then there is no room for the position until the delivered records are gone.
-      if (readField(error, 'code') === 'disk-full' && this.#isHome()) this.home.log.trim(needed);
+      if (readField(error, 'code') === 'disk-full' && this.#isLeader()) this.leader.log.trim(needed);
       throw error;
     }
-    if (!this.#isHome()) return;
-    this.home.log.trim(needed);
+    if (!this.#isLeader()) return;
+    this.leader.log.trim(needed);
     if (beganMs >= this.#leaseFromMs) this.#leaseUntilMs = beganMs + leaseMs;
     this.#connectOrClose();
     this.#sender.run();
@@ -300,7 +300,7 @@ export class PartRunner {
 
   #warnUnsaved(error: unknown): void {
     this.#isChanged = true;
-    if (this.#isHome()) {
+    if (this.#isLeader()) {
       this.#parts.log.warn('a bridge cannot store its position, so it may repeat messages', {
         bridge: this.file.name,
         error,
@@ -309,7 +309,7 @@ export class PartRunner {
   }
 
   #connectOrClose(): void {
-    const isOwner = this.#hasLease() && this.#isHome();
+    const isOwner = this.#hasLease() && this.#isLeader();
     if (isOwner && !this.#isStopped && !this.#progress.paused) {
       if (this.#closing === undefined) this.#links ??= this.#connect();
       return;
@@ -334,7 +334,7 @@ export class PartRunner {
 
   #backlog(): Backlog {
     const progress = (): SendProgress => this.#sender.window.progress();
-    return { file: this.file, parts: this.#parts, home: this.home, past: this.#progress.past, progress };
+    return { file: this.file, parts: this.#parts, leader: this.leader, past: this.#progress.past, progress };
   }
 
   async #findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
@@ -350,12 +350,12 @@ export class PartRunner {
     return joinWaiting(own === undefined ? others : [own, ...others]);
   }
 
-  #isHome(): boolean {
-    return this.#parts.queues.findHome(queueName(this.file.name, this.#part)) === this.home;
+  #isLeader(): boolean {
+    return this.#parts.queues.findLeader(queueName(this.file.name, this.#part)) === this.leader;
   }
 
   #hasLease(): boolean {
-    return !this.home.isStrict || this.#parts.clock.now() < this.#leaseUntilMs;
+    return !this.leader.isStrict || this.#parts.clock.now() < this.#leaseUntilMs;
   }
 
   #state(): BridgeState {

@@ -25,7 +25,7 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-topic',
 ]);
 
-/** Brings records to one queue, in order. It keeps them while the queue changes its home. */
+/** Brings records to one queue, in order. It keeps them while the queue changes its leader. */
 export class QueueWriter {
   readonly #stream: string;
   readonly #parts: BridgeParts;

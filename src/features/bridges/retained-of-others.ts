@@ -33,7 +33,7 @@ async function askBridge(asker: Asker, name: string): Promise<readonly WaitingRe
   return found.filter((waiting) => waiting !== undefined);
 }
 
-/** A queue has no runner while its node starts or its home moves. */
+/** A queue has no runner while its node starts or its leader moves. */
 async function findQueues(asker: Asker, name: string): Promise<readonly QueueState[]> {
   const { file, parts, place, cancel } = asker;
   const { clock, others, queues } = parts;

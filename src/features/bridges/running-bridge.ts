@@ -6,7 +6,7 @@ import { Alarm } from '../../core/time/alarm.js';
 import { sleep } from '../../core/time/waiting.js';
 import { toOrigin } from './machine/marks.js';
 import { bytesToProgress, fitProgress, noProgress, type Progress } from './machine/progress.js';
-import { type BridgeDeps, type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
+import { type BridgeDeps, type BridgeParts, type QueueLeader, queueName } from './bridge-parts.js';
 import { createNodeCounters, type NodeReport } from './bridge-reports.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Intake } from './intake.js';
@@ -16,14 +16,14 @@ import { PartRunner } from './part-runner.js';
 const turnMs = 400;
 const turnsMax = 5;
 
-/** One bridge on one node: its intake, and a runner for each queue whose home is here. */
+/** One bridge on one node: its intake, and a runner for each queue whose leader is here. */
 export class RunningBridge {
   readonly intake: Intake;
   readonly runners: Map<number, PartRunner> = new Map();
   readonly #parts: BridgeParts;
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
-  /** For each part, what ends the wish to be its home. */
+  /** For each part, what ends the wish to be its leader. */
   readonly #wishes: (() => void)[] = [];
   #file: BridgeFile;
   #following: Promise<unknown> = Promise.resolve();
@@ -97,7 +97,7 @@ export class RunningBridge {
     let length = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
     while (queues.has(queueName(name, length))) length += 1;
     while (!this.#isStopped && this.#wishes.length < length) {
-      this.#wishes.push(this.#parts.wishForHome(queueName(name, this.#wishes.length)));
+      this.#wishes.push(this.#parts.wishForLeader(queueName(name, this.#wishes.length)));
     }
     const made = await Promise.allSettled(Array.from({ length: this.#file.parts }, (_, part) => this.#makeQueue(part)));
     const followed = await Promise.allSettled(Array.from({ length }, (_, part) => this.#followPart(part)));
@@ -129,24 +129,24 @@ export class RunningBridge {
     const { queues, name } = this.#parts;
     const file = this.#file;
     const stream = queueName(name, part);
-    const findHome = (): QueueHome | undefined => (this.#isStopped ? undefined : queues.findHome(stream));
+    const findLeader = (): QueueLeader | undefined => (this.#isStopped ? undefined : queues.findLeader(stream));
     const old = this.runners.get(part);
-    if (old?.file === file && old.home === findHome()) return;
+    if (old?.file === file && old.leader === findLeader()) return;
     await old?.stop();
     this.runners.delete(part);
-    if (findHome() !== undefined) await queues.define(stream, file.queue);
-    const home = findHome();
-    if (home === undefined) return;
-    const progress = await this.#loadProgress(home);
-    if (home === findHome()) this.runners.set(part, new PartRunner(file, this.#parts, { part, home }, progress));
+    if (findLeader() !== undefined) await queues.define(stream, file.queue);
+    const leader = findLeader();
+    if (leader === undefined) return;
+    const progress = await this.#loadProgress(leader);
+    if (leader === findLeader()) this.runners.set(part, new PartRunner(file, this.#parts, { part, leader }, progress));
   }
 
-  async #loadProgress(home: QueueHome): Promise<Progress> {
+  async #loadProgress(leader: QueueLeader): Promise<Progress> {
     const { queues, name } = this.#parts;
-    const bytes = home.loadProgress();
+    const bytes = leader.loadProgress();
     const stored = bytes === undefined ? undefined : bytesToProgress(bytes);
-    if (stored?.queue === home.log.id) return fitProgress(stored, home.log.next);
-    const { id = home.log.id } = await (await queues.open(queueName(name, 0))).info();
-    return { ...noProgress, queue: home.log.id, origin: toOrigin(id) };
+    if (stored?.queue === leader.log.id) return fitProgress(stored, leader.log.next);
+    const { id = leader.log.id } = await (await queues.open(queueName(name, 0))).info();
+    return { ...noProgress, queue: leader.log.id, origin: toOrigin(id) };
   }
 }

@@ -9,7 +9,7 @@ import { type GivenUp, SendWindow } from './machine/send-window.js';
 import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
 import type { BridgeDropReason } from './api/bridge-results.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import type { BridgeParts, QueueHome, Receipt } from './bridge-parts.js';
+import type { BridgeParts, QueueLeader, Receipt } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
@@ -19,7 +19,7 @@ import type { ServerLinks } from './server-links.js';
 
 /** What a sender gets from its part. */
 export interface SenderParts extends BridgeParts {
-  readonly home: QueueHome;
+  readonly leader: QueueLeader;
   readonly dead: DeadLetters;
   /** `undefined` while this node may not send. */
   readonly findLinks: () => ServerLinks | undefined;
@@ -36,7 +36,7 @@ export class Sender {
   readonly #forwards: Forwards;
   readonly #origin: string;
   readonly #alarm: Alarm;
-  #reader: ReturnType<QueueHome['read']> | undefined;
+  #reader: ReturnType<QueueLeader['read']> | undefined;
   #isReading = false;
   #isStopped = false;
 
@@ -112,10 +112,10 @@ export class Sender {
   }
 
   async #read(): Promise<void> {
-    const { home, clock, log, name: bridge } = this.#parts;
+    const { leader, clock, log, name: bridge } = this.#parts;
     this.#isReading = true;
     try {
-      const chunk = await (this.#reader ??= home.read(this.window.wanted)).next();
+      const chunk = await (this.#reader ??= leader.read(this.window.wanted)).next();
       if (chunk === undefined || this.#isStopped) return;
       const nowMs = clock.now();
       for (const entry of chunk) {

@@ -1,4 +1,4 @@
-import type { QueueHome, QueueRecord, Queues, Refusals } from './bridge-parts.js';
+import type { QueueLeader, QueueRecord, Queues, Refusals } from './bridge-parts.js';
 import { ClusterError } from '../../core/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
@@ -13,7 +13,7 @@ import {
 /** The queues of bridges, on the streams of a node. */
 export function createQueues(streams: NodeStreams): Queues {
   const { self, directory, local, codec } = streams.parts;
-  const homes = new WeakMap<HostedStream, QueueHome>();
+  const leaders = new WeakMap<HostedStream, QueueLeader>();
   return {
     open: (name) => streams.open(name),
     has: (name) => streams.definitionOf(name) !== undefined,
@@ -24,11 +24,11 @@ export function createQueues(streams: NodeStreams): Queues {
     },
     dataNodes: () =>
       [...directory.dataNodes().map(({ name }) => name), ...(local === undefined ? [] : [self])].toSorted(),
-    findHome: (name) => {
+    findLeader: (name) => {
       const hosted = local?.findHosted(name);
       if (hosted === undefined) return undefined;
-      if (!homes.has(hosted)) homes.set(hosted, createHome(hosted, streams));
-      return homes.get(hosted);
+      if (!leaders.has(hosted)) leaders.set(hosted, createLeader(hosted, streams));
+      return leaders.get(hosted);
     },
     listen: (onChange) =>
       directory.listen((name) => {
@@ -45,16 +45,16 @@ export function createQueues(streams: NodeStreams): Queues {
 }
 
 /** Needs neither the index of ids nor a promise for each record. */
-async function writeHere({ home }: HostedStream, records: readonly QueueRecord[]): Promise<Refusals> {
+async function writeHere({ leader }: HostedStream, records: readonly QueueRecord[]): Promise<Refusals> {
   const refusals = new Map<number, ClusterError>();
   records.forEach((record, index) => {
     try {
-      home.write(toNewRecord(record));
+      leader.write(toNewRecord(record));
     } catch (error) {
       refusals.set(index, ClusterError.from(error, 'disk-failed'));
     }
   });
-  await home.stored();
+  await leader.stored();
   return refusals;
 }
 
@@ -62,8 +62,8 @@ function toNewRecord({ topic, value, source, id, key, headers }: QueueRecord): N
   return { topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } };
 }
 
-function createHome(hosted: HostedStream, { parts, readingRoom }: NodeStreams): QueueHome {
-  const { log, name } = hosted.home;
+function createLeader(hosted: HostedStream, { parts, readingRoom }: NodeStreams): QueueLeader {
+  const { log, name } = hosted.leader;
   const { copies = 1, strict: isStrict = false } = hosted.definition;
   return {
     log,

@@ -4,7 +4,7 @@ import { sleep } from '../../core/time/waiting.js';
 import { findCodecQueue } from '../../io/codec/codec-queue.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
-import type { BridgeParts, FoundRetained, QueueHome } from './bridge-parts.js';
+import type { BridgeParts, FoundRetained, QueueLeader } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
@@ -13,7 +13,7 @@ import type { Progress, SendProgress } from './machine/progress.js';
 export interface Backlog {
   readonly file: BridgeFile;
   readonly parts: BridgeParts;
-  readonly home: QueueHome;
+  readonly leader: QueueLeader;
   readonly past: Progress['past'];
   readonly progress: () => SendProgress;
 }
@@ -83,14 +83,14 @@ export function oldestOf({ open, position }: SendProgress): number {
   return open[0]?.[0] ?? position;
 }
 
-async function* readWaiting({ home, progress }: Backlog, cancel: CancelToken): AsyncIterable<readonly StreamEvent[]> {
+async function* readWaiting({ leader, progress }: Backlog, cancel: CancelToken): AsyncIterable<readonly StreamEvent[]> {
   const { open, position } = progress();
-  const { end, first } = home.log;
+  const { end, first } = leader.log;
   let next = Math.max(first, open[0]?.[0] ?? position);
   if (next >= end) return;
   const isWaiting = (sequence: number): boolean =>
     sequence >= position || open.some(([from, to]) => sequence >= from && sequence < to);
-  const reader = home.read(next);
+  const reader = leader.read(next);
   const unlisten = cancel.listen(() => reader.close());
   try {
     while (next < end) {

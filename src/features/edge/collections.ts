@@ -101,7 +101,7 @@ export class Collections {
     return new Follower({ source, target, local, clock, random, logger, concerns });
   }
 
-  /** Another home may have defined the other half of a circle meanwhile. */
+  /** Another leader may have defined the other half of a circle meanwhile. */
   async #checkPath(target: string): Promise<void> {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
   }

@@ -41,7 +41,7 @@ import { packMessage } from './pack-message.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;
-/** Longer than the change of a home after a stop or a crash, and shorter than the deadline of the call. */
+/** Longer than the change of a leader after a stop or a crash, and shorter than the deadline of the call. */
 const takeOverMs = 3000;
 const askAgainMs = 50;
 
@@ -165,7 +165,7 @@ function followHandlers(
 
 /**
  * How far a stream of this hub has a log of an edge. It waits while a copy takes over, because an edge that is refused pauses longer each
- * time, and would come back long after the new home.
+ * time, and would come back long after the new leader.
  */
 async function askPosition(
   streams: NodeStreams,
@@ -230,13 +230,13 @@ function requireFollow(edge: Principal, stream: string): void {
   throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${todo}`);
 }
 
-/** The records of a stream, wherever its home is. */
+/** The records of a stream, wherever its leader is. */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
   const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream);
   // Without lives, the records that a merge moves would be left out.
   const isCollectable = lives !== undefined || definition.copies !== 2 || definition.strict === true;
   if (log !== undefined && next !== undefined && isCollectable) return { log, next, ...(lives && { lives }) };
-  throw new ClusterError('incompatible', `the home of stream ${stream} has an older release: update it`);
+  throw new ClusterError('incompatible', `the leader of stream ${stream} has an older release: update it`);
 }
 
 /** Yields what the cluster collects from an edge, and again whenever that has changed. */

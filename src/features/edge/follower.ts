@@ -17,7 +17,7 @@ import { Stoppage, type StoppageParts } from './stoppage.js';
 export interface FollowedSource {
   /** The source as a person reads it in a log line. */
   readonly text: string;
-  /** The id of its log, and the sequence that its next record gets. Rejects while its home is away. */
+  /** The id of its log, and the sequence that its next record gets. Rejects while its leader is away. */
   find(): Promise<FoundLog>;
   /** Reads from a sequence on: first the past, then what comes. Fails unless this is still the newest life of the log. */
   read(life: string, from: number): ChunkSource;

@@ -21,7 +21,7 @@ export class SentStream {
     this.#name = name;
     this.#local = local;
     this.#stream = stream;
-    this.#log = stream.home.log;
+    this.#log = stream.leader.log;
     this.log = this.#log.id;
   }
 

@@ -48,10 +48,15 @@ export class ContentStream {
     return next - 1;
   }
 
-  /** The home and its copies; `undefined` while one of them is missing or behind. */
+  /** The leader and its copies; `undefined` while one of them is missing or behind. */
   async findReplicas(): Promise<ReadonlySet<string> | undefined> {
-    const { home, copy = home, copyNodes = [], definition } = await (await this.#streams.open(this.name)).info();
-    const replicas = new Set([home, copy, ...copyNodes]);
+    const {
+      home: leader,
+      copy = leader,
+      copyNodes = [],
+      definition,
+    } = await (await this.#streams.open(this.name)).info();
+    const replicas = new Set([leader, copy, ...copyNodes]);
     return replicas.size < (definition.copies ?? 1) ? undefined : replicas;
   }
 

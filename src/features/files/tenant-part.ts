@@ -2,7 +2,7 @@ import { findTenant } from '../../core/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { registry } from '../../state/registry/feature.js';
-import { findHomeBytes, removeStream } from '../../state/streams/api/search-streams.js';
+import { findLeaderBytes, removeStream } from '../../state/streams/api/search-streams.js';
 import { catalogRoot } from './catalog.js';
 import { contentStreamStart } from './content-stream.js';
 import { filesRef } from './files-ref.js';
@@ -19,7 +19,7 @@ export function extend(host: FeatureHost): TenantPart {
         // The sweeper alone would wait for ever for a node that is lost.
         if (await sweeper.discard(entry)) await removeStream(host, stream);
       };
-      search.shared('files and uploads', findTenant(entry.name), remove, findHomeBytes(host, stream));
+      search.shared('files and uploads', findTenant(entry.name), remove, findLeaderBytes(host, stream));
     }
   };
 }

@@ -3,14 +3,14 @@ import { describeRole, type Keeping } from './weak-points.js';
 
 /** The data of one node that has fewer copies than it should have. A node can have thousands of streams, so they share one concern. */
 export function findMissingCopies(keeping: Keeping): readonly Concern[] {
-  return [...judgeHomes(keeping), ...judgeNodes(keeping), ...judgeData(keeping)];
+  return [...judgeLeaders(keeping), ...judgeNodes(keeping), ...judgeData(keeping)];
 }
 
-function judgeHomes({ homeless }: Keeping): readonly Concern[] {
-  if (homeless.length === 0) return [];
-  const homes = listNames([...new Set(homeless.map(({ home }) => home))]);
-  const message = `Their home is away, and no replica has taken over: ${listNames(homeless.map(({ name }) => name))}.`;
-  return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${homes}, or repair the network.` }];
+function judgeLeaders({ leaderless }: Keeping): readonly Concern[] {
+  if (leaderless.length === 0) return [];
+  const leaders = listNames([...new Set(leaderless.map(({ home: leader }) => leader))]);
+  const message = `Their leader is away, and no replica has taken over: ${listNames(leaderless.map(({ name }) => name))}.`;
+  return [{ kind: 'stopped', subject: 'streams', message, remedy: `Start ${leaders}, or repair the network.` }];
 }
 
 /** Placement calls a slot complete when all running nodes have it, so only this shows that keys lack their third copy. */

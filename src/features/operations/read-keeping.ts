@@ -66,12 +66,14 @@ function readKeeping(node: FeatureHost): Keeping {
       const member = [membership.self, ...membership.members()].find(({ address }) => address === voter);
       return member && zoneOf(member.name);
     }),
-    streams: places.flatMap(({ name, place: { home, definition, copies = [] } }) =>
-      home === node.name
-        ? { name, definition, replicas: 1 + copies.length, zone: findOnlyZone([home, ...copies].map(zoneOf)) }
+    streams: places.flatMap(({ name, place: { home: leader, definition, copies = [] } }) =>
+      leader === node.name
+        ? { name, definition, replicas: 1 + copies.length, zone: findOnlyZone([leader, ...copies].map(zoneOf)) }
         : [],
     ),
-    homeless: places.flatMap(({ name, place: { home } }) => (members.has(home) ? [] : { name, home })),
+    leaderless: places.flatMap(({ name, place: { home: leader } }) =>
+      members.has(leader) ? [] : { name, home: leader },
+    ),
     roles: node.find(placement)?.placement.info() ?? [],
     unlisted: nodeSinksOf(node).unlisted,
   };

@@ -45,7 +45,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.api(streamsFeature).list();
   const single = streams.filter(
-    ({ home, copy, definition }) => home === node.name && (definition.copies ?? 1) > 1 && copy === undefined,
+    ({ home: leader, copy, definition }) => leader === node.name && (definition.copies ?? 1) > 1 && copy === undefined,
   );
   const unsettled = [
     ...findStarting(node),

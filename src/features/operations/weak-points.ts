@@ -19,7 +19,7 @@ export interface DataNode {
 interface KeptStream {
   readonly name: string;
   readonly definition: StreamDefinition;
-  /** The nodes that have every confirmed record, with the home. */
+  /** The nodes that have every confirmed record, with the leader. */
   readonly replicas: number;
   /** Set if they are all in one zone. */
   readonly zone?: string | undefined;
@@ -38,10 +38,10 @@ export interface Keeping {
   readonly voters: readonly string[];
   /** The zone of each of them. */
   readonly voterZones?: readonly (string | undefined)[];
-  /** The streams whose home this node is. */
+  /** The streams whose leader this node is. */
   readonly streams: readonly KeptStream[];
-  /** The streams whose last home is no member. */
-  readonly homeless: readonly { readonly name: string; readonly home: string }[];
+  /** The streams whose last leader is no member. */
+  readonly leaderless: readonly { readonly name: string; readonly home: string }[];
   readonly roles: readonly KeptRole[];
   /** The rules and bridges of this node for which no acknowledgement waits, such as `rule cool`. */
   readonly unlisted: readonly string[];
@@ -138,13 +138,13 @@ function judgeStream({ name, definition, replicas }: KeptStream, copies: Copies 
   if (name.startsWith(hubCopyStreamStart)) return [];
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
-    const message = 'it has one replica, so its records are lost with the disk of its home';
+    const message = 'it has one replica, so its records are lost with the disk of its leader';
     const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
     return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
   }
   if (awaitsStrict(definition)) {
     const message =
-      'its second replica is not in sync, so only the disk of its home has its records, also the new ones';
+      'its second replica is not in sync, so only the disk of its leader has its records, also the new ones';
     return [{ subject, message, remedy: 'stop no node until this line has gone; the replica catches up by itself' }];
   }
   if (copies !== undefined && definition.strict !== true && replicas === 1) {
@@ -156,7 +156,7 @@ function judgeStream({ name, definition, replicas }: KeptStream, copies: Copies 
   }
   if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
   return [
-    { subject, message: 'it misses the events that are published while its home is replaced', remedy: setSwitch },
+    { subject, message: 'it misses the events that are published while its leader is replaced', remedy: setSwitch },
   ];
 }
 

@@ -9,7 +9,7 @@ import type { KeyCall as KeyCallRequest } from './api.js';
 import { CallLine, CallLines } from './call-line.js';
 import { type CallTarget, KeyCall, type KeyCallOwner } from './key-call.js';
 import { listsMethod, methodsKey, slotsMax } from './placement-rows.js';
-import type { RoleHome } from './role-home.js';
+import type { HostedRole } from './hosted-role.js';
 import type { RoleView } from './role-view.js';
 
 /** What is needed to make calls. */
@@ -18,7 +18,7 @@ export interface KeyCallerDeps {
   readonly clock: Clock;
   readonly links: Links;
   readonly table: SharedTable;
-  readonly findHome: (role: string) => RoleHome | undefined;
+  readonly findHosted: (role: string) => HostedRole | undefined;
   readonly findView: (role: string) => RoleView | undefined;
   /** Tells the next owner of a slot that a call waits for it. */
   readonly want: (node: string, role: string, slot: number) => void;
@@ -108,20 +108,22 @@ export class KeyCaller implements KeyCallOwner {
   }
 
   findTarget({ role, key, hash }: CallLine, hint: string | undefined): CallTarget {
-    const { findHome, findView, links } = this.#deps;
-    const home = findHome(role);
+    const { findHosted, findView, links } = this.#deps;
+    const hosted = findHosted(role);
     const view = findView(role);
-    if (view === undefined || (home === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
+    if (view === undefined || (hosted === undefined && view.nodes.size === 0)) return { kind: 'no-role' };
     const self = this.self.name;
     const owner = hint ?? view.directory.ownerOf(hash & (view.slots - 1))?.node ?? self;
-    if (home !== undefined && (owner === self || home.owns(key))) return { kind: 'here', owner: self, route: home };
+    if (hosted !== undefined && (owner === self || hosted.owns(key))) {
+      return { kind: 'here', owner: self, route: hosted };
+    }
     const link = owner === self ? undefined : (links.findLink(owner) ?? this.#findRelay(owner, view));
     return link === undefined ? { kind: 'wait' } : { kind: 'link', owner, route: link };
   }
 
   findNodeWith(role: string, method: string): string | undefined {
-    const { findHome, table } = this.#deps;
-    if (findHome(role)?.hasMethod(method) === true) return this.self.name;
+    const { findHosted, table } = this.#deps;
+    if (findHosted(role)?.hasMethod(method) === true) return this.self.name;
     return table.nodes().find((node) => listsMethod(table.rowsOf(node).get(methodsKey(role)), method))?.name;
   }
 
@@ -169,13 +171,13 @@ export class KeyCaller implements KeyCallOwner {
 
   /** The slots of a large role get their owners in turns. An earlier release takes them all at once, and does not know the message. */
   #tellWanted(role: string): void {
-    const { findHome, findView, want } = this.#deps;
+    const { findHosted, findView, want } = this.#deps;
     const view = findView(role);
     if (view === undefined || view.slots <= unpacedSlotsMax) return;
     const slots = new Set(Array.from(this.#waiting.get(role) ?? [], ({ hash }) => hash & (view.slots - 1)));
     for (const slot of slots) {
       if (view.directory.ownerOf(slot) !== undefined) continue;
-      const [next = ''] = (findHome(role) ?? view).rankedFor(slot);
+      const [next = ''] = (findHosted(role) ?? view).rankedFor(slot);
       const row = view.nodes.get(next);
       if (row?.stance !== undefined) want(next, role, slot);
     }

@@ -30,8 +30,8 @@ import { KeyCaller } from './key-caller.js';
 import { PeerChannels } from './peer-channels.js';
 import { nodeRow, nodeRowValue, readRoleKey } from './placement-rows.js';
 import { PresentNodes } from './present-nodes.js';
-import { RoleHome } from './role-home.js';
-import type { RoleDefinition } from './role-home-deps.js';
+import { HostedRole } from './hosted-role.js';
+import type { RoleDefinition } from './hosted-role-deps.js';
 import type { MemberFolders } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
@@ -72,7 +72,7 @@ export class NodePlacement implements Placement {
   readonly #channels: PeerChannels;
   readonly #caller: KeyCaller;
   readonly #views = new Map<string, RoleView>();
-  readonly #homes = new Map<string, RoleHome>();
+  readonly #hostedRoles = new Map<string, HostedRole>();
   /** Roles whose records are being deleted. A new one would load some of them, and then lose its own. */
   readonly #erasing = new Set<string>();
   readonly #counts: Record<string, number> = {};
@@ -121,7 +121,7 @@ export class NodePlacement implements Placement {
       self: links.self,
       clock,
       links,
-      findHome: (role) => this.#homes.get(role),
+      findHosted: (role) => this.#hostedRoles.get(role),
       findView: (role) => this.#findView(role),
       table,
       want: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
@@ -131,9 +131,9 @@ export class NodePlacement implements Placement {
       links,
       origin: { node: this.#self, exposeStacks },
       serve: (role, call) => {
-        const home = this.#homes.get(role);
-        home?.serve(call);
-        return home !== undefined;
+        const hosted = this.#hostedRoles.get(role);
+        hosted?.serve(call);
+        return hosted !== undefined;
       },
     };
     this.#unlisten = [
@@ -158,15 +158,15 @@ export class NodePlacement implements Placement {
 
   /** See `SinkCopiesDeps.placement`. */
   keepCopies({ name, slots, strict }: SinkRole): boolean {
-    if (this.#homes.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
+    if (this.#hostedRoles.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
     // Its owners merge, so only they can say what a merge loses.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
     return true;
   }
 
-  findCopyOnly(role: string): RoleHome | undefined {
-    const home = this.#homes.get(role);
-    return home?.isCopyOnly === true ? home : undefined;
+  findCopyOnly(role: string): HostedRole | undefined {
+    const hosted = this.#hostedRoles.get(role);
+    return hosted?.isCopyOnly === true ? hosted : undefined;
   }
 
   join(role: RoleDefinition): PlacedRole {
@@ -179,12 +179,12 @@ export class NodePlacement implements Placement {
       return copies;
     }
     copies?.end();
-    return beginOutsideCalls(() => this.#createHome(role, slots));
+    return beginOutsideCalls(() => this.#createHosted(role, slots));
   }
 
-  #createHome(role: RoleDefinition, slots: number): PlacedRole {
+  #createHosted(role: RoleDefinition, slots: number): PlacedRole {
     const { name } = role;
-    if (this.#homes.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
+    if (this.#hostedRoles.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
     if (this.#erasing.has(name)) {
       throw new ClusterError('unavailable', `the old records of ${name} are still being deleted`);
     }
@@ -196,7 +196,7 @@ export class NodePlacement implements Placement {
       throw new ClusterError('invalid-options', text);
     }
     const { table, clock, logger, state, registry, concerns, copies, folders, degraded } = this.#deps;
-    const home = new RoleHome(role, {
+    const hosted = new HostedRole(role, {
       self: this.#self,
       clock,
       logger,
@@ -216,23 +216,23 @@ export class NodePlacement implements Placement {
         this.#warn(name, event);
       },
       moved: () => this.#caller.check(name),
-      ended: () => void this.#homes.delete(name),
+      ended: () => void this.#hostedRoles.delete(name),
       erase: (run) => {
         this.#views.delete(name);
         this.#erasing.add(name);
         return run().finally(() => this.#erasing.delete(name));
       },
     });
-    if (this.#homes.size === 0) this.#present.joined(clock.now());
+    if (this.#hostedRoles.size === 0) this.#present.joined(clock.now());
     this.#machine.view.isReady = this.#present.isReady(clock.now());
-    this.#homes.set(name, home);
+    this.#hostedRoles.set(name, hosted);
     table.set(nodeRow, nodeRowValue(true));
-    home.nodesChanged();
+    hosted.nodesChanged();
     // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
-    if (home.confirmsAlone && role.delaysStartup !== false) {
-      this.#deps.startup.add(`placement of ${name}`, home.ready);
+    if (hosted.confirmsAlone && role.delaysStartup !== false) {
+      this.#deps.startup.add(`placement of ${name}`, hosted.ready);
     }
-    return home;
+    return hosted;
   }
 
   call(request: KeyCall): Promise<Uint8Array> {
@@ -247,27 +247,27 @@ export class NodePlacement implements Placement {
   }
 
   explain(role: string, key: string): KeyPlacement {
-    const home = this.#homes.get(role);
+    const hosted = this.#hostedRoles.get(role);
     const view = this.#findView(role);
     const slot = keyToSlot(key, view?.slots ?? slotsDefault);
-    const ranked = (home ?? view)?.rankedFor(slot) ?? [];
+    const ranked = (hosted ?? view)?.rankedFor(slot) ?? [];
     const owner = this.findOwner(role, key);
-    return { role, slot, owner, copy: home?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
+    return { role, slot, owner, copy: hosted?.copyOf(slot), ranked, state: stateOf(owner, ranked) };
   }
 
   findOwner(role: string, key: string): string | undefined {
-    if (this.#homes.get(role)?.owns(key) === true) return this.#self;
+    if (this.#hostedRoles.get(role)?.owns(key) === true) return this.#self;
     const view = this.#findView(role);
     return view?.directory.ownerOf(keyToSlot(key, view.slots))?.node;
   }
 
   info(): readonly RoleInfo[] {
-    return Array.from(this.#homes.values(), (home) => home.info());
+    return Array.from(this.#hostedRoles.values(), (hosted) => hosted.info());
   }
 
   /** Like `info`, without the records: for metrics. */
   countSlots(): readonly SlotCounts[] {
-    return Array.from(this.#homes.values(), (home) => home.countSlots());
+    return Array.from(this.#hostedRoles.values(), (hosted) => hosted.countSlots());
   }
 
   /** Hands all slots over. Calls to other nodes work until `close`. Idempotent. */
@@ -278,7 +278,7 @@ export class NodePlacement implements Placement {
 
   async #stop(): Promise<void> {
     const { table, clock } = this.#deps;
-    await Promise.all(Array.from(this.#homes.values(), (home) => home.leave()));
+    await Promise.all(Array.from(this.#hostedRoles.values(), (hosted) => hosted.leave()));
     table.set(nodeRow, nodeRowValue(false));
     // Calls come until the others know that this node owns nothing.
     await waitFor(clock, leaseMs, (done) => table.whenHeld(table.revision, done));
@@ -303,13 +303,13 @@ export class NodePlacement implements Placement {
     this.#restMs = 0;
     this.#machine.view.isReady = this.#present.isReady(now);
     this.#machine.tick(now);
-    for (const home of this.#homes.values()) home.tick(now);
+    for (const hosted of this.#hostedRoles.values()) hosted.tick(now);
     this.#room.check();
     this.#caller.checkAll();
   }
 
   #rest(): number | undefined {
-    for (const home of this.#homes.values()) if (!home.isSteady) return undefined;
+    for (const hosted of this.#hostedRoles.values()) if (!hosted.isSteady) return undefined;
     const restMs = this.#machine.rest(this.#deps.clock.now());
     this.#restMs = restMs ?? 0;
     return restMs;
@@ -328,7 +328,7 @@ export class NodePlacement implements Placement {
       },
       slot: (role, message) => {
         if (role !== lastRole) {
-          isMisfit = this.#homes.has(role) && this.#views.get(role)?.misfits.has(from.name) === true;
+          isMisfit = this.#hostedRoles.has(role) && this.#views.get(role)?.misfits.has(from.name) === true;
         }
         lastRole = role;
         if (!isMisfit && (isKnown || epoch === undefined)) this.#machine.receiveSlot(from.name, role, message, now);
@@ -351,7 +351,7 @@ export class NodePlacement implements Placement {
     const { names, epochs } = this.#present;
     this.#machine.setPresent(epochs, now);
     this.#channels.update(names);
-    for (const home of this.#homes.values()) home.nodesChanged();
+    for (const hosted of this.#hostedRoles.values()) hosted.nodesChanged();
   }
 
   #tableChanged(change: TableChange): void {
@@ -374,7 +374,7 @@ export class NodePlacement implements Placement {
       view.setNode(node.name, value);
       if (view.misfits.size > 0) this.#warn(key.role, 'misfit');
       if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
-      this.#homes.get(key.role)?.nodesChanged();
+      this.#hostedRoles.get(key.role)?.nodesChanged();
     } else view.setOwned(node.name, key.part, value);
     this.#caller.check(key.role);
   }

@@ -58,7 +58,7 @@ export interface Sinks extends Keeper {
 export interface ServedStreams {
   /** `isOnBeat`: many reports come, and this one has waited for others. */
   append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
-  /** The home and the copies that this node last knew of, also those that are away. */
+  /** The leader and the copies that this node last knew of, also those that are away. */
   replicasOf(stream: string): readonly string[];
   /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
   isRemoved(stream: string, id: string): boolean;
@@ -79,7 +79,7 @@ export interface Sink {
   readonly kind: SinkKind;
   readonly name: string;
   readonly patterns: readonly string[];
-  /** Tells a stream from a removed one of the same name. Only its home lists it. */
+  /** Tells a stream from a removed one of the same name. Only its leader lists it. */
   readonly streamId?: string | undefined;
   /** The group of a bridge or rule. Its strategy chooses the node for each event. */
   readonly group?: string;

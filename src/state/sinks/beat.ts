@@ -76,7 +76,7 @@ export class Beat {
     if (this.#heldCount >= eventsMax) this.#runAll();
   };
 
-  /** By the wall clock, so that the batches of all nodes reach a home together and share its sync. */
+  /** By the wall clock, so that the batches of all nodes reach a leader together and share its sync. */
   #plan(): void {
     const clock = this.#clock;
     this.#isOn = true;

@@ -39,7 +39,7 @@ export interface OwnSinksDeps {
 export const unclaimedMaxMs = 60_000;
 /** The time that other nodes have to start a bridge or rule that has moved to them. */
 const handOverMs = 10_000;
-/** Two homes of one name in a partition may both reach the registry. Each leaves the entry of the other for this time. */
+/** Two leaders of one name in a partition may both reach the registry. Each leaves the entry of the other for this time. */
 const replacedMaxMs = 10_000;
 const waitMaxMs = leaseMs + 2000;
 const writesMax = 32;

@@ -16,13 +16,13 @@ export type { ConsumerOptions, StreamSettings } from './options.js';
 
 /**
  * Streams record events, so that programs can read the past and then go on with what comes. All nodes that define the same name share one
- * stream. One node, the stream's home, keeps the records; any node may append, read and consume.
+ * stream. One node, the stream's leader, keeps the records; any node may append, read and consume.
  */
 export interface Streams {
   /**
-   * Defines a stream, or joins the one that has this name. Resolves when its home is known. A stream that exists takes what makes it keep more, such as a longer
-   * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the home must be asked and is away;
-   * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the home has no room for a new stream.
+   * Defines a stream, or joins the one that has this name. Resolves when its leader is known. A stream that exists takes what makes it keep more, such as a longer
+   * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the leader must be asked and is away;
+   * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the leader has no room for a new stream.
    */
   define(
     name: string,
@@ -33,7 +33,7 @@ export interface Streams {
     },
   ): Promise<EventStream>;
   /**
-   * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its home. Rejects
+   * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its leader. Rejects
    * with `not-found`. `copies` and `strict` keep their values if they are left out, and cannot change while a node has an earlier release (`incompatible`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
@@ -46,7 +46,7 @@ export interface Streams {
    * its time has passed by then. Rejects with `unavailable` on a node without a data folder, and with `disk-full` when there is no room.
    */
   publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
-  /** Deletes a stream with its records and its consumers, on its home. Programs that still use it get `not-found`. */
+  /** Deletes a stream with its records and its consumers, on its leader. Programs that still use it get `not-found`. */
   remove(name: string): Promise<void>;
 }
 
@@ -72,7 +72,7 @@ export interface EventStream {
   append(value: unknown, options?: AppendOptions): Promise<AppendReceipt>;
   /** Reads the past and then what comes, without a gap or a repetition between both. */
   read(options?: ReadOptions): StreamReading;
-  /** The consumer of this name, which keeps its position on the stream's home. */
+  /** The consumer of this name, which keeps its position on the stream's leader. */
   consumer(name: string, options?: ConsumerOptions): StreamConsumer;
   info(): Promise<StreamInfo>;
 }
@@ -100,7 +100,7 @@ export interface AppendReceipt {
   readonly sequence: number;
   /** True when the stream had a record of this id already. */
   readonly repeated: boolean;
-  /** For a replicated stream: the nodes that have the record. 1 if the home sees no other node with a data folder. */
+  /** For a replicated stream: the nodes that have the record. 1 if the leader sees no other node with a data folder. */
   readonly copies?: number;
 }
 
@@ -138,7 +138,7 @@ export interface StreamGap {
   readonly from: number;
   readonly to: number;
   /**
-   * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the home was away, or too slow, while events
+   * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the leader was away, or too slow, while events
    * were published. `merged`: the reader goes on where it has read the other half of a partition, and these sequences have other records now.
    */
   readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
@@ -149,7 +149,7 @@ export interface StreamGap {
 
 /**
  * Events at the pace of the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
- * `unavailable` when the stream's home is away.
+ * `unavailable` when the stream's leader is away.
  */
 export interface StreamReading extends AsyncIterable<StreamEvent> {
   toObservable(): Observable<StreamEvent>;
@@ -195,7 +195,7 @@ export interface HandledEvent extends StreamEvent {
 export interface Delivery extends StreamEvent {
   /** 1 for the first delivery. */
   readonly attempt: number;
-  /** Acknowledges the event. Resolves when the stream's home has stored that. */
+  /** Acknowledges the event. Resolves when the stream's leader has stored that. */
   done(): Promise<void>;
   /** Delivers the event again after this time, such as `'30s'`; a number is milliseconds. Without it, the pauses of the consumer apply. */
   later(delay?: Duration | number): Promise<void>;
@@ -208,17 +208,17 @@ export interface Delivery extends StreamEvent {
 /** The state of a stream. */
 export interface StreamInfo {
   readonly name: string;
-  /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the home is away. */
+  /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the leader is away. */
   readonly id?: string;
   /** The node that keeps the records. */
   readonly home: string;
   /** The second node of a replicated stream, while it has every confirmed record. */
   readonly copy?: string;
-  /** For a stream with `copies: 3`: all nodes besides the home that have every confirmed record. */
+  /** For a stream with `copies: 3`: all nodes besides the leader that have every confirmed record. */
   readonly copyNodes?: readonly string[];
   readonly available: boolean;
   readonly definition: StreamDefinition;
-  /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the home is away. */
+  /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the leader is away. */
   readonly first?: number;
   readonly next?: number;
   readonly bytes?: number;

@@ -7,9 +7,9 @@ import type { AppendResult, NewRecord } from './stream-host.js';
 /** Records and bytes of one call to another node. */
 const recordsMax = 4096;
 const bytesMax = 1024 * 1024;
-/** Records that may wait for the home. */
+/** Records that may wait for the leader. */
 const waitingMax = 65_536;
-/** How long records wait for a new home, and the pause between two tries. */
+/** How long records wait for a new leader, and the pause between two tries. */
 const takeOverMs = 20_000;
 const retryMs = 50;
 
@@ -30,7 +30,7 @@ interface Tries {
 }
 
 /**
- * Sends records to the home of a stream in the order in which they were appended. While one call is on its way, the next records are collected for
+ * Sends records to the leader of a stream in the order in which they were appended. While one call is on its way, the next records are collected for
  * the one after it.
  */
 export class AppendLine {
@@ -94,7 +94,7 @@ export class AppendLine {
     this.#isSending = false;
   }
 
-  /** While a replicated stream changes its home, records are sent again if that cannot store them twice. */
+  /** While a replicated stream changes its leader, records are sent again if that cannot store them twice. */
   async #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
     const { records, beatOf } = tries;
     const { clock, hostOf } = this.#parts;
@@ -136,7 +136,7 @@ function errorOfAll({ unknown }: Tries, last: unknown): unknown {
 }
 
 function tooFew(): ClusterError {
-  return new ClusterError('protocol', 'the home of the stream sent too few receipts');
+  return new ClusterError('protocol', 'the leader of the stream sent too few receipts');
 }
 
 function isUnsent(error: unknown): boolean {

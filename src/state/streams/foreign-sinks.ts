@@ -8,8 +8,8 @@ import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 const lookMs = 1000;
 
 /**
- * Lists the streams of homes without the switch `copies` as sinks, because such a home lists nothing itself. So they miss no acknowledged report
- * while the switch is turned on node by node. A home of an earlier release is left out: it would store each report twice.
+ * Lists the streams of leaders without the switch `copies` as sinks, because such a leader lists nothing itself. So they miss no acknowledged report
+ * while the switch is turned on node by node. A leader of an earlier release is left out: it would store each report twice.
  */
 export class ForeignSinks {
   readonly #directory: StreamDirectory;
@@ -17,13 +17,13 @@ export class ForeignSinks {
   readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
   readonly #unlisten: readonly Unlisten[];
   readonly #forgetRemoved: (name: string) => Promise<void>;
-  /** The streams whose homes are being asked. */
+  /** The streams whose leaders are being asked. */
   readonly #asked = new Set<string>();
-  /** The streams whose homes were seen without them. */
+  /** The streams whose leaders were seen without them. */
   readonly #missing = new Set<string>();
   readonly #logger: Logger;
 
-  /** `forgetRemoved` asks the home of a stream, and never rejects. */
+  /** `forgetRemoved` asks the leader of a stream, and never rejects. */
   constructor(
     directory: StreamDirectory,
     sinks: Sinks,
@@ -53,9 +53,9 @@ export class ForeignSinks {
     for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#look(name);
   }
 
-  /** A home that is back without its stream may have crashed in the middle of a removal. */
-  #askHome(name: string, { home, term }: Pick<StreamPlace, 'home' | 'term'>): void {
-    if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === home)) return;
+  /** A leader that is back without its stream may have crashed in the middle of a removal. */
+  #askLeader(name: string, { home: leader, term }: Pick<StreamPlace, 'home' | 'term'>): void {
+    if (this.#asked.has(name) || !this.#directory.dataNodes().some((node) => node.name === leader)) return;
     this.#asked.add(name);
     // A replicated stream is gone only if somebody has removed it.
     if (term === undefined) this.#missing.add(name);
@@ -65,11 +65,11 @@ export class ForeignSinks {
   #look(name: string): void {
     const place = this.#directory.find(name);
     const known = this.#claims.get(name);
-    // A stream counts also while its home is away.
-    if (place?.present === false) return known && this.#askHome(name, place);
+    // A stream counts also while its leader is away.
+    if (place?.present === false) return known && this.#askLeader(name, place);
     if (this.#missing.delete(name) && place === undefined) {
       const text =
-        'reports wait for a stream no more, because its home is back without it: if nobody has removed it, give that node its data folder again';
+        'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data folder again';
       this.#logger.warn(text, { stream: name });
     }
     const patterns = place?.definition.topics;
@@ -77,8 +77,8 @@ export class ForeignSinks {
       if (this.#claims.delete(name)) void this.#sinks.remove('stream', name);
       return;
     }
-    const home = this.#directory.dataNodes().find((node) => node.name === place?.home);
-    if (home?.isCurrent !== true || home.copies !== undefined) {
+    const leader = this.#directory.dataNodes().find((node) => node.name === place?.home);
+    if (leader?.isCurrent !== true || leader.copies !== undefined) {
       known?.claim.release();
       this.#claims.delete(name);
       return;

@@ -20,7 +20,7 @@ import {
   planAddedTopics,
 } from './consumers/earlier-topics.js';
 import { TrimHold, trimHoldKey } from './consumers/trim-hold.js';
-import { ConsumerHome } from './consumers/consumer-home.js';
+import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
 import { textOf } from './definition.js';
 import { BeatJoin } from './copies/beat-join.js';
 import { syncOf, toShown } from './keeping.js';
@@ -44,13 +44,13 @@ import type {
 } from './stream-host.js';
 import type { Reading } from './limited-series.js';
 import { StreamCounts } from './stream-counts.js';
-import type { StreamHome } from './stream-home.js';
+import type { StreamLeader } from './stream-leader.js';
 import { StreamRecorder } from './stream-recorder.js';
 
 /** Where events go that a consumer could not handle. */
 export type BuryIn = (stream: string, record: NewRecord, source: StreamDefinition) => Promise<void>;
 
-const noConsumers: ReadonlyMap<string, ConsumerHome> = new Map();
+const noConsumers: ReadonlyMap<string, ConsumerCoordinator> = new Map();
 
 /** No consumer has this name. */
 const ownerKey = '$owner';
@@ -63,7 +63,7 @@ const deployMs = 3_600_000;
 
 /** A stream that lives on this node, with its recorder and its consumers. */
 export class HostedStream {
-  readonly home: StreamHome;
+  readonly leader: StreamLeader;
   /** Opening has changed positions that lay behind the end of the log. */
   readonly hasCorrected: boolean;
   readonly #parts: LocalStreamsParts;
@@ -75,31 +75,31 @@ export class HostedStream {
   #beat: BeatJoin | undefined;
   #hold: TrimHold | undefined;
   #endError: ClusterError | undefined;
-  #usedConsumers: Map<string, ConsumerHome> | undefined;
+  #usedConsumers: Map<string, ConsumerCoordinator> | undefined;
   readonly recorder: StreamRecorder | undefined;
   readonly #counts = new StreamCounts();
   /** What the stream had when this node opened it. */
   readonly #openedAt: number;
   readonly #lives: LogLives;
 
-  constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
-    this.home = home;
-    this.#openedAt = home.log.next;
+  constructor(leader: StreamLeader, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
+    this.leader = leader;
+    this.#openedAt = leader.log.next;
     this.#parts = parts;
     this.#bury = bury;
-    this.#state = home.copied?.state ?? parts.store;
-    this.#settings = this.#state.table(`consumers/${home.name}`);
-    this.#lives = new LogLives(home.name, home.log, this.#state, parts);
-    home.useLives(this.#lives);
-    const origins = this.#state.table(`origins/${home.name}`);
+    this.#state = leader.copied?.state ?? parts.store;
+    this.#settings = this.#state.table(`consumers/${leader.name}`);
+    this.#lives = new LogLives(leader.name, leader.log, this.#state, parts);
+    leader.useLives(this.#lives);
+    const origins = this.#state.table(`origins/${leader.name}`);
     const originCount = origins.size;
-    if (originCount > 0) this.#usedOrigins = new Origins(home, origins, parts.store.damageId);
-    const { topics } = home.definition;
+    if (originCount > 0) this.#usedOrigins = new Origins(leader, origins, parts.store.damageId);
+    const { topics } = leader.definition;
     this.recorder =
-      topics === undefined ? undefined : new StreamRecorder(home, topics, { ...parts, counts: this.#counts }, early);
+      topics === undefined ? undefined : new StreamRecorder(leader, topics, { ...parts, counts: this.#counts }, early);
     const names = Array.from(this.#settings.entries(), ([name]) => name);
     const isCut = names.map((name) => this.#cutHistory(name)).includes(true);
-    for (const name of names) this.#start(name, home.log.first);
+    for (const name of names) this.#start(name, leader.log.first);
     if (names.length > 0 && this.#positions.has(trimHoldKey)) this.#holdRecords();
     this.hasCorrected =
       isCut || origins.size !== originCount || [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
@@ -107,25 +107,25 @@ export class HostedStream {
   }
 
   get definition(): StreamDefinition {
-    return this.home.definition;
+    return this.leader.definition;
   }
 
   get beat(): BeatJoin {
     return (this.#beat ??= new BeatJoin(this.#parts.clock));
   }
 
-  get #consumers(): ReadonlyMap<string, ConsumerHome> {
+  get #consumers(): ReadonlyMap<string, ConsumerCoordinator> {
     return this.#usedConsumers ?? noConsumers;
   }
 
   get #positions(): StateTable {
-    return this.#state.table(`positions/${this.home.name}`);
+    return this.#state.table(`positions/${this.leader.name}`);
   }
 
   get #origins(): Origins {
     this.#usedOrigins ??= new Origins(
-      this.home,
-      this.#state.table(`origins/${this.home.name}`),
+      this.leader,
+      this.#state.table(`origins/${this.leader.name}`),
       this.#parts.store.damageId,
     );
     return this.#usedOrigins;
@@ -133,20 +133,20 @@ export class HostedStream {
 
   /** Resolves when every node knows whether this one records. */
   async ready(): Promise<void> {
-    await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.home.name));
+    await (this.recorder?.ready() ?? this.#parts.sinks?.removeListed('stream', this.leader.name));
   }
 
-  /** The home was away since then, so events may be missing. */
+  /** The leader was away since then, so events may be missing. */
   missedSince(sinceMs: number): void {
     this.recorder?.missedSince(sinceMs);
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
     const id = request.log ?? request.id;
-    if (id !== undefined && id !== this.home.log.id && id !== this.#lives.id) {
-      throw new ClusterError('not-found', `stream ${this.home.name} was opened again, or removed and defined again`);
+    if (id !== undefined && id !== this.leader.log.id && id !== this.#lives.id) {
+      throw new ClusterError('not-found', `stream ${this.leader.name} was opened again, or removed and defined again`);
     }
-    const { log, newest, copied } = this.home;
+    const { log, newest, copied } = this.leader;
     const syncs = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
       syncs,
@@ -156,14 +156,14 @@ export class HostedStream {
       endError: () => this.#endError,
     });
     // With a deadline: the records up to now may wait for a copy that does not come.
-    if (copied !== undefined && request.untilNow) await Promise.all([log.stored(), copied.checkHome()]);
+    if (copied !== undefined && request.untilNow) await Promise.all([log.stored(), copied.checkLeader()]);
     return source;
   }
 
   /** Reads for a transfer to the hub, until the stream is closed. */
   readForHub(request: ReadRequest): ChunkSource {
     const syncs = syncOf(this.definition) !== 'always';
-    return new LogSource(this.home.log, request, { syncs, lives: this.#lives });
+    return new LogSource(this.leader.log, request, { syncs, lives: this.#lives });
   }
 
   /** The lives of the log, oldest first. */
@@ -175,13 +175,13 @@ export class HostedStream {
   async transferPosition(log: string): Promise<number> {
     const next = await this.#origins.next(log);
     // The sender deletes what comes before it, and an earlier transfer may still be on its way to the disk.
-    await this.home.stored();
+    await this.leader.stored();
     return next;
   }
 
   /** Appends records of the other half of a partition. */
   writeMerged(batch: NewBatch): void {
-    this.home.writeBatch(batch);
+    this.leader.writeBatch(batch);
     if (batch.origin !== undefined) this.#origins.merged(batch.origin);
   }
 
@@ -190,7 +190,7 @@ export class HostedStream {
     const { log, batches } = transfer;
     try {
       const position = await this.#origins.append(transfer, ({ first, next }) => this.writeLost(log, next - first));
-      await this.home.stored();
+      await this.leader.stored();
       this.#origins.save(log, position);
       // The log itself says how far it is, except behind its last record of that origin.
       const last = batches.at(-1);
@@ -208,21 +208,21 @@ export class HostedStream {
     const headers = { 'lost-records': `${count}`, 'lost-log': log };
     const missed = { sinceMs: nowMs, untilMs: nowMs };
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
-    this.home.write({ topic: '', head, value: new Uint8Array(0) });
+    this.leader.write({ topic: '', head, value: new Uint8Array(0) });
     this.#counts.gaps += 1;
     this.#parts.logger.warn('a stream misses records that their first node lost or deleted', {
-      stream: this.home.name,
+      stream: this.leader.name,
       count,
     });
   }
 
   /** Returns the consumer, and makes it if it is new. */
-  async consumer({ consumer: name, settings }: ConsumerRequest): Promise<ConsumerHome> {
+  async consumer({ consumer: name, settings }: ConsumerRequest): Promise<ConsumerCoordinator> {
     const running = this.#consumers.get(name);
     if (running !== undefined) return running;
-    const start = await findStart(this.home.log, settings.from ?? { kind: 'start' });
+    const start = await findStart(this.leader.log, settings.from ?? { kind: 'start' });
     // Another program may have made it meanwhile.
-    if (this.#consumers.has(name)) return this.consumer({ stream: this.home.name, consumer: name, settings });
+    if (this.#consumers.has(name)) return this.consumer({ stream: this.leader.name, consumer: name, settings });
     this.#putSettings(name, withoutHistory(settings));
     return this.#start(name, start);
   }
@@ -253,7 +253,7 @@ export class HostedStream {
       this.#changeTopics(consumer, given);
     }
     if (request.settings.patterns === undefined && !isAll(given.patterns)) {
-      const fields = { stream: this.home.name, consumer: name, topics: textOf(given.patterns) };
+      const fields = { stream: this.leader.name, consumer: name, topics: textOf(given.patterns) };
       this.#parts.logger.warn("a program without topics gets only those of its consumer; give '/**' for all", fields);
     }
     return this.findConsumer(name).join(sink, given, takesTurns);
@@ -262,22 +262,22 @@ export class HostedStream {
   /** Makes a consumer of the other half of a partition, unless this half has it too. */
   async adoptConsumer(consumer: string, stored: Uint8Array): Promise<void> {
     if (this.#consumers.has(consumer)) return;
-    await this.consumer({ stream: this.home.name, consumer, settings: bytesToSettings(stored) });
+    await this.consumer({ stream: this.leader.name, consumer, settings: bytesToSettings(stored) });
   }
 
-  findConsumer(name: string): ConsumerHome {
+  findConsumer(name: string): ConsumerCoordinator {
     const consumer = this.#consumers.get(name);
     if (consumer !== undefined) return consumer;
-    throw new ClusterError('not-found', `stream ${this.home.name} has no consumer ${name}`);
+    throw new ClusterError('not-found', `stream ${this.leader.name} has no consumer ${name}`);
   }
 
   async resetConsumer(name: string, from: StartPoint): Promise<void> {
-    const start = await findStart(this.home.log, from);
+    const start = await findStart(this.leader.log, from);
     const consumer = this.findConsumer(name);
     // First, so that a disk that refuses it leaves the consumer running.
     const { earlier, ...settings } = this.#settingsOf(name);
     if (earlier !== undefined) this.#putSettings(name, settings);
-    this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.home.log.next), open: [] }));
+    this.#positions.put(name, consumerStateToBytes({ position: Math.min(start, this.leader.log.next), open: [] }));
     consumer.discard(new ClusterError('unavailable', `the position of consumer ${name} was changed`));
     this.#start(name, start);
     await storedOrUnknown(this.#state.stored());
@@ -295,10 +295,10 @@ export class HostedStream {
   }
 
   async info(): Promise<StreamInfo> {
-    const { name, log, definition } = this.home;
+    const { name, log, definition } = this.leader;
     const consumers = await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.info()));
     const { first, next, bytes } = log;
-    const copies = this.home.copied?.copyNodes() ?? [];
+    const copies = this.leader.copied?.copyNodes() ?? [];
     const [copy] = copies;
     const all = definition.copies === 3 && { copyNodes: copies };
     const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...all };
@@ -307,7 +307,7 @@ export class HostedStream {
   }
 
   reading(): Reading<'stream'> {
-    const { name, log, copied, definition } = this.home;
+    const { name, log, copied, definition } = this.leader;
     const replicas = 1 + (copied?.copyNodes().length ?? 0);
     const { read, missed, gaps } = this.#counts;
     return {
@@ -329,16 +329,16 @@ export class HostedStream {
     this.recorder?.stop();
     this.#hold?.stop();
     for (const consumer of this.#consumers.values()) consumer.stop(error);
-    this.home.refuse(error);
+    this.leader.refuse(error);
   }
 
-  /** See `ConsumerHome.finishDeliveries`. */
+  /** See `ConsumerCoordinator.finishDeliveries`. */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.finishDeliveries(timeoutMs)));
   }
 
   consumerRequests(): readonly ConsumerRequest[] {
-    const stream = this.home.name;
+    const stream = this.leader.name;
     return Array.from(this.#consumers.keys(), (consumer) => {
       return { stream, consumer, settings: withoutHistory(this.#settingsOf(consumer)) };
     });
@@ -347,10 +347,10 @@ export class HostedStream {
   /** Stops everything and closes the log. */
   async stop(error: ClusterError): Promise<void> {
     this.retire(error);
-    await this.home.log.close();
+    await this.leader.log.close();
   }
 
-  /** What a module has stored that reads the stream at its home without a consumer. The copy has it too. */
+  /** What a module has stored that reads the stream at its leader without a consumer. The copy has it too. */
   loadOwnerState(): Uint8Array | undefined {
     return this.#positions.get(ownerKey);
   }
@@ -366,15 +366,15 @@ export class HostedStream {
     this.#trim(true);
   }
 
-  #start(name: string, start: number): ConsumerHome {
-    const consumer = new ConsumerHome({
+  #start(name: string, start: number): ConsumerCoordinator {
+    const consumer = new ConsumerCoordinator({
       name,
-      stream: this.home.name,
-      log: this.home.log,
-      patientLog: this.home.copied?.patientLog,
+      stream: this.leader.name,
+      log: this.leader.log,
+      patientLog: this.leader.copied?.patientLog,
       settings: () => this.#settingsOf(name),
       changeSettings: (given) => this.#changeSettings(name, given),
-      filter: createFilter(this.#settingsOf(name).patterns, this.home.newest),
+      filter: createFilter(this.#settingsOf(name).patterns, this.leader.newest),
       start,
       store: this.#state,
       states: this.#positions,
@@ -383,7 +383,7 @@ export class HostedStream {
           'dead-letter-reason': reason.slice(0, reasonLengthMax),
           'dead-letter-attempts': `${attempt}`,
         };
-        const { deadLetter = `${this.home.name}.dead.${name}` } = this.#settingsOf(name);
+        const { deadLetter = `${this.leader.name}.dead.${name}` } = this.#settingsOf(name);
         return this.#bury(deadLetter, reheadRecord(record, headers), this.definition);
       },
       clock: this.#parts.clock,
@@ -403,27 +403,31 @@ export class HostedStream {
     // A waiting program asks twice a second, and the search reads the disk.
     if (findAddedTopics(this.#settingsOf(consumer), patterns).length === 0) return undefined;
     const timeMs = this.#parts.clock.wallMs() - deployMs;
-    return findStart(this.home.log, from.kind === 'new' ? { kind: 'time', timeMs } : from);
+    return findStart(this.leader.log, from.kind === 'new' ? { kind: 'time', timeMs } : from);
   }
 
   /** It is stored at the first request, because the deploy may go on for days. */
-  #beginAddedTopics({ name, state }: ConsumerHome, { patterns = allTopics }: ConsumerSettings, start: number): void {
+  #beginAddedTopics(
+    { name, state }: ConsumerCoordinator,
+    { patterns = allTopics }: ConsumerSettings,
+    start: number,
+  ): void {
     const known = this.#settingsOf(name);
-    const added = planAddedTopics(known, state, patterns, Math.min(start, this.home.log.next));
+    const added = planAddedTopics(known, state, patterns, Math.min(start, this.leader.log.next));
     if (added !== undefined) this.#putSettings(name, { ...known, earlier: addProgress(known.earlier ?? [], added) });
   }
 
   /** Goes back to the first event that the new topics may lack. In this order of the writes, a crash between them neither loses nor repeats an event. */
-  #changeTopics(consumer: ConsumerHome, given: ConsumerSettings): void {
+  #changeTopics(consumer: ConsumerCoordinator, given: ConsumerSettings): void {
     const { name, state } = consumer;
     const known = this.#settingsOf(name);
     const earlier = addProgress(known.earlier ?? [], { patterns: known.patterns ?? allTopics, ...state });
     this.#putSettings(name, { ...known, earlier });
-    const { first } = this.home.log;
+    const { first } = this.leader.log;
     const position = Math.min(consumer.position, Math.max(first, findResumption(earlier, given.patterns ?? allTopics)));
     const count = consumer.position - position;
     if (count > 0) {
-      const fields = { stream: this.home.name, consumer: name, count };
+      const fields = { stream: this.leader.name, consumer: name, count };
       this.#parts.logger.warn('a consumer reads older records again, and gets those of its added topics', fields);
     }
     consumer.stop(new ClusterError('unavailable', `consumer ${name} gets other topics`));
@@ -440,14 +444,14 @@ export class HostedStream {
     const before = withoutHistory(known);
     const { first = before, earlier } = known;
     this.#putSettings(name, { ...given, first, ...(earlier && { earlier }) });
-    const fields = { stream: this.home.name, consumer: name, before: textOf(before), now: textOf(given) };
+    const fields = { stream: this.leader.name, consumer: name, before: textOf(before), now: textOf(given) };
     this.#parts.logger.info('a consumer takes the options that its programs give now', fields);
   }
 
   /** A power failure can take records that a consumer had with earlier topics. Others get their sequences. Returns true if it has. */
   #cutHistory(name: string): boolean {
     const known = this.#settingsOf(name);
-    const { next } = this.home.log;
+    const { next } = this.leader.log;
     if (known.earlier?.some(({ position }) => position > next) !== true) return false;
     this.#putSettings(name, { ...known, earlier: known.earlier.map((one) => cutProgress(one, next)) });
     return true;
@@ -471,7 +475,7 @@ export class HostedStream {
     if (this.#hold !== undefined && this.#positions.has(trimHoldKey)) return;
     let least = Number.POSITIVE_INFINITY;
     for (const consumer of this.#consumers.values()) least = Math.min(least, consumer.position);
-    this.home.log.trim(least);
+    this.leader.log.trim(least);
   }
 }
 

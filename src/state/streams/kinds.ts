@@ -28,9 +28,11 @@ function createStreamKind(host: FeatureHost): ResourceKind {
     } catch (error) {
       if (readField(error, 'code') !== 'incompatible') throw error;
     }
-    // Only the home changes a stream. Otherwise a node with an old revision would change it back.
-    const { home } = await (await streams.open(name)).info();
-    if (home !== host.name) throw new ClusterError('unavailable', `its home ${home} has not applied this definition`);
+    // Only the leader changes a stream. Otherwise a node with an old revision would change it back.
+    const { home: leader } = await (await streams.open(name)).info();
+    if (leader !== host.name) {
+      throw new ClusterError('unavailable', `its leader ${leader} has not applied this definition`);
+    }
     await streams.update(name, fields);
   };
   return {

@@ -52,7 +52,7 @@ import { IndexRoom } from './room/index-room.js';
 import { StreamRoom } from './room/stream-room.js';
 import { Scheduler } from './scheduler.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
-import { type HomeParts, StreamHome } from './stream-home.js';
+import { type LeaderParts, StreamLeader } from './stream-leader.js';
 import { StreamMetrics } from './stream-metrics.js';
 
 /** Says how the transfers from and to a stream are doing. */
@@ -69,7 +69,7 @@ export class LocalStreams implements StreamHost {
   #transfersOf: TransfersOf = () => Promise.resolve({});
   #copies: StreamsWithCopies | undefined;
   #isStopped = false;
-  readonly homeParts: HomeParts;
+  readonly leaderParts: LeaderParts;
   readonly scheduler: Scheduler;
   readonly #metrics: StreamMetrics;
   readonly #opening = new Map<string, Promise<HostedStream>>();
@@ -88,7 +88,7 @@ export class LocalStreams implements StreamHost {
     this.#lost = new LostDefinitions(parts);
     this.closed = new ClosedStreams(parts);
     this.#room = new StreamRoom(parts, (name) => this.holdsCopy(name));
-    this.homeParts = { logger: parts.logger, room: new IndexRoom(parts) };
+    this.leaderParts = { logger: parts.logger, room: new IndexRoom(parts) };
     this.scheduler = new Scheduler(parts);
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
   }
@@ -106,7 +106,7 @@ export class LocalStreams implements StreamHost {
     return this.#lost.find((name) => this.usesLog(name) || this.holdsCopy(name));
   }
 
-  /** See `ConsumerHome.finishDeliveries`. */
+  /** See `ConsumerCoordinator.finishDeliveries`. */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     await Promise.all(Array.from(this.#streams.values(), (stream) => stream.finishDeliveries(timeoutMs)));
   }
@@ -120,7 +120,7 @@ export class LocalStreams implements StreamHost {
     this.#metrics.stop();
     this.#metrics.update();
     const stoppedMs = this.#parts.clock.wallMs();
-    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the home of this stream, stops`);
+    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
     const streams = [...this.#streams, ...this.#retired];
     // What was not handed over yet stays here.
     this.#retired.clear();
@@ -148,11 +148,11 @@ export class LocalStreams implements StreamHost {
   /** Serves a replicated stream, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
     this.#parts.hold?.(storage.log);
-    const home = new StreamHome(name, definition, storage, this.homeParts);
-    return home.openFor(async () => {
+    const leader = new StreamLeader(name, definition, storage, this.leaderParts);
+    return leader.openFor(async () => {
       const sinceMs = await findLastTime(storage.ownLog);
       const early = storage.findEarlyFeed();
-      const stream = new HostedStream(home, this.#parts, this.#bury, early);
+      const stream = new HostedStream(leader, this.#parts, this.#bury, early);
       this.#streams.set(name, stream);
       const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
       if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
@@ -201,11 +201,11 @@ export class LocalStreams implements StreamHost {
   }
 
   findLog(name: string): Log | undefined {
-    return this.#streams.get(name)?.home.log;
+    return this.#streams.get(name)?.leader.log;
   }
 
   logOf(name: string): Log {
-    return this.#find(name).home.log;
+    return this.#find(name).leader.log;
   }
 
   /** Until the result is called, a node that asks for this stream hears that it is being created here. */
@@ -263,12 +263,12 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** Gives a stream of this home the copies of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
+  /** Gives a stream of this leader the copies of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
   raiseCopies(name: string, usual: Copies): Promise<boolean> {
     return this.#inTurn(async () => {
-      const home = this.#streams.get(name)?.home;
-      if (home === undefined || !isBelow(home.definition, usual)) return false;
-      const { definition: known, log, copied } = home;
+      const leader = this.#streams.get(name)?.leader;
+      if (leader === undefined || !isBelow(leader.definition, usual)) return false;
+      const { definition: known, log, copied } = leader;
       if (awaitsStrict(known) && copied?.copyNodes().length === 0) return false;
       const isSlow = known.copies === undefined && log.bytes > quickCopyBytes;
       await this.#change(name, (isSlow ? inheritCopiesOnly : inherit)(known, known.copies === 3 ? 3 : usual));
@@ -284,20 +284,20 @@ export class LocalStreams implements StreamHost {
     else if ((definition.copies ?? 1) > 1) await this.#addCopies(name, stream, definition);
     else await this.#reopen(name, stream, definition);
     const updated = this.#find(name);
-    await storedOrUnknown(Promise.all([this.#parts.store.stored(), updated.home.stored(), updated.ready()]));
+    await storedOrUnknown(Promise.all([this.#parts.store.stored(), updated.leader.stored(), updated.ready()]));
   }
 
-  async #reopen(name: string, { home, recorder }: HostedStream, definition: StreamDefinition): Promise<void> {
+  async #reopen(name: string, { leader, recorder }: HostedStream, definition: StreamDefinition): Promise<void> {
     const row = { definition, createdMs: this.#stored(name).createdMs };
     writeRow(this.#rows, name, row);
     this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
     const stoppedMs = recorder?.failingSinceMs ?? this.#parts.clock.wallMs();
-    await this.#openClosed(name, { ...row, stoppedMs }, home.log);
+    await this.#openClosed(name, { ...row, stoppedMs }, leader.log);
   }
 
   async #addCopies(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
     const stored = this.#stored(name);
-    const { log } = stream.home;
+    const { log } = stream.leader;
     try {
       await this.#copies?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
         const error = new ClusterError('unavailable', `stream ${name} gets its replicas`);
@@ -332,7 +332,7 @@ export class LocalStreams implements StreamHost {
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
-    this.closed.listed.add(name, stream.home.log.id);
+    this.closed.listed.add(name, stream.leader.log.id);
     await this.#drop(name, stream);
   }
 
@@ -353,7 +353,7 @@ export class LocalStreams implements StreamHost {
 
   /** Reads what a retired stream has, from a sequence on. */
   readRetired(name: string, sequence: number): ChunkSource {
-    const { log } = this.retire(name).home;
+    const { log } = this.retire(name).leader;
     const from = { kind: 'sequence', sequence } as const;
     return new LogSource(log, { stream: name, from, patterns: undefined, untilNow: true });
   }
@@ -370,7 +370,7 @@ export class LocalStreams implements StreamHost {
   async #drop(name: string, stream: HostedStream): Promise<void> {
     // First, because its consumers store their positions when they stop.
     const closing = stream.stop(new ClusterError('not-found', `stream ${name} was removed`));
-    this.closed.noteRemoval(name, stream.home.log.id);
+    this.closed.noteRemoval(name, stream.leader.log.id);
     await this.closed.delete(name, closing);
     await this.closed.whenDeleted(name);
   }
@@ -378,11 +378,11 @@ export class LocalStreams implements StreamHost {
   async append(name: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
     const others = beatOf === undefined ? undefined : this.#find(name).beat.join(beatOf, records.length);
     if (others !== undefined) await others;
-    return this.#find(name).home.appendAll(records);
+    return this.#find(name).leader.appendAll(records);
   }
 
   appendOne(name: string, record: NewRecord): Promise<AppendReceipt> {
-    return this.#find(name).home.append(record);
+    return this.#find(name).leader.append(record);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
@@ -456,7 +456,7 @@ export class LocalStreams implements StreamHost {
   async #openAgain(name: string): Promise<void> {
     const stored = this.#stored(name);
     const stream = await this.#open(name, stored);
-    const { first, next } = stream.home.log;
+    const { first, next } = stream.leader.log;
     if (stored.stoppedMs === undefined && first === next) stream.missedSince(stored.createdMs);
   }
 
@@ -474,8 +474,8 @@ export class LocalStreams implements StreamHost {
     const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.sinks !== undefined));
     reportMissingFiles(log, name, this.#parts.concerns);
     this.#parts.hold?.(log);
-    const home = new StreamHome(name, definition, log, this.homeParts);
-    const stream = await openStream(home, this.#parts, {
+    const leader = new StreamLeader(name, definition, log, this.leaderParts);
+    const stream = await openStream(leader, this.#parts, {
       stoppedMs,
       bury: this.#bury,
       isStopped: () => this.#isStopped,
@@ -489,7 +489,7 @@ export class LocalStreams implements StreamHost {
 
   /** Stores a record in a dead-letter stream. That is made when it is first needed, with the copies of its source. */
   readonly #bury: BuryIn = async (name, record, source) => {
-    const host = this.#parts.findHome(name);
+    const host = this.#parts.findLeader(name);
     const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
     if (host === undefined) await this.create(name, resolveKeeping(own, { usual: this.#parts.usualCopies?.() }));
     const [result] = await (host ?? this).append(name, [record]);

@@ -15,7 +15,7 @@ import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './
 import { createKeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
 import type { CopiedScheduler } from './copied-scheduler.js';
-import { HomeConflicts } from './home-conflicts.js';
+import { LeaderConflicts } from './leader-conflicts.js';
 import { isKeptAlike, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
 import { listOtherFields, raiseDefinition } from './raise-definition.js';
 import { mergeSources } from './reading/merge-sources.js';
@@ -67,7 +67,7 @@ export interface Collector {
 /** What a node says of a stream. `remembers`: it has no records, and may have missed the removal too. `creates`: see `LocalStreams.announce`. */
 type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it';
 
-/** How long a new home waits until every peer knows of it. A peer that is slower learns it later. */
+/** How long a new leader waits until every peer knows of it. A peer that is slower learns it later. */
 const claimWaitMs = 2000;
 /** How long `open` waits for nodes that may have a stream that this node does not know. */
 const answerWaitMs = 2000;
@@ -75,7 +75,7 @@ const answerWaitMs = 2000;
 const replicaWaitMs = 5000;
 /** How long it asks again while another node creates the stream, which may wait for the registry and its copies. */
 const creatorWaitMs = 15_000;
-/** How long a call waits to learn whether a stream without a home is given up. */
+/** How long a call waits to learn whether a stream without a leader is given up. */
 const registryWaitMs = 250;
 const askAgainMs = 100;
 
@@ -86,7 +86,7 @@ export class NodeStreams implements Streams {
   readonly #streamParts: NodeStreamParts;
   readonly #startedAtMs: number;
   #isStopped = false;
-  #conflicts: HomeConflicts | undefined;
+  #conflicts: LeaderConflicts | undefined;
   #unlisten: Unlisten = () => undefined;
 
   constructor(parts: NodeStreamsParts) {
@@ -129,7 +129,7 @@ export class NodeStreams implements Streams {
     const { local, directory } = this.#parts;
     if (local === undefined) return;
     await local.start();
-    const conflicts = new HomeConflicts({ ...this.#parts, local });
+    const conflicts = new LeaderConflicts({ ...this.#parts, local });
     this.#conflicts = conflicts;
     this.#unlisten = directory.listen((name) => void conflicts.check(name));
     for (const name of local.names()) await conflicts.check(name);
@@ -192,7 +192,7 @@ export class NodeStreams implements Streams {
     const known = place.definition;
     checkSameDefinition(name, known, given);
     const wanted = resolveKeeping(given, { known, usual: usualCopies?.() });
-    // That a value is now the stream's own can wait until the home is back.
+    // That a value is now the stream's own can wait until the leader is back.
     return place.present ? textOf(wanted) === textOf(known) : isKeptAlike(wanted, known);
   }
 
@@ -214,7 +214,7 @@ export class NodeStreams implements Streams {
   async #change(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
     const { directory, clock } = this.#parts;
     const place = directory.find(name);
-    // A home of an earlier release takes only complete definitions.
+    // A leader of an earlier release takes only complete definitions.
     const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
     const sent = isEarlier ? resolveKeeping(given, { known: place?.definition, usual: undefined }) : given;
     const untilMs = clock.now() + replicaWaitMs;
@@ -258,7 +258,7 @@ export class NodeStreams implements Streams {
     return this.#parts.local;
   }
 
-  /** For modules that work at the home of a stream. */
+  /** For modules that work at the leader of a stream. */
   get parts(): NodeStreamsParts {
     return this.#parts;
   }
@@ -313,7 +313,7 @@ export class NodeStreams implements Streams {
     await this.#parts.sinks?.remove('stream', name);
   }
 
-  /** A stream gets no home while its replicas are full, or if it is strict and a new registry does not know it. Then a replica removes it. Returns false if none did. */
+  /** A stream gets no leader while its replicas are full, or if it is strict and a new registry does not know it. Then a replica removes it. Returns false if none did. */
   async #removeOrphan(name: string): Promise<boolean> {
     const { directory, local, findHost } = this.#parts;
     const place = directory.find(name);
@@ -375,15 +375,15 @@ export class NodeStreams implements Streams {
     const usual = usualCopies?.();
     if (replica !== undefined && (usual !== undefined || given.strict === true)) throw unservedError(name, replica);
     const definition = resolveKeeping(given, { usual });
-    const home = local ?? (usual === undefined ? undefined : this.#chooseHome(name));
-    if (home === undefined) {
+    const leader = local ?? (usual === undefined ? undefined : this.#chooseLeader(name));
+    if (leader === undefined) {
       throw new ClusterError(
         'unavailable',
         `stream ${name} is new, and this node has no data folder for it: give the option data (--data FOLDER), or define it first on a node that has one`,
       );
     }
     await this.#checkSources(name, definition);
-    await home.create(name, definition);
+    await leader.create(name, definition);
     if (local !== undefined) await this.#whenKnown();
     await this.#waitForPlace(name);
     await this.#conflicts?.check(name);
@@ -396,12 +396,12 @@ export class NodeStreams implements Streams {
     return isKnown();
   }
 
-  #chooseHome(name: string): StreamHost | undefined {
+  #chooseLeader(name: string): StreamHost | undefined {
     const { directory, findHost } = this.#parts;
     const nodes = directory.dataNodes().flatMap((node) => (node.isLeaving ? [] : [node.name]));
     const linked = nodes.filter((node) => findHost(node) !== undefined);
-    const home = linked[findRendezvous(name, linked)];
-    return home === undefined ? undefined : findHost(home);
+    const leader = linked[findRendezvous(name, linked)];
+    return leader === undefined ? undefined : findHost(leader);
   }
 
   async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
@@ -412,17 +412,17 @@ export class NodeStreams implements Streams {
     return waitFor(this.#parts.clock, claimWaitMs, (done) => this.#parts.directory.whenKnown(done));
   }
 
-  /** A stream may be removed while this node is away. It is remembered here, and its home says that there is none. */
+  /** A stream may be removed while this node is away. It is remembered here, and its leader says that there is none. */
   async forgetRemoved(name: string): Promise<void> {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;
     const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
     if (!isGivenUp && !['none', 'creates'].includes(await this.#askFor(name, place.home))) return;
-    // The home may have lost its disk, while another node has the copy and has not taken over yet.
+    // The leader may have lost its disk, while another node has the copy and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
-    if (!answers.includes('may-have-it')) directory.forgetHome(name);
+    if (!answers.includes('may-have-it')) directory.forgetLeader(name);
   }
 
   /** A registry that is slow or away says nothing, and the stream stays known. */
@@ -474,7 +474,7 @@ export class NodeStreams implements Streams {
     return undefined;
   }
 
-  /** A node that is starting, or a copy without a home, has a stream that no row names. A silent node counts as away. */
+  /** A node that is starting, or a copy without a leader, has a stream that no row names. A silent node counts as away. */
   async #findUnlistedReplicas(name: string): Promise<Record<'holders' | 'creators', readonly string[]>> {
     const { self, servers, findHost, clock } = this.#parts;
     const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);
@@ -522,7 +522,7 @@ export class NodeStreams implements Streams {
     const host = place.home === self ? local : findHost(place.home);
     if (host !== undefined && place.present) return host;
     const state = host === undefined ? 'is away' : 'runs, but does not serve it now';
-    throw new ClusterError('unavailable', `node ${place.home}, the home of stream ${name}, ${state}`);
+    throw new ClusterError('unavailable', `node ${place.home}, the leader of stream ${name}, ${state}`);
   }
 }
 

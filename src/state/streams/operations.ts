@@ -57,7 +57,7 @@ const definitionFlags = fields({
     unchecked<'always' | 'interval' | 'never'>(anyText),
   ),
   copies: flag('--copies <N>', '2 or 3 nodes have each record, and one takes over', unchecked<1 | 2 | 3>(aboveZero)),
-  strict: flag('--strict', 'two replicas or more, and never two homes; needs a registry', boolean()),
+  strict: flag('--strict', 'two replicas or more, and never two leaders; needs a registry', boolean()),
 });
 
 /** What people and tools can ask about streams and their consumers. */

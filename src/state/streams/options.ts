@@ -70,13 +70,13 @@ export const streamFields = fields({
    */
   sync: choice(['always', 'interval', 'never'], { usual: 'always' }),
   /**
-   * Nodes that keep the records. A receipt means that they have the record, and one of them takes over when the home is lost. With 3, receipts go on
+   * Nodes that keep the records. A receipt means that they have the record, and one of them takes over when the leader is lost. With 3, receipts go on
    * while a lost replica is replaced. In a partition both halves may go on; their records are merged afterwards. @defaultValue what the stream has, else
    * the option `copies` of the nodes, else 1
    */
   copies: choice([1, 2, 3]),
   /**
-   * The stream never has two homes that give receipts, and a record never changes its sequence. It has two replicas or more and `sync: 'always'`. Its
+   * The stream never has two leaders that give receipts, and a record never changes its sequence. It has two replicas or more and `sync: 'always'`. Its
    * replicas change only where the registry has a majority. @defaultValue what the stream has, else true if `copies` comes from the nodes
    */
   strict: boolean(),

@@ -4,7 +4,7 @@ import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { BatchOrigin, GapBatch, Log, NewBatch, RecordBatch } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import { scanLog } from './reading/log-scan.js';
-import type { StreamHome } from './stream-home.js';
+import type { StreamLeader } from './stream-leader.js';
 import type { Transfer } from './stream-host.js';
 
 /** How far a stream has the records of another log. */
@@ -25,7 +25,7 @@ const listedStep = 1000;
  * after a crash, the rest is read from the identities that the records carry. An origin is a log, or one life of a log.
  */
 export class Origins {
-  readonly #home: StreamHome;
+  readonly #leader: StreamLeader;
   readonly #log: Log;
   readonly #table: StateTable;
   readonly #positions = new Map<string, OriginPosition>();
@@ -42,13 +42,13 @@ export class Origins {
   #isSurveyed = false;
 
   /** `damageId`: that of the state store. Any row that was written before that damage may be missing. */
-  constructor(home: StreamHome, table: StateTable, damageId: number | undefined) {
-    this.#home = home;
-    this.#log = home.log;
+  constructor(leader: StreamLeader, table: StateTable, damageId: number | undefined) {
+    this.#leader = leader;
+    this.#log = leader.log;
     this.#table = table;
     this.#listedMark = 1 + (damageId ?? 0);
     // The log lost its end: what it still has of each origin must be read from the records.
-    const ahead = Array.from(table.entries()).filter(([, bytes]) => read(bytes).seenAt > home.log.next);
+    const ahead = Array.from(table.entries()).filter(([, bytes]) => read(bytes).seenAt > leader.log.next);
     if (ahead.length > 0) table.delete(listedKey);
     for (const [origin] of ahead) table.delete(origin);
     const listed = table.has(listedKey) ? read(table.get(listedKey)) : undefined;
@@ -98,9 +98,9 @@ export class Origins {
     this.#note(transfer.log, this.#log.end);
     for (const batch of transfer.batches) {
       if (batch.next <= next) continue;
-      this.#home.checkRoom();
+      this.#leader.checkRoom();
       if (batch.kind === 'gap') onGap(batch);
-      else this.#home.writeBatch(toNewBatch(transfer.log, batch, next));
+      else this.#leader.writeBatch(toNewBatch(transfer.log, batch, next));
       next = batch.next;
     }
     next = Math.max(next, transfer.next);

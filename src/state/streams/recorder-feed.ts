@@ -10,9 +10,9 @@ export interface FeedSink {
   readonly miss: (sinceMs?: number) => void;
 }
 
-/** A subscription that began before this node was the home of its stream. */
+/** A subscription that began before this node was the leader of its stream. */
 export interface EarlyFeed {
-  /** Says whether it has every event that the earlier home has not stored. */
+  /** Says whether it has every event that the earlier leader has not stored. */
   readonly isComplete: boolean;
   /** Gives the sink the events that have waited, and all later ones. */
   attach(sink: FeedSink): RecorderFeed;

@@ -18,13 +18,13 @@ import type {
   Transfer,
 } from './stream-host.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
-import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
+import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Chunks that may be on their way to a reader: 512 KiB. */
 const chunksAhead = 2;
-/** Messages of a home that may be on their way to a member. The member's own credit limits the events in them. */
+/** Messages of a leader that may be on their way to a member. The member's own credit limits the events in them. */
 const messagesAhead = 64;
-/** A home that has not read packed records gets this number of appends in the old form. It may have been upgraded by then. */
+/** A leader that has not read packed records gets this number of appends in the old form. It may have been upgraded by then. */
 const plainCalls = 1000;
 
 /** The streams that live on another node. */
@@ -163,11 +163,11 @@ class RemoteMember implements MemberPort {
     this.messages.push(message);
   }
 
-  /** Resolves when the home has accepted the member; then its messages arrive until the end. */
-  async run(answers: AsyncIterable<HomeMessage>): Promise<void> {
+  /** Resolves when the leader has accepted the member; then its messages arrive until the end. */
+  async run(answers: AsyncIterable<LeaderMessage>): Promise<void> {
     const iterator = answers[Symbol.asyncIterator]();
     const first = await iterator.next();
-    if (first.done === true) throw new ClusterError('unavailable', 'the home of the stream refused the consumer');
+    if (first.done === true) throw new ClusterError('unavailable', 'the leader of the stream refused the consumer');
     void this.#receive(iterator);
   }
 
@@ -189,8 +189,8 @@ class RemoteMember implements MemberPort {
     this.messages.end();
   }
 
-  async #receive(answers: AsyncIterator<HomeMessage>): Promise<void> {
-    let failure: unknown = new ClusterError('unavailable', 'the home of the stream ended the consumer');
+  async #receive(answers: AsyncIterator<LeaderMessage>): Promise<void> {
+    let failure: unknown = new ClusterError('unavailable', 'the leader of the stream ended the consumer');
     try {
       for (let next = await answers.next(); next.done !== true; next = await answers.next()) this.#take(next.value);
     } catch (error) {
@@ -201,7 +201,7 @@ class RemoteMember implements MemberPort {
     if (!this.#hasLeft) this.#sink.end(failure);
   }
 
-  #take(message: HomeMessage): void {
+  #take(message: LeaderMessage): void {
     if (message.kind === 'events') {
       this.#sink.deliver({ ...message, chunk: readChunk(message.chunk) });
     } else if (message.kind === 'stored') {

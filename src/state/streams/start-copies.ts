@@ -56,11 +56,11 @@ const copyContract = defineService('scalebus.stream-copies', {
 
 /** A copy that is silent for this time is asked once more, and then replaced. */
 const answerMs = 3000;
-/** The first step of a merge reads everything that the home has written since the fork. */
+/** The first step of a merge reads everything that the leader has written since the fork. */
 const mergeMs = 30_000;
 const fileWarningMs = 86_400_000;
 
-/** Lets this node keep copies of streams, and be the home of such streams. */
+/** Lets this node keep copies of streams, and be the leader of such streams. */
 export async function startCopies({ rpc, membership, secrets, ...parts }: CopiesDeps): Promise<CopiedStreams> {
   const client = rpc.client(copyContract);
   const peer = (node: string): CopyPeer => {
@@ -112,7 +112,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
 
 /** Nodes of every release serve this call. A member that does not answer may still have published its marker. */
 async function publishMarkers(rpc: RpcManager, topic: string, timeMs: number): Promise<readonly string[]> {
-  const value = { level: 'debug', text: 'a stream changes its home', timeMs };
+  const value = { level: 'debug', text: 'a stream changes its leader', timeMs };
   const message = { topic, value, headers: { [traceTopicHeader]: '' } };
   const members = rpc.instances('scalebus.node').map(({ node }) => node);
   await Promise.allSettled(

@@ -51,8 +51,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const extension = createExtension(() => streams);
   const codec = createMsgpackCodec(host.options);
   const { clock, logger, secrets } = environment;
-  const homes = storage && new PatientTable(createExemptTable(storage.state, 'stream homes'), clock);
-  const directory = new StreamDirectory(self, streamTable, homes);
+  const leaders = storage && new PatientTable(createExemptTable(storage.state, 'stream homes'), clock);
+  const directory = new StreamDirectory(self, streamTable, leaders);
   const logs = storage && reportDrops(storage.logs, concernsOf(host));
   let isStarting = true;
   const scheduler = await startScheduler(host, codec);
@@ -90,7 +90,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     try {
       await copies?.stop(host.drainMs);
     } finally {
-      await streams.stop().finally(() => homes?.stop());
+      await streams.stop().finally(() => leaders?.stop());
     }
   };
   return { streams, directory, stop };
@@ -142,7 +142,7 @@ function createStreams(
     usualCopies,
     sinks: keeperOf(host),
   };
-  const findHome = (stream: string): StreamHost | undefined => {
+  const findLeader = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);
   };
   const local =
@@ -151,7 +151,7 @@ function createStreams(
       : new LocalStreams({
           ...shared,
           ...(hold && { hold }),
-          findHome,
+          findLeader,
           newId: () => bytesToHex(environment.secrets.randomBytes(16), 0, 16),
           metrics,
           isStarting,

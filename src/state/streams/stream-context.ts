@@ -29,8 +29,8 @@ export interface LocalStreamsParts {
   readonly edge: string | undefined;
   /** At an edge: holds what the hub may still need. Called for each log before anything is deleted from it. */
   readonly hold?: (log: Log) => void;
-  /** The home of a stream; `undefined` for an unknown one. Throws `unavailable` while it is away. */
-  readonly findHome: (stream: string) => StreamHost | undefined;
+  /** The leader of a stream; `undefined` for an unknown one. Throws `unavailable` while it is away. */
+  readonly findLeader: (stream: string) => StreamHost | undefined;
   /** Tells the other nodes what lives here. */
   readonly directory: StreamDirectory;
   readonly codec: Codec;
@@ -68,18 +68,18 @@ export interface NodeStreamParts {
   readonly heapLimitBytes?: number | undefined;
   /** Only if the node knows its heap. */
   readonly readingRoom?: ReadingRoom | undefined;
-  /** The home of a stream. Throws `unavailable` while it is away. */
+  /** The leader of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;
-  /** True for a stream whose home can change. */
+  /** True for a stream whose leader can change. */
   readonly hasCopies: (stream: string) => boolean;
-  /** True for a stream that can have two homes in a partition. */
+  /** True for a stream that can have two leaders in a partition. */
   readonly canMerge: (stream: string) => boolean;
 }
 
-/** Where a home keeps consumers and positions. */
+/** Where a leader keeps consumers and positions. */
 export type StreamState = Pick<StateStore, 'table' | 'stored'>;
 
-/** What the home of a replicated stream works with. */
+/** What the leader of a replicated stream works with. */
 export interface CopiedStorage {
   /** Its `stored` and its readers wait for the copy. So does `stored` of the state. */
   readonly log: Log;
@@ -93,10 +93,10 @@ export interface CopiedStorage {
   /** The nodes with a complete copy. */
   readonly copyNodes: () => readonly string[];
   /** Rejects if the stream is strict, and another node may have given receipts. */
-  readonly checkHome: () => Promise<void>;
+  readonly checkLeader: () => Promise<void>;
   /** This node has just defined the stream, so it has missed no events. */
   readonly isNew: boolean;
-  /** What the last home has left to this node for recording. */
+  /** What the last leader has left to this node for recording. */
   readonly findEarlyFeed: () => EarlyFeed | undefined;
 }
 
@@ -109,7 +109,7 @@ export interface AdoptedStream {
   readonly createdMs: number;
 }
 
-/** Keeps the files of replicated streams, and decides when this node is their home. */
+/** Keeps the files of replicated streams, and decides when this node is their leader. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
   /** True if this node has noted the removal of the stream with this id. */

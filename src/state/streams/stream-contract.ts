@@ -9,7 +9,7 @@ export type SentResult =
   | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean; readonly reason?: string };
 
 /**
- * What a member sends to the home of its consumer. The first message joins. `settled` is the last one of a member that leaves with `isSettled`,
+ * What a member sends to the leader of its consumer. The first message joins. `settled` is the last one of a member that leaves with `isSettled`,
  * see `MemberPort.leave`; earlier releases ignore it.
  */
 export type MemberMessage =
@@ -18,8 +18,8 @@ export type MemberMessage =
   | { readonly kind: 'settle'; readonly number: number; readonly settlements: readonly Settlement[] }
   | { readonly kind: 'settled' };
 
-/** What the home sends to a member. `stored` answers the `settle` of this number. */
-export type HomeMessage =
+/** What the leader sends to a member. `stored` answers the `settle` of this number. */
+export type LeaderMessage =
   | { readonly kind: 'joined' }
   | {
       readonly kind: 'events';
@@ -33,7 +33,7 @@ export type HomeMessage =
 interface SentAppend {
   readonly stream: string;
   readonly records: readonly NewRecord[];
-  /** In place of `records`, see `packRecords`. A home that cannot read it stores nothing and gives no results, and so do earlier releases. */
+  /** In place of `records`, see `packRecords`. A leader that cannot read it stores nothing and gives no results, and so do earlier releases. */
   readonly packed?: Uint8Array;
   /** Earlier releases neither send nor read it. */
   readonly beatOf?: string | undefined;
@@ -57,7 +57,7 @@ export const streamContract = defineService('scalebus.streams', {
   methods: {
     append: call<SentAppend, readonly SentResult[]>(),
     read: stream<ReadRequest, Uint8Array>({ raw: false }),
-    consume: channel<MemberMessage, HomeMessage>(),
+    consume: channel<MemberMessage, LeaderMessage>(),
     transferPosition: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
     transfer: call<SentTransfer, number>({ idempotent: true }),
     info: call<{ readonly stream: string; readonly withLives?: boolean }, SourceInfo>({ idempotent: true }),

@@ -1,6 +1,6 @@
 import type { LogBatch } from '../../io/storage/log.js';
 
-/** Counts what happened to the records of one stream since its home opened it. */
+/** Counts what happened to the records of one stream since its leader opened it. */
 export class StreamCounts {
   /** Records that readers got. */
   read = 0;

@@ -10,12 +10,12 @@ import { textOf } from './definition.js';
 import { toEarlier } from './keeping.js';
 import type { PatientTable } from './patient-table.js';
 
-/** Where a node remembers the homes that it saw. */
+/** Where a node remembers the leaders that it saw. */
 type PlaceMemory = Pick<PatientTable, 'get' | 'put' | 'delete' | 'entries'>;
 
-/** What a home says about the copies of its stream. */
+/** What a leader says about the copies of its stream. */
 export interface CopyNames {
-  /** Set while the stream has all its copies: the first of them, or the home if it needs none. Other nodes may then delete theirs. */
+  /** Set while the stream has all its copies: the first of them, or the leader if it needs none. Other nodes may then delete theirs. */
   readonly copy?: string | undefined;
   /** The nodes that have every confirmed record. Earlier releases have only `copy`. */
   readonly copies?: readonly string[];
@@ -44,20 +44,20 @@ export interface DataNode extends NodeId, DataOffer {
 export interface StreamPlace extends CopyNames {
   readonly home: string;
   readonly definition: StreamDefinition;
-  /** When the home made it, by its wall clock: of two homes the older one keeps the stream. */
+  /** When the leader made it, by its wall clock: of two leaders the older one keeps the stream. */
   readonly createdMs: number;
-  /** For a replicated stream: of two homes the one with the higher term goes on. */
+  /** For a replicated stream: of two leaders the one with the higher term goes on. */
   readonly term?: number;
 }
 
 /** The row of a node that can keep copies. */
 const dataRow = '$data';
-/** With the name of a stream, the row of a node that wishes to be its home. */
+/** With the name of a stream, the row of a node that wishes to be its leader. */
 const wishRow = '$wish ';
 
 /**
- * Knows the home of each stream. Homes write their streams into a table that all nodes share. A node with a data folder also remembers what it saw,
- * so that a restarted node does not take the place of a home that is away;
+ * Knows the leader of each stream. Leaders write their streams into a table that all nodes share. A node with a data folder also remembers what it saw,
+ * so that a restarted node does not take the place of a leader that is away;
  * others remember it until they stop.
  */
 export class StreamDirectory {
@@ -79,14 +79,14 @@ export class StreamDirectory {
     this.#unlisten = table.listen((change) => {
       if (change.kind === 'gone' || isNodeRow(change.key)) return;
       const place = this.find(change.key);
-      // The home is there and has removed it. A replicated stream may only be moving.
+      // The leader is there and has removed it. A replicated stream may only be moving.
       if (place?.present === false && place.home === change.node.name && place.term === undefined) {
-        this.forgetHome(change.key);
+        this.forgetLeader(change.key);
       }
     });
   }
 
-  /** The home that is present, else the one that is remembered. Of several, the one that keeps the stream. */
+  /** The leader that is present, else the one that is remembered. Of several, the one that keeps the stream. */
   find(name: string): (StreamPlace & { readonly present: boolean }) | undefined {
     let best: StreamPlace | undefined;
     for (const place of this.present(name)) if (best === undefined || isBefore(place, best)) best = place;
@@ -98,13 +98,13 @@ export class StreamDirectory {
     return remembered === undefined ? undefined : { ...remembered, present: false };
   }
 
-  /** The home that `find` gives, and its copies. */
+  /** The leader that `find` gives, and its copies. */
   replicasOf(name: string): readonly string[] {
     const place = this.find(name);
     return place === undefined ? [] : [...new Set([place.home, place.copy ?? place.home, ...(place.copies ?? [])])];
   }
 
-  /** Every present node that says it is the home, this one included. */
+  /** Every present node that says it is the leader, this one included. */
   *present(name: string): Generator<StreamPlace> {
     for (const node of this.#table.nodes()) {
       const row = this.#table.rowsOf(node).get(name);
@@ -137,8 +137,8 @@ export class StreamDirectory {
     });
   }
 
-  /** Says that this node has work that only the home of a stream can do, until the result is called. A home without such work hands over. */
-  wishForHome(name: string): () => void {
+  /** Says that this node has work that only the leader of a stream can do, until the result is called. A leader without such work hands over. */
+  wishForLeader(name: string): () => void {
     this.#table.set(wishRow + name, emptyBytes);
     this.#ownWishes.add(name);
     return () => {
@@ -147,12 +147,12 @@ export class StreamDirectory {
     };
   }
 
-  /** True if this node wishes to be the home of a stream. */
+  /** True if this node wishes to be the leader of a stream. */
   hasWish(name: string): boolean {
     return this.#ownWishes.has(name);
   }
 
-  /** The other nodes that wish to be the home of a stream. */
+  /** The other nodes that wish to be the leader of a stream. */
   findWishes(name: string): readonly string[] {
     const key = wishRow + name;
     const nodes = this.#table.nodes().filter((node) => node.name !== this.#self && this.#table.rowsOf(node).has(key));
@@ -171,7 +171,7 @@ export class StreamDirectory {
     this.#unlisten();
   }
 
-  /** Says that this node is the home. */
+  /** Says that this node is the leader. */
   claim(name: string, claim: Omit<StreamPlace, 'home'>): void {
     const place = { home: this.#self, ...claim };
     this.#own.set(name, place);
@@ -189,11 +189,11 @@ export class StreamDirectory {
   /** The stream does not exist any more. */
   forget(name: string): void {
     this.withdraw(name);
-    this.forgetHome(name);
+    this.forgetLeader(name);
   }
 
-  /** Forgets the home that is remembered. A home that is present still counts. */
-  forgetHome(name: string): void {
+  /** Forgets the leader that is remembered. A leader that is present still counts. */
+  forgetLeader(name: string): void {
     this.#compared.delete(name);
     this.#memory.delete(name);
   }
@@ -203,7 +203,7 @@ export class StreamDirectory {
     this.#ownChanges.tell(name);
   }
 
-  /** Calls `see` when a node becomes the home of a stream, or stops to be one. */
+  /** Calls `see` when a node becomes the leader of a stream, or stops to be one. */
   listen(see: (name: string) => void): Unlisten {
     const unlisten = this.#table.listen((change) => {
       if (change.kind !== 'gone' && !isNodeRow(change.key)) see(change.key);
@@ -232,7 +232,7 @@ export class StreamDirectory {
   }
 }
 
-/** Says whether `left` keeps a stream that both homes have. */
+/** Says whether `left` keeps a stream that both leaders have. */
 export function isBefore(left: StreamPlace, right: StreamPlace): boolean {
   if ((left.term === undefined) !== (right.term === undefined)) return right.term === undefined;
   if (left.definition.strict !== right.definition.strict) return left.definition.strict === true;
@@ -256,7 +256,7 @@ function createMemory(): PlaceMemory {
   };
 }
 
-/** Each home reads the offers several times in a second. */
+/** Each leader reads the offers several times in a second. */
 const offers = new WeakMap<Uint8Array, Omit<DataNode, keyof NodeId>>();
 
 function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
@@ -269,15 +269,15 @@ function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
   return offer;
 }
 
-/** Each batch of records asks for the home. */
+/** Each batch of records asks for the leader. */
 const claims = new WeakMap<Uint8Array, StreamPlace>();
 
-function readClaim(row: Uint8Array, home: string): StreamPlace | undefined {
+function readClaim(row: Uint8Array, leader: string): StreamPlace | undefined {
   const known = claims.get(row);
-  if (known?.home === home) return known;
+  if (known?.home === leader) return known;
   const said = read(row);
   if (said === undefined) return undefined;
-  const place = { ...said, home };
+  const place = { ...said, home: leader };
   claims.set(row, place);
   return place;
 }

@@ -18,7 +18,7 @@ export interface Transfer extends Chunk {
 
 /** A stream as those see it that collect it. */
 export interface SourceInfo extends StreamInfo {
-  /** Oldest first. A home with an earlier release does not say them. */
+  /** Oldest first. A leader with an earlier release does not say them. */
   readonly lives?: readonly Life[];
   /** Since when the stream misses events, while it cannot store a record that says so. */
   readonly failingSinceMs?: number | undefined;
@@ -72,7 +72,7 @@ export interface Deliveries {
 /** The receiving side of a member. */
 export interface MemberSink {
   deliver(deliveries: Deliveries): void;
-  /** The consumer is gone, or its home stops. */
+  /** The consumer is gone, or its leader stops. */
   end(error: unknown): void;
 }
 
@@ -80,7 +80,7 @@ export interface MemberSink {
 export interface MemberPort {
   /** The member takes more events. */
   request(count: number): void;
-  /** Resolves when the home has stored it. */
+  /** Resolves when the leader has stored it. */
   settle(settlements: readonly Settlement[]): Promise<void>;
   /** `isSettled`: the member has settled every event that its program has seen, so the other deliveries do not count as attempts. */
   leave(isSettled?: boolean): void;
@@ -96,7 +96,7 @@ export interface ConsumerRequest {
 }
 
 /**
- * The streams of one home, as the others use them: called directly on the home itself, and through the internal service from other nodes. Every
+ * The streams of one leader, as the others use them: called directly on the leader itself, and through the internal service from other nodes. Every
  * method rejects with `not-found` for a stream that does not live there.
  */
 export interface StreamHost {
@@ -105,7 +105,7 @@ export interface StreamHost {
    * they may then wait for those of other nodes.
    */
   append(stream: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]>;
-  /** Only on the home itself: stores one record without a call. */
+  /** Only on the leader itself: stores one record without a call. */
   appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
   read(request: ReadRequest): Promise<ChunkSource>;
   join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort>;
@@ -123,7 +123,7 @@ export interface StreamHost {
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo>;
   resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void>;
   removeConsumer(request: ConsumerRequest): Promise<void>;
-  /** Makes this node the home of a new stream. Nodes of earlier releases reject it. */
+  /** Makes this node the leader of a new stream. Nodes of earlier releases reject it. */
   create(stream: string, definition: StreamDefinition): Promise<void>;
   /** See `Streams.update`. `onlyRaises`: the stream gives up nothing, see `raiseDefinition`; earlier releases ignore it. */
   update(stream: string, definition: StreamDefinition, onlyRaises?: boolean): Promise<void>;

@@ -9,7 +9,7 @@ import { declareCounter, declareGauge, type LabelOf } from '../../io/metrics/dec
 const streamMetrics = {
   /**
    * `appended` and `read`: records. `missed`: records that a reader or consumer did not get, because the disk lost them or they were deleted first.
-   * `gaps`: times in which the stream recorded nothing, because its home was away or too slow, or another node had lost the records.
+   * `gaps`: times in which the stream recorded nothing, because its leader was away or too slow, or another node had lost the records.
    */
   events: declareCounter<'stream' | 'event'>(
     'scalebus_stream_events_total',

@@ -14,7 +14,7 @@ import type { RecordHead } from './machine/record-head.js';
 import { heldGapHeaders } from './reading/held-gaps.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
 import type { StreamCounts } from './stream-counts.js';
-import type { StreamHome } from './stream-home.js';
+import type { StreamLeader } from './stream-leader.js';
 
 /** What a recorder needs. */
 export interface RecorderParts {
@@ -45,7 +45,7 @@ function isFaultOfEvent(error: unknown): error is ClusterError {
  */
 export class StreamRecorder {
   readonly feed: RecorderFeed;
-  readonly #home: StreamHome;
+  readonly #leader: StreamLeader;
   readonly #parts: RecorderParts;
   readonly #claim: Claim | undefined;
   /** Set while events are missing that no record names yet. */
@@ -63,22 +63,22 @@ export class StreamRecorder {
   #clearConcern: (() => void) | undefined;
   #leftOutLog: LimitedLog | undefined;
 
-  constructor(home: StreamHome, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
-    this.#home = home;
+  constructor(leader: StreamLeader, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
+    this.#leader = leader;
     this.#parts = parts;
     const sink: FeedSink = {
       record: (event, pace) => this.#record(event, pace),
       miss: (sinceMs) => this.#miss(sinceMs),
     };
-    this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, home.name, topics, sink);
-    this.#claim = parts.sinks?.claim({ kind: 'stream', name: home.name, patterns: topics, streamId: home.log.id });
+    this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, leader.name, topics, sink);
+    this.#claim = parts.sinks?.claim({ kind: 'stream', name: leader.name, patterns: topics, streamId: leader.log.id });
     this.#tryWriteMissed();
   }
 
   /** Set from a write that failed until a stored record names the gap, and the stream has had room again. On a full disk, only this tells of it. */
   get failingSinceMs(): number | undefined {
     const gap = this.#gapAtLimit;
-    const isStillFull = gap?.first === this.#home.log.first && !this.#home.hasRoom();
+    const isStillFull = gap?.first === this.#leader.log.first && !this.#leader.hasRoom();
     return (isStillFull ? gap.sinceMs : undefined) ?? this.#failingSinceMs;
   }
 
@@ -104,9 +104,9 @@ export class StreamRecorder {
   /** Stops, and resolves when all events and gaps up to now are stored. */
   async finish(): Promise<void> {
     this.feed.subscription.stop();
-    await this.#home.stored();
+    await this.#leader.stored();
     this.#writeMissed();
-    await this.#home.stored();
+    await this.#leader.stored();
   }
 
   #record(event: BusEvent, pace: Pace): Promise<void> {
@@ -114,11 +114,11 @@ export class StreamRecorder {
     try {
       if (this.#missedSinceMs !== undefined) {
         // A gap for each refused event would let a full stream grow.
-        this.#home.checkRoom();
+        this.#leader.checkRoom();
         this.#writeMissed();
       }
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
-      this.#home.write({ topic, head: this.#headOf(source, headers), value: bytes }, pace);
+      this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, pace);
     } catch (error) {
       if (isFaultOfEvent(error)) this.#reportLeftOut(topic, error);
       else this.#reportStop(error);
@@ -128,7 +128,7 @@ export class StreamRecorder {
     this.#clearConcern?.();
     this.#clearConcern = undefined;
     this.#gapAtLimit = undefined;
-    const stored = this.#home.stored(pace);
+    const stored = this.#leader.stored(pace);
     // All events of one write share the promise.
     if (stored !== this.#stored) {
       this.#stored = stored;
@@ -141,7 +141,7 @@ export class StreamRecorder {
   #reportStop(error: unknown): void {
     this.#clearConcern ??= this.#parts.concerns.raise({
       kind: 'stopped',
-      subject: `the recording of stream ${this.#home.name}`,
+      subject: `the recording of stream ${this.#leader.name}`,
       message: `Events are not recorded: ${errorText(error)}`,
       remedy:
         'Make room on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
@@ -151,7 +151,7 @@ export class StreamRecorder {
   /** The concern stays after the next event, because a consumer passes the gap without a word. */
   #reportLeftOut(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;
-    const stream = this.#home.name;
+    const stream = this.#leader.name;
     const remedy = 'Publish smaller values that are data, or take the topic out of the stream.';
     // `#miss` would blame a lost node or the disk.
     this.#missedSinceMs ??= clock.wallMs();
@@ -168,7 +168,7 @@ export class StreamRecorder {
     return bytes;
   }
 
-  /** The home does not encode the same head again. Headers of a publisher may change, so only events without any share one. */
+  /** The leader does not encode the same head again. Headers of a publisher may change, so only events without any share one. */
   #headOf(source: string, headers: RecordHead['headers']): RecordHead {
     if (headers === noHeaders && this.#plainHead?.source === source) return this.#plainHead;
     const head = { source, headers, id: undefined, key: undefined, edge: this.#parts.edge, missed: undefined };
@@ -183,10 +183,10 @@ export class StreamRecorder {
     if (this.#isStopped) return;
     this.#cancelRetry ??= clock.setTimer(after(clock.now(), retryMs), () => {
       this.#cancelRetry = undefined;
-      const isFull = !this.#home.hasRoom();
+      const isFull = !this.#leader.hasRoom();
       const missedMs = this.#missedSinceMs;
       if (isFull && this.#gapAtLimit !== undefined && missedMs !== undefined) return this.#fail(missedMs);
-      this.#gapAtLimit = isFull ? { sinceMs: missedMs, first: this.#home.log.first } : undefined;
+      this.#gapAtLimit = isFull ? { sinceMs: missedMs, first: this.#leader.log.first } : undefined;
       this.#tryWriteMissed();
     });
   }
@@ -197,7 +197,7 @@ export class StreamRecorder {
     this.#parts.logger.warn(
       'a stream may miss events: a publishing node was lost, or the disk or this node is too slow',
       {
-        stream: this.#home.name,
+        stream: this.#leader.name,
         ...(error !== undefined && { error }),
       },
     );
@@ -208,7 +208,7 @@ export class StreamRecorder {
       this.#writeMissed();
     } catch (error) {
       if (this.#failingSinceMs === undefined || this.#isStopped) {
-        this.#parts.logger.warn('a stream cannot record that it misses events', { stream: this.#home.name, error });
+        this.#parts.logger.warn('a stream cannot record that it misses events', { stream: this.#leader.name, error });
       }
       this.#fail(this.#parts.clock.wallMs());
     }
@@ -218,9 +218,9 @@ export class StreamRecorder {
     const sinceMs = this.#missedSinceMs;
     if (sinceMs === undefined) return;
     const missed = { sinceMs, untilMs: this.#parts.clock.wallMs() };
-    const headers = this.#claim !== undefined && this.#home.copied !== undefined ? heldGapHeaders : {};
+    const headers = this.#claim !== undefined && this.#leader.copied !== undefined ? heldGapHeaders : {};
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
-    this.#home.write({ topic: '', head, value: new Uint8Array(0) });
+    this.#leader.write({ topic: '', head, value: new Uint8Array(0) });
     this.#missedSinceMs = undefined;
     this.#parts.counts.gaps += 1;
     void this.#watchGap(sinceMs);
@@ -228,7 +228,7 @@ export class StreamRecorder {
 
   async #watchGap(sinceMs: number): Promise<void> {
     try {
-      await this.#home.stored();
+      await this.#leader.stored();
       if (this.#missedSinceMs === undefined) this.#failingSinceMs = undefined;
     } catch {
       // The next attempt writes the gap again, and `failingSinceMs` tells of it until then.

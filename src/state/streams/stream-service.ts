@@ -6,7 +6,7 @@ import { findPackedRecords } from './machine/packed-records.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ChunkSource, MemberPort } from './stream-host.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
-import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
+import type { LeaderMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */
 export function streamHandlers(local: LocalStreams, sinks?: Sinks): ServiceHandlers<StreamMethods> {
@@ -54,14 +54,14 @@ export async function* chunksOf(source: ChunkSource): AsyncGenerator<Uint8Array,
 async function* serveMember(
   local: LocalStreams,
   messages: AsyncIterable<MemberMessage>,
-): AsyncGenerator<HomeMessage, undefined> {
+): AsyncGenerator<LeaderMessage, undefined> {
   const iterator = messages[Symbol.asyncIterator]();
   const first = await iterator.next();
   if (first.done === true || first.value.kind !== 'join') {
     throw new ClusterError('protocol', 'the first message must join');
   }
   let failure: ClusterError | undefined;
-  const queue = new PushQueue<HomeMessage>();
+  const queue = new PushQueue<LeaderMessage>();
   const port = await local.join(first.value.request, {
     deliver: (deliveries) => queue.push({ kind: 'events', ...deliveries, chunk: chunkToBytes(deliveries.chunk) }),
     end: (error) => {
@@ -85,7 +85,7 @@ async function* serveMember(
 async function obey(
   messages: AsyncIterator<MemberMessage>,
   port: MemberPort,
-  queue: PushQueue<HomeMessage>,
+  queue: PushQueue<LeaderMessage>,
 ): Promise<void> {
   for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
     const message = next.value;

@@ -70,14 +70,14 @@ describe('the failover of a bridge @slow', function () {
   it('moves with its position when its node is killed, and counts what it repeats', async () => {
     const lab = await new BridgeLab(['a', 'b', 'c']).open({ queue: { copies: 2 } });
     const { cluster, targets } = lab;
-    const home = (await lab.info()).parts[0]?.node ?? '';
+    const leader = (await lab.info()).parts[0]?.node ?? '';
     lab.publish(10);
     await cluster.pass(500);
     targets[0].set('stopped');
     lab.publish(5);
     await cluster.pass(500);
     assert.equal((await lab.info()).counters.inFlight, 5);
-    cluster.kill(home, 'silent');
+    cluster.kill(leader, 'silent');
     lab.publish(7);
     await cluster.pass(60_000);
     const { taken, delivered, repeated } = (await lab.info()).counters;
@@ -91,18 +91,18 @@ describe('the failover of a bridge @slow', function () {
       const { cluster, arrivals } = lab;
       const registry = new MemoryRegistry(cluster.network.machine('registry').clock);
       await lab.open({ whenSplit, rate: 5, queue: { copies: 2 } }, { registry });
-      const home = (await lab.info()).parts[0]?.node ?? '';
+      const leader = (await lab.info()).parts[0]?.node ?? '';
       lab.publish(300);
       await cluster.pass(1000);
       cluster.network.faults.partition(
-        [home],
-        cluster.running.filter((name) => name !== home),
+        [leader],
+        cluster.running.filter((name) => name !== leader),
       );
-      registry.cutOff(home);
+      registry.cutOff(leader);
       await cluster.pass(120_000);
-      const firstOfOther = arrivals.findIndex(({ from }) => from !== home);
+      const firstOfOther = arrivals.findIndex(({ from }) => from !== leader);
       assert.ok(firstOfOther > 0);
-      assert.equal(arrivals.findLastIndex(({ from }) => from === home) < firstOfOther, whenSplit === 'one');
+      assert.equal(arrivals.findLastIndex(({ from }) => from === leader) < firstOfOther, whenSplit === 'one');
       assert.deepEqual(findArrivalFaults(arrivals, lab.published, true), []);
     });
   }

@@ -117,16 +117,16 @@ describe('a bridge, as its guide says', () => {
   it('has a queue of 1 GiB on one disk, and stops while that node is away', async () => {
     const lab = await new BridgeLab(['a', 'b']).open();
     const { cluster } = lab;
-    const { definition, home } = await cluster.settle(
+    const { definition, home: leader } = await cluster.settle(
       (await cluster.settle(lab.node.streams.open('bridge.up'))).info(),
     );
     assert.equal(definition.retention?.bytes, 2 ** 30);
-    cluster.kill(home, 'reset');
+    cluster.kill(leader, 'reset');
     lab.publish(1);
     await cluster.pass(30_000);
     assert.deepEqual(lab.texts, []);
-    await cluster.settle(cluster.start(home, { data: 'data' }));
-    await cluster.settle(lab.startOn(home, {}));
+    await cluster.settle(cluster.start(leader, { data: 'data' }));
+    await cluster.settle(lab.startOn(leader, {}));
     await cluster.until(() => lab.texts.includes('1'));
   });
 

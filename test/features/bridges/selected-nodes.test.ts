@@ -58,8 +58,8 @@ describe('a bridge that only some nodes run', function () {
       await start(['c'], copies);
       await report(2);
       assert.deepEqual(await receive(2), ['1 from c', '2 from c']);
-      const { home, definition } = await queue();
-      assert.deepEqual([home, definition.copies, definition.strict], ['c', copies, true]);
+      const { home: leader, definition } = await queue();
+      assert.deepEqual([leader, definition.copies, definition.strict], ['c', copies, true]);
     });
   }
 
@@ -89,8 +89,8 @@ describe('a bridge that only some nodes run', function () {
     assert.equal((await queue()).definition.copies, 3);
     await apply('c', 'queue: { copies: 1 }');
     await cluster.pass(3000);
-    const { home, definition } = await queue();
-    assert.deepEqual([home, definition.copies], ['c', 1]);
+    const { home: leader, definition } = await queue();
+    assert.deepEqual([leader, definition.copies], ['c', 1]);
   });
 
   it('keeps its queue on a full disk, because no other node could send it @slow', async () => {

@@ -29,17 +29,17 @@ describe('a bridge with many messages that wait among delivered ones', () => {
     await cluster.pass(2000);
     await lab.apply({ server: 'own://t0', backup_server: [], whenSplit: 'one', queue: { copies: 2 } });
     await cluster.pass(6000);
-    const home = (await lab.info()).parts[0]?.node ?? '';
-    lab.publish(4000, 2, cluster.node(home));
+    const leader = (await lab.info()).parts[0]?.node ?? '';
+    lab.publish(4000, 2, cluster.node(leader));
     await cluster.pass(10_000);
     assert.deepEqual([got.length, links], [2000, 1]);
 
     // With 2000 open spans, the progress is stored within 200 ms. So 4002 must not come again, and 4004 may.
-    lab.publish(2, 2, cluster.node(home));
+    lab.publish(2, 2, cluster.node(leader));
     await cluster.pass(250);
-    lab.publish(2, 2, cluster.node(home));
+    lab.publish(2, 2, cluster.node(leader));
     await cluster.pass(150);
-    cluster.kill(home, 'reset');
+    cluster.kill(leader, 'reset');
     isAway = false;
     await cluster.until(() => new Set(got).size === 4004, 120_000);
     await cluster.pass(1000);

@@ -187,10 +187,10 @@ describe('a hub of two nodes', () => {
 
   it('gets from a quiet edge what a restore of its other node has taken', async () => {
     const pair = new EdgePair(86, { others: ['home'] });
-    const startHome = (): Promise<unknown> =>
+    const startLeader = (): Promise<unknown> =>
       pair.settle(pair.cluster.start('home', { data: 'data', accounts }), 60_000);
     await pair.start();
-    await startHome();
+    await startLeader();
     await pair.define('home', 'all', { sources: [{ edge: '*', stream: 'readings' }] });
     const backup = pair.cluster.disk('home').backUp();
     await pair.define('edge', 'readings');
@@ -199,7 +199,7 @@ describe('a hub of two nodes', () => {
     assert.deepEqual(await pair.values('home', 'all'), [1, 2]);
     pair.cluster.kill('home', 'reset');
     pair.cluster.disk('home').restore(backup);
-    await startHome();
+    await startLeader();
     await pair.cluster.pass(130_000);
     assert.deepEqual(await pair.values('home', 'all'), [1, 2]);
     await pair.stop();

@@ -184,16 +184,16 @@ describe('the store of files', function suite() {
         sim = new SimCluster(2, [...three, 'client']);
         await sim.settle(Promise.all([...three.map((name) => sim.start(name, options)), sim.start('client')]));
         await sim.pass(3000);
-        const killHome = async (): Promise<void> => {
+        const killLeader = async (): Promise<void> => {
           const [stream] = await sim.node('client').streams.list();
           sim.kill(must(stream, 'a stream').home, 'silent');
         };
-        const source = inPieces(bytes, (offset) => step === 'upload' && offset === 22 * 100_003 && killHome());
+        const source = inPieces(bytes, (offset) => step === 'upload' && offset === 22 * 100_003 && killLeader());
         await sim.settle(at('client').put('one', source), 200_000);
         const { ticket } = await sim.settle(at('client').sign('one'));
         async function* read(): AsyncGenerator<Uint8Array> {
           for await (const chunk of at('client').get('one')) {
-            if (sim.running.length === 4) await killHome();
+            if (sim.running.length === 4) await killLeader();
             yield chunk;
           }
         }

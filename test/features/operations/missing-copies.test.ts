@@ -4,7 +4,7 @@ import { findMissingCopies } from '../../../src/features/operations/missing-copi
 /** Each letter is a process on the machine of that name. */
 function judge(machines: string): string {
   const dataNodes = Array.from(machines, (machine, at) => ({ name: `n${at}`, machine, copies: 3 as const }));
-  const rest = { hasRegistry: true, voters: [], streams: [], homeless: [], roles: [], unlisted: [] };
+  const rest = { hasRegistry: true, voters: [], streams: [], leaderless: [], roles: [], unlisted: [] };
   return findMissingCopies({ ...rest, self: 'n0', copies: 3, dataNodes })
     .map(({ message }) => message)
     .join();

@@ -12,7 +12,7 @@ const patient = { repeat: true, timeoutMs: 30_000 };
 describe('a cluster with slow disks @slow', () => {
   let nodes: PlacedNodes;
 
-  /** The nodes a, b and c share a strict role, and a is the home of a strict stream. */
+  /** The nodes a, b and c share a strict role, and a is the leader of a strict stream. */
   async function begin(names: readonly string[]): Promise<void> {
     nodes = new PlacedNodes(1, names, { strict: true, slots: 4 });
     const { cluster } = nodes;

@@ -26,7 +26,7 @@ describe('kinds of resources', function () {
     assert.deepEqual(seen.slice(100), ['/out/new /other']);
   });
 
-  it('stream: has one home, and keeps its records through a change and a deletion', async () => {
+  it('stream: has one leader, and keeps its records through a change and a deletion', async () => {
     const plant = await Plant.of({ a: {}, b: { data: 'data' }, c: { data: 'data' } });
     const { bus, streams } = plant.node('a');
     for (const topic of ['/one', '/two']) {

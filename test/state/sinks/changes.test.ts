@@ -174,13 +174,13 @@ describe('sinks that change or fail', function () {
       await apply(
         `kind: bridge\nname: up\nserver: tcp://cloud\nforwards: [/other/**]\nqueue: { copies: 1 }\n${fields}\n`,
       );
-      const { home } = must((await cluster.settle(cluster.node('a').streams.list()))[0], 'the queue');
-      const other = home === 'a' ? 'b' : 'a';
+      const { home: leader } = must((await cluster.settle(cluster.node('a').streams.list()))[0], 'the queue');
+      const other = leader === 'a' ? 'b' : 'a';
       await startRule(other, '{ name: pass, from: /in/**, bridge: up }');
-      cluster.kill(home, 'reset');
+      cluster.kill(leader, 'reset');
       await cluster.pass(3000);
       assert.equal((await keep(other, 1, 5000)).kind, 'retry');
-      await start(home);
+      await start(leader);
       await cluster.pass(5000);
       assert.equal(arrivals.length, 1);
       assert.equal((await keep(other, 2, 500)).kind, 'kept');
@@ -251,11 +251,11 @@ describe('sinks that change or fail', function () {
     assert.equal((await cluster.settle((await cluster.settle(streams.open('s'))).info())).next, 3);
   });
 
-  it('lets the server of a bridge keep a message until a stream has it, through the death of its home @slow', async () => {
+  it('lets the server of a bridge keep a message until a stream has it, through the death of its leader @slow', async () => {
     const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
-    const { home } = await cluster.settle(stream.info());
+    const { home: leader } = await cluster.settle(stream.info());
     const other = must(
-      names.find((name) => name !== home),
+      names.find((name) => name !== leader),
       'another node',
     );
     const { bridges, streams } = cluster.node(other);
@@ -269,7 +269,7 @@ describe('sinks that change or fail', function () {
     const fields = { server: 'own://cloud', queue: { copies: 1 }, subscription: [{ to: '/in/x', decode: 'json' }] };
     await cluster.settle(bridges.start('down', fields));
     await cluster.until(() => delivers.length > 0);
-    cluster.kill(home, 'silent');
+    cluster.kill(leader, 'silent');
     const payload = new TextEncoder().encode('7');
     await cluster.settle(must(delivers[0], 'a receiver')([{ route: 0, topic: 'cmd', payload }]));
     const read = async (): Promise<unknown[]> => {

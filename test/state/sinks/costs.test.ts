@@ -108,7 +108,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
   });
 
-  it('do not wait at the home of their stream for the outputs of another node @slow', async () => {
+  it('do not wait at the leader of their stream for the outputs of another node @slow', async () => {
     const cluster = await startPlant();
     const keepOutput = (node: string, topic: string, at: number): unknown =>
       must(keeperOf(cluster.node(node)), 'the keeper').keepOutput(topic, 20, { id: `${node} ${at}` });

@@ -16,8 +16,8 @@ async function begin(settings: StreamSettings): Promise<void> {
   await nodes.cluster.pass(1000);
 }
 
-/** Only the home runs without the switch. */
-async function beginWithPlainHome(more: { copies?: 2 } = {}): Promise<void> {
+/** Only the leader runs without the switch. */
+async function beginWithPlainLeader(more: { copies?: 2 } = {}): Promise<void> {
   nodes = new ReplicaCluster(names);
   await nodes.start('a');
   nodes.options = { copies: 3 };
@@ -40,7 +40,7 @@ async function keep(node: string, topic = '/in/x'): Promise<string> {
 
 const isNeeded = (node: string, topic = '/in/x') => keeperOf(nodes.cluster.node(node))?.isNeeded(topic);
 
-/** The home removes the stream, and dies before the registry has heard of it. */
+/** The leader removes the stream, and dies before the registry has heard of it. */
 async function interruptRemoval(): Promise<void> {
   nodes.registry.cutOff('a');
   void Promise.allSettled([nodes.cluster.node('a').streams.remove('jobs')]);
@@ -74,14 +74,14 @@ describe('the entry of a stream among the sinks', () => {
     }
   }
 
-  it('ends while the home stays dead, if another node has heard of the removal', async () => {
+  it('ends while the leader stays dead, if another node has heard of the removal', async () => {
     await begin({ copies: 2, strict: false });
     await interruptRemoval();
     await nodes.cluster.pass(3000);
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('ends when the home of a stream without copies is back', async () => {
+  it('ends when the leader of a stream without copies is back', async () => {
     await begin({ copies: 1 });
     await interruptRemoval();
     await nodes.start('a');
@@ -89,7 +89,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('stays for a new stream of that name whose home is away', async () => {
+  it('stays for a new stream of that name whose leader is away', async () => {
     await begin({ copies: 1 });
     await interruptRemoval();
     await nodes.define('b', { copies: 1, topics });
@@ -99,8 +99,8 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('c'), 'retry');
   });
 
-  it('ends when a home without the switch is back from a removal that nobody saw', async () => {
-    await beginWithPlainHome();
+  it('ends when a leader without the switch is back from a removal that nobody saw', async () => {
+    await beginWithPlainLeader();
     nodes.cluster.network.faults.partition(['a'], ['b', 'c']);
     await interruptRemoval();
     nodes.cluster.network.faults.heal();
@@ -110,8 +110,8 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('ends with a warning when a home without the switch has an empty data folder, until it has its own again', async () => {
-    await beginWithPlainHome();
+  it('ends with a warning when a leader without the switch has an empty data folder, until it has its own again', async () => {
+    await beginWithPlainLeader();
     const countWarnings = watchWarnings();
     const disk = nodes.cluster.disk('a');
     const backup = disk.backUp();
@@ -129,20 +129,20 @@ describe('the entry of a stream among the sinks', () => {
     assert.deepEqual([countWarnings(), isNeeded('b')], [1, false]);
   });
 
-  it('ends without a warning when such a home removes a replicated stream', async () => {
-    await beginWithPlainHome({ copies: 2 });
+  it('ends without a warning when such a leader removes a replicated stream', async () => {
+    await beginWithPlainLeader({ copies: 2 });
     const countWarnings = watchWarnings();
     await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
     await nodes.cluster.pass(3000);
     assert.deepEqual([countWarnings(), isNeeded('b')], [0, false]);
   });
 
-  it('changes at most every 10 s while two homes in a partition reach the registry', async () => {
+  it('changes at most every 10 s while two leaders in a partition reach the registry', async () => {
     nodes = new ReplicaCluster(names, { copies: 3 });
     await nodes.start(...names);
     nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
     await nodes.cluster.pass(30_000);
-    for (const home of ['a', 'b']) await nodes.define(home, { copies: 1, topics });
+    for (const leader of ['a', 'b']) await nodes.define(leader, { copies: 1, topics });
     const { registry } = nodes.cluster.node('c');
     const revisions = new Set<number | undefined>();
     for (let second = 0; second < 20; second += 1) {

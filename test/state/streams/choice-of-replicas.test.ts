@@ -3,7 +3,7 @@ import { CopyChoice } from '../../../src/state/streams/copies/copy-choice.js';
 import type { ReplicaStatus } from '../../../src/state/streams/copies/copy-peer.js';
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
 import { OtherReplicas } from '../../../src/state/streams/copies/other-replicas.js';
-import { type Candidate, isBetterHome } from '../../../src/state/streams/machine/term-history.js';
+import { type Candidate, isBetterLeader } from '../../../src/state/streams/machine/term-history.js';
 
 const terms = [{ id: 'term', number: 1, first: 1, home: 'a', copy: 'b' }];
 const row: HeldRow = {
@@ -19,7 +19,7 @@ const row: HeldRow = {
 function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
   const others = all.filter((one) => one !== own);
   // A node of an earlier release knows nothing of damage.
-  if (own.isDamaged === undefined) return !others.some((other) => isBetterHome(other, own, false));
+  if (own.isDamaged === undefined) return !others.some((other) => isBetterLeader(other, own, false));
   const answers = others.map(({ node, ...rest }) => ({
     node,
     status: { kind: 'holder', ...rest } satisfies ReplicaStatus,
@@ -28,7 +28,7 @@ function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
 }
 
 describe('three replicas with the same records', () => {
-  it('choose exactly one home, whichever of them are damaged or have an earlier release', () => {
+  it('choose exactly one leader, whichever of them are damaged or have an earlier release', () => {
     const kinds = [{}, { isDamaged: false }, { isDamaged: true }];
     for (let mix = 0; mix < 27; mix += 1) {
       const all = ['a', 'b', 'c'].map((node, index) => ({

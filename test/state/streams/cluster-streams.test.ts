@@ -38,7 +38,7 @@ describe('streams of a cluster', () => {
         [1, 2, 3, 4],
       );
       assert.deepEqual(
-        (await b.list()).map(({ name, home, available }) => ({ name, home, available })),
+        (await b.list()).map(({ name, home: leader, available }) => ({ name, home: leader, available })),
         [{ name: 'readings', home: 'a', available: true }],
       );
     };
@@ -46,7 +46,7 @@ describe('streams of a cluster', () => {
     for (const name of ['c', 'b', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
-  it('are unavailable while their home is away, and show a gap afterwards', async () => {
+  it('are unavailable while their leader is away, and show a gap afterwards', async () => {
     const cluster = new SimCluster(2, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a', data), cluster.start('b', data)]), 60_000);
     await cluster.pass(2000);

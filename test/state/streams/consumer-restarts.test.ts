@@ -4,8 +4,8 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const data = { data: 'data' };
 
-/** A home `a` with a stream `jobs`, and a node `b` without a data folder. */
-async function startHome(seed: number, sync: 'always' | 'never' = 'always'): Promise<[SimCluster, EventStream]> {
+/** A leader `a` with a stream `jobs`, and a node `b` without a data folder. */
+async function startLeader(seed: number, sync: 'always' | 'never' = 'always'): Promise<[SimCluster, EventStream]> {
   const cluster = new SimCluster(seed, ['a', 'b']);
   await cluster.settle(Promise.all([cluster.start('a', data), cluster.start('b')]), 60_000);
   await cluster.pass(3000);
@@ -18,8 +18,8 @@ async function stopAll(cluster: SimCluster): Promise<void> {
 }
 
 describe('a consumer', () => {
-  it('goes on when its home comes back, also on a node without a data folder', async () => {
-    const [cluster, jobs] = await startHome(41);
+  it('goes on when its leader comes back, also on a node without a data folder', async () => {
+    const [cluster, jobs] = await startLeader(41);
     const handled: unknown[] = [];
     jobs.consumer('worker').handle(({ value }) => void handled.push(value));
     await cluster.settle(jobs.append(1), 10_000);
@@ -39,7 +39,7 @@ describe('a consumer', () => {
 
   it('gets what comes after records that a power failure took @slow', async () => {
     for (const seed of [42, 43, 44, 45]) {
-      const [cluster, jobs] = await startHome(seed, 'never');
+      const [cluster, jobs] = await startLeader(seed, 'never');
       const handled: unknown[] = [];
       jobs.consumer('worker').handle(({ value }) => void handled.push(value));
       for (const value of [1, 2, 3, 4, 5]) await cluster.settle(jobs.append(value), 10_000);
@@ -57,7 +57,7 @@ describe('a consumer', () => {
   });
 
   it('keeps a new position, whatever programs say of events that they had before', async () => {
-    const [cluster, jobs] = await startHome(46);
+    const [cluster, jobs] = await startLeader(46);
     await cluster.settle(Promise.all([1, 2, 3, 4].map((value) => jobs.append(value, { key: `${value}` }))), 10_000);
     const ends: (() => void)[] = [];
     const handled: unknown[] = [];
@@ -67,8 +67,8 @@ describe('a consumer', () => {
     });
     await cluster.pass(2000);
     assert.equal(ends.length, 4);
-    const atHome = await cluster.settle(cluster.node('a').streams.open('jobs'), 10_000);
-    const reset = atHome.consumer('worker').reset({ sequence: 3 });
+    const atLeader = await cluster.settle(cluster.node('a').streams.open('jobs'), 10_000);
+    const reset = atLeader.consumer('worker').reset({ sequence: 3 });
     for (const end of ends) end();
     await cluster.settle(reset, 10_000);
     await cluster.pass(20_000);
@@ -77,7 +77,7 @@ describe('a consumer', () => {
   });
 
   it('does not lose what comes after an acknowledgement beyond the end', async () => {
-    const [cluster, jobs] = await startHome(47);
+    const [cluster, jobs] = await startLeader(47);
     await cluster.settle(jobs.append(1), 10_000);
     const worker = jobs.consumer('worker');
     await cluster.settle(worker.acknowledge(1_000_000), 10_000);
@@ -90,7 +90,7 @@ describe('a consumer', () => {
   });
 
   it('refuses a delay that is no time, and takes one with a unit', async () => {
-    const [cluster, jobs] = await startHome(48);
+    const [cluster, jobs] = await startLeader(48);
     await cluster.settle(jobs.append(1), 10_000);
     const events = jobs.consumer('worker')[Symbol.asyncIterator]();
     const { value: event } = await cluster.settle(events.next(), 10_000);

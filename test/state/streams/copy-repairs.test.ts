@@ -33,7 +33,7 @@ async function stop(...names: readonly string[]): Promise<void> {
   await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
 }
 
-/** Node a is the home, and b has the copy. Node c is not started. */
+/** Node a is the leader, and b has the copy. Node c is not started. */
 async function begin(definition: StreamDefinition, values: readonly unknown[] = orders): Promise<void> {
   cluster = new SimCluster(7, ['a', 'b', 'c']);
   errors = [];
@@ -64,9 +64,9 @@ function read(node: string): Promise<unknown[]> {
 }
 
 /** Lets node a take over again, by a new definition, and calls `harm` before it has a complete copy. */
-async function harmNewHome(definition: StreamDefinition, harm: () => unknown): Promise<void> {
+async function harmNewLeader(definition: StreamDefinition, harm: () => unknown): Promise<void> {
   onInfo = (text) => {
-    if (!text.startsWith('this node is the home')) return;
+    if (!text.startsWith('this node is the leader')) return;
     onInfo = undefined;
     harm();
   };
@@ -177,7 +177,7 @@ describe('the replicas of a replicated stream', () => {
           const file = names.file(path);
           const isState = !path.includes('jobs');
           if (isState && damaged === 'b') continue;
-          // The home forgets that it had a copy, but not the stream.
+          // The leader forgets that it had a copy, but not the stream.
           const at = find(file, isState ? '"copy":"b"' : 'order 3');
           if (at !== -1) file.write(new Uint8Array(file.size - at), at);
           file.makeSafe(file.takeDirty());
@@ -204,7 +204,7 @@ describe('the replicas of a replicated stream', () => {
 
   for (const strict of [false, true]) {
     for (const end of ['stop', 'power failure']) {
-      it(`keep what a restored copy lacks that took over after a ${end} of the home, with strict: ${strict} @slow`, async () => {
+      it(`keep what a restored copy lacks that took over after a ${end} of the leader, with strict: ${strict} @slow`, async () => {
         await begin({ copies: 2, strict }, orders.slice(0, 3));
         const backup = cluster.disk('b').backUp();
         for (const order of orders.slice(3)) await append('a', order);
@@ -301,7 +301,7 @@ describe('the replicas of a replicated stream', () => {
     });
   });
 
-  it('do not remove a strict stream whose home is only away @slow', async () => {
+  it('do not remove a strict stream whose leader is only away @slow', async () => {
     await begin({ strict: true });
     cluster.failPower('a', 'b');
     await start('b');
@@ -335,7 +335,7 @@ describe('the replicas of a replicated stream', () => {
     assert.deepEqual(new Set(await cluster.settle(Promise.all(defining))), new Set([1, 2, 3]));
   });
 
-  it('keep at the copy what the home deleted for its full disk while the copy was away @slow', async () => {
+  it('keep at the copy what the leader deleted for its full disk while the copy was away @slow', async () => {
     const large = Array.from({ length: 12 }, () => new Uint8Array(8000));
     await begin({ copies: 2, retention: { bytes: 200_000 } }, large);
     const { faults } = cluster.disk('a');
@@ -354,12 +354,12 @@ describe('the replicas of a replicated stream', () => {
 
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }]) {
     for (const strict of [false, true]) {
-      it(`leave a home whose disk has ${JSON.stringify(fault)}, with strict: ${strict}`, async () => {
+      it(`leave a leader whose disk has ${JSON.stringify(fault)}, with strict: ${strict}`, async () => {
         await begin({ copies: 2, strict });
         if (strict) await start('c');
         Object.assign(cluster.disk('a').faults, fault);
         const appendOnce = () => use('b', (stream) => stream.append('later', { id: 'later' }));
-        // The first try may fail or go on at the new home.
+        // The first try may fail or go on at the new leader.
         await Promise.allSettled([appendOnce()]);
         await cluster.pass(2000);
         assert.equal((await appendOnce()).copies, strict ? 2 : 1);
@@ -369,24 +369,24 @@ describe('the replicas of a replicated stream', () => {
     }
   }
 
-  it('blame no other node for the full disk of a new home @slow', async () => {
+  it('blame no other node for the full disk of a new leader @slow', async () => {
     await begin({ copies: 2, whenFull: 'refuse' });
     await start('c');
     const { faults } = cluster.disk('a');
-    await harmNewHome({ copies: 2, whenFull: 'refuse' }, () => (faults.totalBytes = 1));
+    await harmNewLeader({ copies: 2, whenFull: 'refuse' }, () => (faults.totalBytes = 1));
     await cluster.pass(3000);
     Object.assign(faults, soundDisk());
     await cluster.pass(8000);
-    const { home, copy } = await info('b');
-    assert.deepEqual([home, copy, files('c')], ['a', 'b', []]);
+    const { home: leader, copy } = await info('b');
+    assert.deepEqual([leader, copy, files('c')], ['a', 'b', []]);
     assert.doesNotMatch(warnings.join(), /goes on without its replica/);
   });
 
   for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }, { syncFailPercent: 100 }]) {
-    it(`leave a strict home whose disk has ${JSON.stringify(fault)} before its first receipt @slow`, async () => {
+    it(`leave a strict leader whose disk has ${JSON.stringify(fault)} before its first receipt @slow`, async () => {
       await begin({ strict: true });
       await start('c');
-      await harmNewHome({ strict: true }, () => Object.assign(cluster.disk('a').faults, fault));
+      await harmNewLeader({ strict: true }, () => Object.assign(cluster.disk('a').faults, fault));
       const appendOnce = () => use('b', (stream) => stream.append('later', { id: 'later' }));
       await Promise.allSettled([appendOnce()]);
       await cluster.pass(2000);
@@ -396,7 +396,7 @@ describe('the replicas of a replicated stream', () => {
     });
   }
 
-  it('use the disk of the old home again when it has room @slow', async () => {
+  it('use the disk of the old leader again when it has room @slow', async () => {
     await begin({ strict: true });
     cluster.disk('a').faults.totalBytes = 1;
     await assert.rejects(append('b', 'refused'), { code: 'disk-full' });
@@ -407,7 +407,7 @@ describe('the replicas of a replicated stream', () => {
     assert.equal((await info('a')).home, 'b');
   });
 
-  it('stay readable at the home when both disks are full', async () => {
+  it('stay readable at the leader when both disks are full', async () => {
     await begin({ strict: true });
     for (const name of ['a', 'b']) cluster.disk(name).faults.totalBytes = 1;
     await cluster.pass(10_000);

@@ -90,12 +90,12 @@ describe('a stream that records 500 reports a second', () => {
   });
 
   for (const names of [['a'], ['a', 'b', 'c']]) {
-    it(`stores what waits for the tick when its home stops, on ${names.join(', ')} @slow`, async () => {
+    it(`stores what waits for the tick when its leader stops, on ${names.join(', ')} @slow`, async () => {
       const { cluster, measure } = await start(names);
-      const home = cluster.node('a');
-      await measure((_, topic) => home.bus.publish(topic, 20));
-      home.bus.publish('/report/last', 20);
-      await cluster.settle(home.stop());
+      const leader = cluster.node('a');
+      await measure((_, topic) => leader.bus.publish(topic, 20));
+      leader.bus.publish('/report/last', 20);
+      await cluster.settle(leader.stop());
       const node = names.length === 1 ? await cluster.settle(cluster.start('a', { data: '/data' })) : cluster.node('b');
       const topics: string[] = [];
       const readAll = async (): Promise<void> => {
@@ -108,7 +108,7 @@ describe('a stream that records 500 reports a second', () => {
     });
   }
 
-  it('needs one sync on each of three replicas for a beat, and each report travels to the home once @slow', async () => {
+  it('needs one sync on each of three replicas for a beat, and each report travels to the leader once @slow', async () => {
     const { cluster, measure, timeOf, countReports, keep } = await start(['a', 'b', 'c']);
     const countEvents = (): number =>
       cluster
@@ -124,7 +124,7 @@ describe('a stream that records 500 reports a second', () => {
     assert.ok((await timeOf(keep('b', '/report/lone'))) < joinMs);
   });
 
-  it('leaves their events to another subscription of its home @slow', async () => {
+  it('leaves their events to another subscription of its leader @slow', async () => {
     const { cluster, countReports, keep } = await start(['a', 'b', 'c']);
     for (const pattern of ['/report/*', '/report/**', '/report/d1']) {
       const topics: string[] = [];

@@ -5,7 +5,7 @@ import { ReplicaCluster } from './replica-cluster.js';
 const three = ['a', 'b', 'c'];
 let nodes: ReplicaCluster;
 
-/** The home is a. */
+/** The leader is a. */
 async function begin(names: readonly string[], copies: 2 | 3 = 3): Promise<void> {
   nodes = new ReplicaCluster(names);
   await nodes.start(...names);
@@ -22,11 +22,11 @@ async function slowDown(...names: readonly string[]): Promise<void> {
 }
 
 async function findReplicas(): Promise<readonly string[]> {
-  const { home, copy = home, copyNodes = [copy] } = await nodes.info('b');
-  return [home, ...copyNodes].toSorted();
+  const { home: leader, copy = leader, copyNodes = [copy] } = await nodes.info('b');
+  return [leader, ...copyNodes].toSorted();
 }
 
-/** The crash of a home leaves a gap in the recording. */
+/** The crash of a leader leaves a gap in the recording. */
 async function expectBothRecords(): Promise<void> {
   await nodes.append('c', 'next');
   assert.deepEqual((await nodes.read('c')).filter((value) => value !== 'gap').slice(-2), ['last', 'next']);
@@ -88,7 +88,7 @@ describe('a strict stream with a degraded replica', () => {
     await expectBothRecords();
   });
 
-  it('stays on a slow home while the registry could not enter a successor', async () => {
+  it('stays on a slow leader while the registry could not enter a successor', async () => {
     await begin(three);
     for (const name of three) nodes.registry.cutOff(name);
     await slowDown('a');

@@ -6,7 +6,7 @@ import { CopiedStreams } from '../../../src/state/streams/copies/copied-streams.
 import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a stream whose home has an earlier release', () => {
+describe('a stream whose leader has an earlier release', () => {
   let nodes: ReplicaCluster;
   let lines: string[];
 
@@ -47,7 +47,7 @@ describe('a stream whose home has an earlier release', () => {
     pretendOnlyBIsUpdated();
     nodes.cluster.disk('b').remove(/jobs.*\.segment$/);
     await nodes.cluster.pass(20_000);
-    assert.equal(lines.filter((line) => /^warn: .*update the home/.test(line)).length, 1, lines.join('\n'));
+    assert.equal(lines.filter((line) => /^warn: .*update the leader/.test(line)).length, 1, lines.join('\n'));
     assert.doesNotMatch(lines.join('\n'), /not agreed/);
     mock.restoreAll();
     await nodes.cluster.pass(10_000);

@@ -17,13 +17,13 @@ const setups: Record<string, readonly [NodeOptions, StreamSettings]> = {
 describe('a stream that three nodes define at once', () => {
   for (const [title, [options, settings]] of Object.entries(setups)) {
     for (const [seed, when] of ['as they start', 'later'].entries()) {
-      it(`has one home, which stores and records what follows, ${title}, ${when}`, async () => {
+      it(`has one leader, which stores and records what follows, ${title}, ${when}`, async () => {
         const cluster = new SimCluster(seed + 1, names);
         const troubles: string[] = [];
         const note = (text: string, fields?: LogFields): void => {
           if (fields?.['stream'] === 'orders') troubles.push(text);
         };
-        const info = (text: string): void => void (/two (homes|nodes)/.test(text) && troubles.push(text));
+        const info = (text: string): void => void (/two (leaders|nodes)/.test(text) && troubles.push(text));
         const logger = { ...silentLogger, warn: note, error: note, info };
         const starts = names.map((name) => cluster.start(name, { ...options, logger }));
         const ready = when === 'later' ? Promise.all(starts).then(() => sleep(cluster.simulator, 8000)) : undefined;
@@ -45,19 +45,19 @@ describe('a stream that three nodes define at once', () => {
         };
         await cluster.settle(read());
         for (const name of names) cluster.kill(name, 'reset');
-        assert.deepEqual([troubles, new Set(results.map(({ home }) => home)).size, stored.size], [[], 1, 6]);
+        assert.deepEqual([troubles, new Set(results.map(({ home: leader }) => leader)).size, stored.size], [[], 1, 6]);
         for (const { name, sequence } of results) assert.equal(stored.get(`record of ${name}`), sequence);
       });
     }
   }
 
-  it('gets a home although a node that was about to create it has died', async () => {
+  it('gets a leader although a node that was about to create it has died', async () => {
     const cluster = new SimCluster(1, names);
     const nodes = await cluster.startAll(data);
     await cluster.pass(8000);
     const [, ...others] = nodes.map(({ streams }) => streams.define('orders'));
     cluster.kill('a', 'silent');
-    const homes = others.map(async (defining) => (await (await defining).info()).home);
-    assert.deepEqual(await cluster.settle(Promise.all(homes)), ['b', 'b']);
+    const leaders = others.map(async (defining) => (await (await defining).info()).home);
+    assert.deepEqual(await cluster.settle(Promise.all(leaders)), ['b', 'b']);
   });
 });

@@ -7,7 +7,7 @@ import { ReplicaCluster } from './replica-cluster.js';
 const count = 12;
 let nodes: ReplicaCluster;
 
-/** Node a is the home of a stream with `drop-oldest`, which has several files and is below its retention. */
+/** Node a is the leader of a stream with `drop-oldest`, which has several files and is below its retention. */
 async function begin(names: readonly string[], settings: StreamSettings = {}): Promise<void> {
   nodes = new ReplicaCluster(['a', 'b', 'c']);
   await nodes.start(...names);
@@ -42,7 +42,7 @@ describe('a replicated stream and drop-oldest', () => {
   afterEach(() => nodes.killAll());
 
   for (const freeShare of [0.04, 0]) {
-    it(`loses nothing to a new copy after its home had ${freeShare} of its disk free @slow`, async () => {
+    it(`loses nothing to a new copy after its leader had ${freeShare} of its disk free @slow`, async () => {
       await begin(['a', 'b']);
       fill('a', freeShare);
       await nodes.cluster.pass(20_000);
@@ -89,7 +89,7 @@ describe('a replicated stream and drop-oldest', () => {
     assert.deepEqual([hasLost('a'), (await nodes.append('a', 'later')).copies], [true, 1]);
   });
 
-  it('drops on both replicas when neither has room, and stays at its home @slow', async () => {
+  it('drops on both replicas when neither has room, and stays at its leader @slow', async () => {
     await begin(['a', 'b']);
     for (const name of ['a', 'b']) fill(name, 0.04);
     for (let round = 0; round < 6; round += 1) {
@@ -102,7 +102,7 @@ describe('a replicated stream and drop-oldest', () => {
     assert.deepEqual([hasLost('a'), hasLost('b')], [true, true]);
   });
 
-  it('gets a home again when all its replicas start with a full disk @slow', async () => {
+  it('gets a leader again when all its replicas start with a full disk @slow', async () => {
     await begin(['a', 'b']);
     await nodes.stop('a', 'b');
     for (const name of ['a', 'b']) fill(name, 0.01);

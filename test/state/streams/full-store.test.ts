@@ -14,7 +14,7 @@ function fill(nodes: ReplicaCluster, name: string): void {
 }
 
 describe('a strict stream and a full state store', () => {
-  it('gets a new home and a new copy when its home dies', async () => {
+  it('gets a new leader and a new copy when its leader dies', async () => {
     const nodes = new ReplicaCluster(['a', 'b', 'c']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });
@@ -27,7 +27,7 @@ describe('a strict stream and a full state store', () => {
     nodes.killAll();
   });
 
-  it('gets a consumer that the store of its home has taken', async () => {
+  it('gets a consumer that the store of its leader has taken', async () => {
     const nodes = new ReplicaCluster(['a', 'b']);
     await nodes.start('a', 'b');
     await nodes.define('a', { copies: 2, strict: true });
@@ -59,7 +59,7 @@ describe('a full state store', () => {
     nodes.killAll();
   });
 
-  it('remembers the home of a stream and the sinks', async () => {
+  it('remembers the leader of a stream and the sinks', async () => {
     const nodes = new ReplicaCluster(['a', 'b'], { copies: 2 });
     await nodes.start('a', 'b');
     fillStore(nodes.cluster.node('b'));

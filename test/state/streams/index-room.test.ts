@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import { ClusterError, readField } from '../../../src/core/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.js';
-import { StreamHome } from '../../../src/state/streams/stream-home.js';
+import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 /** The indexes have room for about 150 entries. */
@@ -112,8 +112,8 @@ describe('a stream that fails to open after it has read its index', () => {
   for (const copies of [1, 2] as const) {
     it(`gives the room of the index back, with copies: ${copies}`, async () => {
       const { cluster } = await start({}, ['a', 'b'].slice(0, copies));
-      const release = mock.method(StreamHome.prototype, 'release');
-      const step = mock.method(StreamHome.prototype, 'useLives');
+      const release = mock.method(StreamLeader.prototype, 'release');
+      const step = mock.method(StreamLeader.prototype, 'useLives');
       step.mock.mockImplementationOnce(() => {
         throw new ClusterError('disk-failed', 'the disk has failed');
       });

@@ -1,5 +1,5 @@
 /**
- * Writes the folder of a home whose stream got three replicas: `npx tsx test/state/streams/make-copies-fixture.ts test/fixtures/stream-copies-format-2`.
+ * Writes the folder of a leader whose stream got three replicas: `npx tsx test/state/streams/make-copies-fixture.ts test/fixtures/stream-copies-format-2`.
  * Run it once for each new version of the format, into a new folder.
  */
 import { rmSync } from 'node:fs';

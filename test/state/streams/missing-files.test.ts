@@ -28,7 +28,7 @@ describe('a stream whose files are deleted under a running node', () => {
     for (const strict of [true, false]) {
       const slow = strict ? '' : ' @slow';
 
-      it(`leaves a home that has lost ${what}, and fills it again, with strict: ${strict}${slow}`, async () => {
+      it(`leaves a leader that has lost ${what}, and fills it again, with strict: ${strict}${slow}`, async () => {
         await begin({ strict });
         nodes.cluster.disk('a').remove(pattern);
         const pauseMs = await nodes.measurePause('b', () => undefined, 3000);
@@ -50,7 +50,7 @@ describe('a stream whose files are deleted under a running node', () => {
     }
   }
 
-  it('gives a reader every record before the home has noticed anything', async () => {
+  it('gives a reader every record before the leader has noticed anything', async () => {
     await begin({ strict: true });
     await nodes.cluster.pass(1500);
     nodes.cluster.disk('a').remove(removals['its files']);

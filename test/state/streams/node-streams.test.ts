@@ -50,7 +50,7 @@ describe('streams of one node', () => {
     const shared = { self: 'a', edge: undefined, codec, clock, logger: silentLogger, concerns: new Concerns(clock) };
     const directory = new StreamDirectory('a', lonelyTable, folder.state.table('places'));
     const local = new LocalStreams({
-      findHome: () => undefined,
+      findLeader: () => undefined,
       newId: () => crypto.randomUUID().replaceAll('-', ''),
       ...shared,
       metrics: noMetrics,

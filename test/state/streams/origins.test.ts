@@ -4,7 +4,7 @@ import type { DataFolder } from '../../../src/io/storage/data-folder.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { Origins } from '../../../src/state/streams/origins.js';
-import { StreamHome } from '../../../src/state/streams/stream-home.js';
+import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { makeFolder, openRealFolder } from '../../io/storage/real-folder.js';
 
 const [north, south, unknown] = ['a'.repeat(32), 'b'.repeat(32), 'c'.repeat(32)];
@@ -20,7 +20,7 @@ describe('the origins of a stream', () => {
   function open(damageId?: number): void {
     readFrom = [];
     origins = new Origins(
-      new StreamHome('all', {}, log, { logger: silentLogger }),
+      new StreamLeader('all', {}, log, { logger: silentLogger }),
       folder.state.table('origins'),
       damageId,
     );

@@ -8,7 +8,7 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 const data = { data: 'data' };
 let cluster: SimCluster;
 
-/** All nodes have a data folder, and `a` is the home of `orders`. */
+/** All nodes have a data folder, and `a` is the leader of `orders`. */
 async function begin(names: readonly string[], definition: StreamSettings = {}): Promise<EventStream> {
   await startNodes(names);
   return cluster.settle(cluster.node('a').streams.define('orders', definition));
@@ -51,7 +51,7 @@ describe('streams with faults that pass', () => {
     for (const name of cluster.running) await cluster.settle(cluster.stop(name));
   });
 
-  it('does not take a home that has no stream service yet for proof of a removal', async () => {
+  it('does not take a leader that has no stream service yet for proof of a removal', async () => {
     await begin(['a', 'b']);
     const orders = await open('b');
     const handled: unknown[] = [];
@@ -70,7 +70,7 @@ describe('streams with faults that pass', () => {
     await cluster.until(() => handled.length === 1);
   });
 
-  it('does not tell a new node that there is no stream while its home opens its files', async () => {
+  it('does not tell a new node that there is no stream while its leader opens its files', async () => {
     await begin(['b', 'a']);
     await cluster.settle(cluster.stop('b'));
     await cluster.settle(cluster.stop('a'));
@@ -101,7 +101,7 @@ describe('streams with faults that pass', () => {
     await cluster.settle(starting);
   });
 
-  it('keeps a stream whose home has its records and has lost its definition', async () => {
+  it('keeps a stream whose leader has its records and has lost its definition', async () => {
     await startNodes(['a', 'b']);
     const disk = cluster.disk('a');
     const before = disk.backUp();
@@ -132,7 +132,7 @@ describe('streams with faults that pass', () => {
     assert.deepEqual(await cluster.settle(cluster.node('c').streams.list()), []);
   });
 
-  it('remembers a home that it has seen while its own disk was full', async () => {
+  it('remembers a leader that it has seen while its own disk was full', async () => {
     await startNodes(['a', 'b']);
     const free = await fill('b');
     await cluster.settle(cluster.node('a').streams.define('orders'));
@@ -151,7 +151,7 @@ describe('streams with faults that pass', () => {
   });
 
   for (const node of ['a', 'b']) {
-    it(`pauses a consumer on ${node} while the disk of its home is full, and goes on`, async () => {
+    it(`pauses a consumer on ${node} while the disk of its leader is full, and goes on`, async () => {
       const orders = await begin(['a', 'b']);
       await cluster.settle(Promise.all([1, 2, 3].map((value) => orders.append(value))));
       const handled: unknown[] = [];
@@ -221,8 +221,8 @@ describe('streams with faults that pass', () => {
   });
 
   it('says that a record may be stored if one of its tries got no answer', async () => {
-    const atHome = await begin(['a', 'b', 'c'], { copies: 2 });
-    const { copy = '' } = await cluster.settle(atHome.info());
+    const atLeader = await begin(['a', 'b', 'c'], { copies: 2 });
+    const { copy = '' } = await cluster.settle(atLeader.info());
     const orders = await open(copy === 'b' ? 'c' : 'b');
     cluster.kill(copy, 'silent');
     const sent = orders.append(1, { id: 'sent' }).catch((error: unknown) => error);

@@ -78,12 +78,12 @@ class Recording {
 
 describe('a replicated stream that records topics @slow', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    it(`has each event once and in order after its homes have stopped in turn (seed ${seed})`, async () => {
+    it(`has each event once and in order after its leaders have stopped in turn (seed ${seed})`, async () => {
       const run = await new Recording(seed).begin(seed % 2 === 0);
       for (let round = 0; round < 3; round += 1) {
-        const { home } = await run.findNodes();
-        await run.cluster.settle(run.cluster.stop(home));
-        await run.start(home);
+        const { home: leader } = await run.findNodes();
+        await run.cluster.settle(run.cluster.stop(leader));
+        await run.start(leader);
       }
       assert.deepEqual(await run.end(), { values: run.all, gaps: 0 });
     });
@@ -91,13 +91,13 @@ describe('a replicated stream that records topics @slow', () => {
     it(`repeats nothing and reports each loss if a node fails during the handover (seed ${seed})`, async () => {
       const run = await new Recording(seed).begin();
       const { cluster } = run;
-      const { home, copy = '' } = await run.findNodes();
-      const stopping = Promise.allSettled([cluster.node(home).stop()]);
+      const { home: leader, copy = '' } = await run.findNodes();
+      const stopping = Promise.allSettled([cluster.node(leader).stop()]);
       await cluster.pass((seed * 3.7) % 40);
       if (seed % 3 === 0) cluster.network.machine('p').loop.stall(2500, 'timer');
-      else cluster.failPower(seed % 3 === 1 ? home : copy);
-      if (seed % 3 !== 1) await cluster.settle(stopping.then(() => cluster.stop(home)));
-      for (const name of [home, copy]) if (!cluster.running.includes(name)) await run.start(name);
+      else cluster.failPower(seed % 3 === 1 ? leader : copy);
+      if (seed % 3 !== 1) await cluster.settle(stopping.then(() => cluster.stop(leader)));
+      for (const name of [leader, copy]) if (!cluster.running.includes(name)) await run.start(name);
       const { values, gaps } = await run.end();
       for (const numbers of Object.values(values)) assert.equal(new Set(numbers).size, numbers.length);
       assert.deepEqual(

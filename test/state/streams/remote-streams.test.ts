@@ -8,11 +8,11 @@ const head = { source: 'a', id: undefined, key: undefined, edge: undefined, head
 const record: NewRecord = { topic: '/a', head, value: Uint8Array.of(1) };
 
 /** `forms` gets the form of each call. */
-function connect(home: { isOld: boolean }) {
+function connect(leader: { isOld: boolean }) {
   const forms: string[] = [];
   const append: ServiceClient<StreamMethods>['append'] = async ({ records, packed }) => {
     forms.push(packed === undefined ? 'plain' : 'packed');
-    const given = packed === undefined || home.isOld ? records : (findPackedRecords(packed) ?? []);
+    const given = packed === undefined || leader.isOld ? records : (findPackedRecords(packed) ?? []);
     return given.map((_, at) => ({ sequence: at + 1, repeated: false }));
   };
   return { forms, remote: new RemoteStreams({ append } as ServiceClient<StreamMethods>, 'b') };
@@ -32,10 +32,10 @@ describe('appends to another node', () => {
   });
 
   it('take the old form for an earlier release, and find out when it was upgraded', async () => {
-    const home = { isOld: true };
-    const { forms, remote } = connect(home);
+    const leader = { isOld: true };
+    const { forms, remote } = connect(leader);
     assert.equal((await remote.append('s', [record, record])).length, 2);
-    home.isOld = false;
+    leader.isOld = false;
     for (let count = 0; count < 1001; count += 1) await remote.append('s', [record, record]);
     assert.deepEqual(forms, ['packed', ...Array.from({ length: 1000 }, () => 'plain'), 'packed', 'packed']);
   });

@@ -7,7 +7,7 @@ import { ReplicaCluster } from './replica-cluster.js';
 const strict = { copies: 2, strict: true } as const;
 let nodes: ReplicaCluster;
 
-/** Node a is the home. A consumer has handled the only record. The `others` hold nothing. */
+/** Node a is the leader. A consumer has handled the only record. The `others` hold nothing. */
 async function begin(settings: StreamSettings, others: readonly string[] = []): Promise<void> {
   nodes = new ReplicaCluster(['a', 'b', ...others]);
   await nodes.start('a', 'b');
@@ -31,7 +31,7 @@ function heal(...names: readonly string[]): void {
 
 const remove = (node = 'a') => nodes.cluster.settle(nodes.cluster.node(node).streams.remove('jobs'));
 
-/** Node b misses the removal, and then is the home alone. */
+/** Node b misses the removal, and then is the leader alone. */
 async function missRemoval(others: readonly string[] = []): Promise<void> {
   await begin({ copies: 2 }, others);
   for (const name of others) nodes.cluster.kill(name, 'reset');
@@ -125,14 +125,14 @@ describe('the removal of a stream', () => {
     await assertGone({});
   });
 
-  it('reaches a copy that has missed it and has become the home', async () => {
+  it('reaches a copy that has missed it and has become the leader', async () => {
     await missRemoval();
     await nodes.start('a');
     await nodes.cluster.pass(3000);
     await assertGone({ copies: 2 });
   });
 
-  it('spares such a home if it has taken records since, also after a restart', async () => {
+  it('spares such a leader if it has taken records since, also after a restart', async () => {
     await missRemoval();
     await nodes.define('b', { copies: 2 });
     const seen: unknown[] = [];
@@ -188,7 +188,7 @@ describe('the removal of a stream', () => {
     ['a copied', { copies: 2 }],
     ['a strict', strict],
   ] as const) {
-    it(`spares later records whose home has crashed, if the others have ${kind} new stream of that name`, async () => {
+    it(`spares later records whose leader has crashed, if the others have ${kind} new stream of that name`, async () => {
       await missRemoval();
       await nodes.append('b', 'since');
       nodes.killAll();
@@ -226,7 +226,7 @@ describe('the removal of a stream', () => {
       });
     }
 
-    it(`spares the later records of a stream ${kind} whose home asks for a new copy`, async () => {
+    it(`spares the later records of a stream ${kind} whose leader asks for a new copy`, async () => {
       await missRemoval(['c']);
       await nodes.start('c');
       await nodes.define('b', settings);
@@ -260,7 +260,7 @@ describe('the removal of a stream', () => {
     ['an earlier release has noted it too', '', ['a']],
     ['an earlier release has removed it, and only a node that was no replica knows that', 'd', []],
   ] as const) {
-    it(`spares later records whose home has crashed, if ${kind}`, async () => {
+    it(`spares later records whose leader has crashed, if ${kind}`, async () => {
       await missRemoval(['d']);
       const id = (await nodes.info('b')).id ?? assert.fail();
       await nodes.append('b', 'since');
@@ -273,7 +273,7 @@ describe('the removal of a stream', () => {
     });
   }
 
-  it('by an earlier release reaches a home with old records through a node that was no replica', async () => {
+  it('by an earlier release reaches a leader with old records through a node that was no replica', async () => {
     await begin({ copies: 2 }, ['d']);
     const id = (await nodes.info('a')).id ?? assert.fail();
     nodes.killAll();
@@ -284,7 +284,7 @@ describe('the removal of a stream', () => {
     assert.deepEqual(nodes.holders(), []);
   });
 
-  it('in a partition spares a record that got its receipt when the home went on alone', async () => {
+  it('in a partition spares a record that got its receipt when the leader went on alone', async () => {
     await begin({ copies: 2 });
     nodes.cluster.network.faults.partition(['a'], ['b']);
     assert.equal((await nodes.append('a', 'waiting')).copies, 1);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a replica that gives its records to another home', () => {
+describe('a replica that gives its records to another leader', () => {
   const names = ['a', 'b', 'c'];
   let nodes: ReplicaCluster;
   const cutOff = (name: string): Promise<unknown> => {
@@ -20,7 +20,7 @@ describe('a replica that gives its records to another home', () => {
   });
   afterEach(() => nodes.killAll());
 
-  it('brings none back that this home has written since an earlier merge @slow', async () => {
+  it('brings none back that this leader has written since an earlier merge @slow', async () => {
     await nodes.define('a', { copies: 3 });
     await nodes.append('a', 'at the start');
     await cutOff('c');
@@ -37,10 +37,10 @@ describe('a replica that gives its records to another home', () => {
     assert.deepEqual(await nodes.read('a'), ['at the start', 'first of c', 'without an id', 'second of c']);
   });
 
-  it('loses none at a strict home that has no copy and is replaced @slow', async () => {
+  it('loses none at a strict leader that has no copy and is replaced @slow', async () => {
     const { faults } = nodes.cluster.network;
     await nodes.define('a', { copies: 3, strict: true });
-    // Both halves enter a home in turn, and the first one does not learn of the second.
+    // Both halves enter a leader in turn, and the first one does not learn of the second.
     nodes.cluster.kill('a', 'reset');
     await cutOff('c');
     await nodes.cluster.pass(30_000);

@@ -102,7 +102,7 @@ describe('the replicas of a stream', () => {
     await nodes.cluster.pass(6000);
     nodes.killAll();
     for (const [name, backup] of backups) nodes.cluster.disk(name).restore(backup);
-    // The damage lets b go first, so the terms do not show that the home has lost something.
+    // The damage lets b go first, so the terms do not show that the leader has lost something.
     damageLives('a');
     await nodes.start('a', 'b');
     await nodes.append('a', 'three');
@@ -112,7 +112,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(await nodes.read('c'), ['one', 'three', 'two']);
   });
 
-  it('count damage only until the node has got the state from a home', async () => {
+  it('count damage only until the node has got the state from a leader', async () => {
     await begin({ copies: 3 });
     await nodes.stop('b');
     damageLives('b');
@@ -123,7 +123,7 @@ describe('the replicas of a stream', () => {
     assert.equal((await nodes.info('c')).home, 'b');
   });
 
-  it('can become strict after a home has failed in the middle of that change', async () => {
+  it('can become strict after a leader has failed in the middle of that change', async () => {
     await begin({ copies: 3 });
     const { id } = await nodes.info('a');
     const entry = { format: 1, id, home: 'a', term: '', holders: ['the replica at a'] };
@@ -173,7 +173,7 @@ describe('the replicas of a stream', () => {
     assert.deepEqual(await nodes.read('c', 'all'), ['one', 'two']);
   });
 
-  it('are not replaced by a definition while the home opens its files', async () => {
+  it('are not replaced by a definition while the leader opens its files', async () => {
     nodes = new ReplicaCluster(names);
     await nodes.start('a');
     await nodes.define('a', {});

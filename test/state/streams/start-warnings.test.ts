@@ -32,6 +32,6 @@ describe('the replicas of a strict stream after a restart of all nodes', () => {
   it('warn once of nodes that stay away, and say what to do', async () => {
     await nodes.cluster.pass(20_000);
     assert.equal(lines.length, 1, lines.join('\n'));
-    assert.match(lines.join(), /not agreed on its home.*scalebus lose a/);
+    assert.match(lines.join(), /not agreed on its leader.*scalebus lose a/);
   });
 });

@@ -55,8 +55,8 @@ describe('a replicated stream', () => {
     const before = await info('b');
     cluster.failPower('a');
     assert.deepEqual(await append('b', 'one'), { sequence: 1, repeated: true, copies: 2 });
-    const { home, id, consumers } = await info('c');
-    assert.deepEqual([home, id, consumers?.[0]?.position], [before.copy, before.id, 2]);
+    const { home: leader, id, consumers } = await info('c');
+    assert.deepEqual([leader, id, consumers?.[0]?.position], [before.copy, before.id, 2]);
   });
 
   it('shows and confirms nothing that the copy lacks', async () => {
@@ -199,7 +199,7 @@ describe('a replicated stream', () => {
   });
 
   for (const strict of [false, true]) {
-    it(`gets back from the copy what the disk of the home has lost, with strict: ${strict}`, async () => {
+    it(`gets back from the copy what the disk of the leader has lost, with strict: ${strict}`, async () => {
       const registry = await begin(['a', 'b'], { strict });
       for (const id of ['one', 'two']) await append('a', id);
       cluster.failPower('a', 'b');
@@ -223,7 +223,7 @@ describe('a replicated stream', () => {
       assert.deepEqual(await values('a'), ['one', 'two']);
     });
 
-    it(`leaves a home whose disk fails, with strict: ${strict}`, async () => {
+    it(`leaves a leader whose disk fails, with strict: ${strict}`, async () => {
       await begin(['a', 'b', 'c'], { strict });
       await append('b', 'one');
       cluster.disk('a').faults.syncFailPercent = 100;
@@ -269,7 +269,7 @@ describe('a replicated stream', () => {
     assert.deepEqual(await values('a'), ['one']);
   });
 
-  it('goes on if it is strict, and its old home returns while the new one restarts', async () => {
+  it('goes on if it is strict, and its old leader returns while the new one restarts', async () => {
     const registry = await begin(['a', 'b'], { strict: true });
     await append('a', 'one');
     cluster.network.faults.isolate('a');

@@ -102,7 +102,7 @@ describe('a stream at its limits', () => {
     });
   }
 
-  it('ends its readers with an error when the home stops, and no other node takes its place', async () => {
+  it('ends its readers with an error when the leader stops, and no other node takes its place', async () => {
     const ended = assert.rejects(lastValueFrom((await define()).read().toObservable()), { code: 'unavailable' });
     await cluster.pass(100);
     await cluster.settle(cluster.stop('a'));

@@ -27,7 +27,7 @@ async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; 
   return { entry, stored };
 }
 
-describe('the first list of a new home, if the entry has changed since the takeover', () => {
+describe('the first list of a new leader, if the entry has changed since the takeover', () => {
   it('is written at the second try if the term is the same', async () => {
     const { entry, stored } = await takeOverAndChange({});
     assert.equal(await entry.list('first', replicas), true);

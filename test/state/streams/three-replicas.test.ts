@@ -118,7 +118,7 @@ describe('a stream with three replicas', () => {
     await assert.rejects(nodes.info('c'), { code: 'unavailable' });
   });
 
-  it('ends no read early at a home that has missed its successor', async () => {
+  it('ends no read early at a leader that has missed its successor', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     const { faults } = nodes.cluster.network;
     const late = await nodes.cluster.settle(nodes.cluster.node('a').streams.open('jobs'));

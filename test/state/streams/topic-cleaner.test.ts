@@ -4,7 +4,7 @@ import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import type { DataFolder } from '../../../src/io/storage/data-folder.js';
 import { LogSource } from '../../../src/state/streams/reading/log-source.js';
-import { StreamHome } from '../../../src/state/streams/stream-home.js';
+import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { makeFolder, openRealFolder, realWaiter } from '../../io/storage/real-folder.js';
 
 const definition = { retention: { eventsPerTopic: 2 } };
@@ -14,13 +14,13 @@ describe('a stream that keeps the newest records of each topic', () => {
   const disk = makeFolder();
   let folder: DataFolder;
   let log: Log;
-  let home: StreamHome;
+  let leader: StreamLeader;
 
   async function open(): Promise<void> {
     folder = await openRealFolder(disk.path);
     log = await folder.logs.open('latest', { durability: 'written', fileBytes: 0x2_0000 });
-    home = new StreamHome('latest', definition, log, { logger: silentLogger });
-    await home.open();
+    leader = new StreamLeader('latest', definition, log, { logger: silentLogger });
+    await leader.open();
   }
 
   before(open);
@@ -31,16 +31,16 @@ describe('a stream that keeps the newest records of each topic', () => {
 
   async function write(topic: string, count: number): Promise<void> {
     for (let index = 0; index < count; index += 1) {
-      home.write({ topic: topic.replace('*', String(index % 50)), head, value: new Uint8Array(50) });
-      if (index % 1000 === 999) await home.stored();
+      leader.write({ topic: topic.replace('*', String(index % 50)), head, value: new Uint8Array(50) });
+      if (index % 1000 === 999) await leader.stored();
     }
-    await home.stored();
+    await leader.stored();
   }
 
   /** Topics and sequences as a reader gets them. */
   async function read(): Promise<readonly string[]> {
     const request = { stream: 'latest', from: { kind: 'start' }, patterns: undefined, untilNow: true } as const;
-    const source = new LogSource(log, request, { newest: home.newest });
+    const source = new LogSource(log, request, { newest: leader.newest });
     const cursor = new RecordCursor();
     const records: string[] = [];
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
-describe('a home that is replaced while a recorded event waits for its copies', () => {
+describe('a leader that is replaced while a recorded event waits for its copies', () => {
   it('warns, shows a gap, fails the publisher, and blames no handler', async () => {
     const lines: string[] = [];
     const note = (message: string): void => void lines.push(message);

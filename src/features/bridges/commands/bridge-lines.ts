@@ -31,7 +31,7 @@ export function bridgeToLines(info: BridgeInfo): readonly string[] {
     );
   }
   if (info.state === 'away') {
-    lines.push('a queue has no home that runs this bridge and may send; see scalebus stream ls');
+    lines.push('a queue has no leader that runs this bridge and may send; see scalebus stream ls');
   }
   return lines;
 }

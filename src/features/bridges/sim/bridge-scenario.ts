@@ -83,22 +83,22 @@ class BridgeRun {
         this.#names.map(async (name) => (await cluster.node(name).streams.open('bridge.up')).info()),
       );
       const isSafe = queues.every(
-        ({ home, copy }) => home === queues[0]?.home && (this.#kind === 'alone' || copy !== undefined),
+        ({ home: leader, copy }) => leader === queues[0]?.home && (this.#kind === 'alone' || copy !== undefined),
       );
-      return isSafe && (await this.#info('a')).state !== 'away' ? [] : ['the queue has no home with a copy'];
+      return isSafe && (await this.#info('a')).state !== 'away' ? [] : ['the queue has no leader with a copy'];
     });
   }
 
   async #disturb(): Promise<void> {
     const { cluster, random } = this.#run;
-    const home = (await cluster.settle(this.#info('a'))).parts[0]?.node ?? 'a';
+    const leader = (await cluster.settle(this.#info('a'))).parts[0]?.node ?? 'a';
     for (const target of this.#targets) {
       await this.#load();
       target.set(targetFaults[random.below(target.name === 't0' ? 6 : 10)]);
       await cluster.pass(random.below(1500));
     }
     await this.#load();
-    await this.#hit(pickRandom(random, [home, home, ...this.#names]));
+    await this.#hit(pickRandom(random, [leader, leader, ...this.#names]));
     for (let round = 0; round < 2; round += 1) {
       await cluster.pass(random.below(this.#kind === 'both' || this.#kind === 'one' ? 12_000 : 2000));
       await this.#load();

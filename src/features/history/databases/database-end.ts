@@ -30,7 +30,7 @@ const expiryMs = 3_600_000;
 const removalWaitMs = 1000;
 const heldText = 'the earlier messages of a removed device are not written yet';
 
-/** Writes the messages of a history's bridge. It runs only at the home of the queue, so it also deletes the old rows. */
+/** Writes the messages of a history's bridge. It runs only at the leader of the queue, so it also deletes the old rows. */
 export function createDatabaseEnd(open: OpenDatabase, findOptions: () => DatabaseEndOptions): BridgeEnd {
   return {
     configure(plan) {

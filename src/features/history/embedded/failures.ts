@@ -8,7 +8,7 @@ const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
 const roomBackoff = { ...backoff, backoffMaxMs: 4000 };
 /** The longest pause of any work while a caller waits for it. */
 const hurriedPauseMs = 4000;
-/** The first failures usually come from a stream that changes its home. */
+/** The first failures usually come from a stream that changes its leader. */
 const quietFailures = 3;
 
 /** The failures in a row of one kind of work. They delay the next try, and become a concern. */
@@ -44,7 +44,7 @@ export class Failures {
     this.#retryAtMs = this.lacksRoom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
   }
 
-  /** A pause ends when a stream gets another home or other copies, because their lack is the usual cause. */
+  /** A pause ends when a stream gets another leader or other copies, because their lack is the usual cause. */
   get mayTry(): boolean {
     return this.#parts.clock.now() >= this.#retryAtMs || this.#findPlaces() !== this.#places;
   }

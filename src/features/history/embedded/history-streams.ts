@@ -67,7 +67,7 @@ export class HistoryStreams {
   /** The nodes that have one of the streams. */
   findReplicas(): readonly string[] {
     const places = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
-    return [...new Set(places.flatMap(({ home, copies = [] }) => copies.concat(home)))];
+    return [...new Set(places.flatMap(({ home: leader, copies = [] }) => copies.concat(leader)))];
   }
 
   /** The keeper does that, so the streams live where they are read. */
@@ -120,7 +120,7 @@ export class HistoryStreams {
     return { id, first, next, ...(failingSinceMs !== undefined && { failingSinceMs }) };
   }
 
-  /** Like `ends`, but a home that was replaced without its knowledge does not answer. */
+  /** Like `ends`, but a leader that was replaced without its knowledge does not answer. */
   async checkedEnds(part: HistoryPart): Promise<PartState> {
     const stream = this.nameOf(part);
     const request = { stream, from: { kind: 'new' }, patterns: undefined, untilNow: true } as const;

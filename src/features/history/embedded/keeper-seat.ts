@@ -7,7 +7,7 @@ import type { KeeperParts } from './keeper-parts.js';
 import { Keeper } from './keeper.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 5000 };
-/** The first tries usually wait for the new home of a stream. */
+/** The first tries usually wait for the new leader of a stream. */
 const quietTries = 8;
 const loadWaitMs = 2000;
 

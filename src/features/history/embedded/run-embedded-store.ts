@@ -21,7 +21,7 @@ export interface RunningEmbeddedStore {
   stop(reason: 'removed' | 'replaced' | 'node-stops'): Promise<void>;
 }
 
-/** Defines the inbox, and lets this node be the keeper while it is the home of the inbox. */
+/** Defines the inbox, and lets this node lead the history while it is the leader of the inbox. */
 export function runEmbeddedStore(host: FeatureHost, settings: EmbeddedSettings): Promise<RunningEmbeddedStore> {
   return outsideCalls(() => start(host, settings));
 }
@@ -54,11 +54,11 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
     keeperHandlers(seat, async () => host.storage?.readRoom?.()),
     { id: name },
   );
-  // The home may have an earlier release, or lack the option. Then all nodes choose the same other one.
+  // The leader may have an earlier release, or lack the option. Then all nodes choose the same other one.
   const findKeeper = (): string => {
     const nodes = rpc.instances(keeperContract).flatMap(({ node, id }) => (id === name ? [node] : []));
-    const home = running.directory.find(streams.nameOf('inbox'))?.home;
-    return nodes.find((node) => node === home) ?? nodes.toSorted()[0] ?? host.name;
+    const leader = running.directory.find(streams.nameOf('inbox'))?.home;
+    return nodes.find((node) => node === leader) ?? nodes.toSorted()[0] ?? host.name;
   };
   let isStopped = false;
   const choose = (): void => seat.choose(!isStopped && findKeeper() === host.name);

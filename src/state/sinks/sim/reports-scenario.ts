@@ -236,7 +236,7 @@ class ReportsRun {
 }
 
 /**
- * A bridge may repeat a message under its id. A queue forgets the ids of delivered messages when its home changes, so the repetition can come from
+ * A bridge may repeat a message under its id. A queue forgets the ids of delivered messages when its leader changes, so the repetition can come from
  * a report that the device has sent again. Only its time of arrival may differ then.
  */
 function identify({ id, text }: Arrival): string {

@@ -17,7 +17,7 @@ export { LogSource } from '../reading/log-source.js';
 export { mergeSources } from '../reading/merge-sources.js';
 export { PendingSource } from '../reading/pending-source.js';
 export { RemoteChunks } from '../remote-streams.js';
-export { isAtLimit } from '../stream-home.js';
+export { isAtLimit } from '../stream-leader.js';
 export type { ChunkSource, NewRecord, Transfer } from '../stream-host.js';
 export { chunksOf } from '../stream-service.js';
 export { findHeldGaps } from '../reading/held-gaps.js';

@@ -26,16 +26,16 @@ export async function searchStreams(
     const isLeft =
       streams.definitionOf(name) !== undefined ||
       (await host.api(registry).get(`${strictStreamsPath}/${name}`)) !== undefined;
-    if (isLeft) search.shared(what, tenantOf(name), () => removeStream(host, name), findHomeBytes(host, name));
+    if (isLeft) search.shared(what, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
   }
 }
 
-/** The size of a stream if this node is its home, or else 0. */
-export function findHomeBytes(host: FeatureHost, name: string): number {
-  return host.find(streamsRef)?.streams.local?.findHosted(name)?.home.log.bytes ?? 0;
+/** The size of a stream if this node is its leader, or else 0. */
+export function findLeaderBytes(host: FeatureHost, name: string): number {
+  return host.find(streamsRef)?.streams.local?.findHosted(name)?.leader.log.bytes ?? 0;
 }
 
-/** Does the part of this node in the removal of a stream. It gives up a stream whose home is declared lost. */
+/** Does the part of this node in the removal of a stream. It gives up a stream whose leader is declared lost. */
 export async function removeStream(host: FeatureHost, name: string): Promise<void> {
   const { streams } = await host.use(streamsRef);
   const { directory, sinks } = streams.parts;
@@ -45,6 +45,6 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
   if (place.present) return place.home === host.name ? streams.remove(name) : undefined;
   const isLost = streams.local?.holdsCopy(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
   if (!isLost) return streams.remove(name);
-  directory.forgetHome(name);
+  directory.forgetLeader(name);
   return sinks?.removeListed('stream', name);
 }

@@ -4,7 +4,7 @@ import type { Registry } from '../../registry/api.js';
 /** Each strict stream has a key below this one, which lists its replicas. */
 export const strictStreamsPath = '/streams';
 
-/** The strict streams that list this node as their home or as an in-sync replica. Rejects like `Registry.list`. */
+/** The strict streams that list this node as their leader or as an in-sync replica. Rejects like `Registry.list`. */
 export async function findStrictStreams(registry: Pick<Registry, 'list'>, node: string): Promise<readonly string[]> {
   const { entries } = await registry.list(strictStreamsPath);
   return entries

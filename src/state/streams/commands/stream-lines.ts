@@ -20,7 +20,7 @@ export function streamToLines(info: StreamInfo): readonly string[] {
 /** A stream in a list. */
 export function streamToLine({
   name,
-  home,
+  home: leader,
   copy,
   copyNodes = copy === undefined ? [] : [copy],
   definition,
@@ -30,13 +30,13 @@ export function streamToLine({
   bytes,
   consumers,
 }: StreamInfo): string {
-  if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its home ${home} is away`)}`;
+  if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its leader ${leader} is away`)}`;
   const records =
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
   const missing = (definition.copies ?? 1) - 1 - copyNodes.length;
   const lack = missing > 0 ? pc.yellow(copy === undefined ? ' without its replica' : ' without its third replica') : '';
-  const replicas = [home, ...copyNodes].join(' and ') + lack;
+  const replicas = [leader, ...copyNodes].join(' and ') + lack;
   return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${users}`;
 }
 

@@ -55,7 +55,7 @@ export class ConsumedEvent implements Delivery {
   }
 
   stillWorking(): void {
-    // If the home is away the event comes again, whatever is said now.
+    // If the leader is away the event comes again, whatever is said now.
     this.#session.settle({ kind: 'working', sequence: this.sequence }).catch(() => undefined);
   }
 }

@@ -15,7 +15,7 @@ import { consumersOf, type RunningConsumer, type RunningConsumers } from './runn
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Settlement } from '../stream-host.js';
 
-/** Events whose settlements go to the home together. */
+/** Events whose settlements go to the leader together. */
 interface SettledGroup {
   readonly stored: Promise<void>;
   count: number;
@@ -63,7 +63,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   readonly #heapBytesMax: number;
   /** What the values of the running handlers take. */
   #heapBytes = 0;
-  /** Events whose settlement the home has not answered. */
+  /** Events whose settlement the leader has not answered. */
   #open = 0;
   /** There are at most as many waiters as handlers have run at once. */
   readonly #waiterNames = new Set<string>();
@@ -203,7 +203,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
   }
 
   #fail(sequence: number, attempt: number, error: unknown): void {
-    // Only the home knows whether this attempt is the last one.
+    // Only the leader knows whether this attempt is the last one.
     this.#logger.warn('a handler of a stream failed; the event is repeated if it has attempts left', {
       ...this.#fields,
       sequence,

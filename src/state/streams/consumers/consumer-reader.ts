@@ -50,7 +50,7 @@ export class ConsumerReader {
   readonly #cursor = new RecordCursor();
   /** Events before this sequence are finished, except those in `#reopened`. */
   readonly #resumeAt: number;
-  /** Attempts of events that were open when the home stopped, until they are read again. */
+  /** Attempts of events that were open when the leader stopped, until they are read again. */
   readonly #reopened: Map<number, number>;
   #reader: LogReader | undefined;
   readonly #readAt: number;

@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { Alarm } from '../../../core/time/alarm.js';
 import { type ConsumerSettings, hasSameOptions } from './consumer-options.js';
 
-/** Longer than members need to join again after their home has changed, so that the order of their return changes nothing. */
+/** Longer than members need to join again after their leader has changed, so that the order of their return changes nothing. */
 const holdMs = 5000;
 
 /**

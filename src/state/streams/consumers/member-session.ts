@@ -25,11 +25,11 @@ interface WaitingDeliveries {
   readonly pieces: Iterator<readonly LogBatch[], undefined>;
   readonly attempts: Iterator<number, undefined>;
   readonly batches: readonly LogBatch[];
-  /** For an event that must be alone: it waits for its turn, then for the home, and is then passed on. */
+  /** For an event that must be alone: it waits for its turn, then for the leader, and is then passed on. */
   turn: 'needed' | 'granted' | undefined;
 }
 
-/** Pause before a member asks for its consumer again, after the home went away. */
+/** Pause before a member asks for its consumer again, after the leader went away. */
 const rejoinMs = 500;
 
 /** A node can lose sight of a stream for a moment while it moves. So a join takes `not-found` for final only after this time. */
@@ -43,7 +43,7 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-value',
 ]);
 
-/** Codes of a home that is away or moves, which is no news. */
+/** Codes of a leader that is away or moves, which is no news. */
 const usual: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'unavailable',
   'link-lost',
@@ -69,7 +69,7 @@ export class MemberSession implements LocalMember {
   readonly #user: SessionUser;
   readonly #reader: EventReader;
   #port: MemberPort | undefined;
-  /** Grows with each join: what an earlier home says is ignored. */
+  /** Grows with each join: what an earlier leader says is ignored. */
   #round = 0;
   #credit = 0;
   /** The credit limits them. */
@@ -79,7 +79,7 @@ export class MemberSession implements LocalMember {
   #settlements: Settlement[] = [];
   #stored: Promise<void> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
-  /** Events that the program has got in this round, less the settlements that the home has answered. */
+  /** Events that the program has got in this round, less the settlements that the leader has answered. */
   #open = 0;
   #cancelRenewal: CancelTimer | undefined;
   #isStopped = false;
@@ -115,7 +115,7 @@ export class MemberSession implements LocalMember {
     this.#port?.request(count);
   }
 
-  /** Sends a settlement with the others of this turn. Resolves when the home has stored it. */
+  /** Sends a settlement with the others of this turn. Resolves when the leader has stored it. */
   settle(settlement: Settlement): Promise<void> {
     this.#settlements.push(settlement);
     this.#stored ??= Promise.resolve().then(() => this.#send());
@@ -153,7 +153,7 @@ export class MemberSession implements LocalMember {
     this.#settlements = [];
     this.#stored = undefined;
     if (this.#port === undefined) {
-      throw new ClusterError('unavailable', 'the home of the stream is away; the events will be delivered again');
+      throw new ClusterError('unavailable', 'the leader of the stream is away; the events will be delivered again');
     }
     const round = this.#round;
     try {
@@ -193,7 +193,7 @@ export class MemberSession implements LocalMember {
         .flatMap(({ batches }) => batches)
         .flatMap(({ first, next }) => Array.from({ length: next - first }, (_, index) => first + index))
         .map((sequence) => ({ kind: 'working', sequence }) as const);
-      // If the home is away the events come again, whatever is said now.
+      // If the leader is away the events come again, whatever is said now.
       if (renewals.length > 0) this.#port?.settle(renewals).catch(() => undefined);
       this.resume();
     });
@@ -282,7 +282,7 @@ export class MemberSession implements LocalMember {
     this.resume();
   }
 
-  /** The piece is dropped if the session ends or joins again meanwhile, because the home then delivers it again. */
+  /** The piece is dropped if the session ends or joins again meanwhile, because the leader then delivers it again. */
   async #passLarge(piece: readonly LogBatch[], from: WaitingDeliveries, room: ReadingRoom): Promise<void> {
     const isWanted = (): boolean => this.#waiting[0] === from;
     this.#isDecoding = true;
@@ -303,7 +303,7 @@ export class MemberSession implements LocalMember {
       this.#user.event(event, attempts.next().value ?? 1, this.#reader.valueBytes);
     };
     try {
-      // The home passes only records on that it could read, so there is no gap.
+      // The leader passes only records on that it could read, so there is no gap.
       for (const batch of piece) this.#reader.read(batch, onEvent, () => undefined);
     } catch (error) {
       this.#lose(ClusterError.from(error, 'internal'));

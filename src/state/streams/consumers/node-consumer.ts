@@ -119,7 +119,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   /** The sequences that the program has got and not settled, with the start of their `ackWait`. RxJS asks for the next event at once, so there may be many. */
   readonly #unsettled = new BoundedMap<number, number>(unsettledMax);
   #lastGiven: number | undefined;
-  /** Settlements that the home has not answered. */
+  /** Settlements that the leader has not answered. */
   #settling = 0;
 
   constructor(request: ConsumerRequest, parts: NodeStreamParts) {
@@ -150,7 +150,7 @@ class DeliveryIterator implements AsyncIterator<Delivery, undefined>, RunningCon
   /** The loop gets no further event, and can still settle those that it has. */
   drain(): void {
     this.#isDraining = true;
-    // The home has taken back what a loop skipped long ago. The event in the body of the loop counts however long it takes.
+    // The leader has taken back what a loop skipped long ago. The event in the body of the loop counts however long it takes.
     const oldestMs = this.#clock.now() - toRules(this.#request.settings).ackWaitMs;
     const inHand = this.#waiting === undefined ? this.#lastGiven : undefined;
     for (const [sequence, sinceMs] of this.#unsettled) {

@@ -3,7 +3,7 @@ import type { Logger } from '../../../core/logger.js';
 import { Alarm } from '../../../core/time/alarm.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 
-/** The row is there while the hold lasts, so that the next start of the home deletes nothing either. No consumer has this name. */
+/** The row is there while the hold lasts, so that the next start of the leader deletes nothing either. No consumer has this name. */
 export const trimHoldKey = '$hold';
 
 /** A waiting program asks twice a second. This is long enough for its restart. */

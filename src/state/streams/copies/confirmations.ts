@@ -68,7 +68,7 @@ export class Confirmations {
     }
   }
 
-  /** This node is not the home any more. */
+  /** This node is not the leader any more. */
   end(): void {
     this.#isEnded = true;
     for (const { reject } of this.#take(() => true)) reject(this.#endError());
@@ -84,7 +84,7 @@ export class Confirmations {
   #endError(): ClusterError {
     return new ClusterError(
       'link-lost',
-      `stream ${this.#stream} changed its home; the change may or may not be stored`,
+      `stream ${this.#stream} changed its leader; the change may or may not be stored`,
     );
   }
 }

@@ -3,7 +3,7 @@ import type { StreamState } from '../stream-context.js';
 import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';
 
-/** The consumers and positions of a home with copies. It collects their changes for each copy. */
+/** The consumers and positions of a leader with copies. It collects their changes for each copy. */
 export class ConfirmedState implements StreamState {
   /** Grows with each change. */
   revision = 0;
@@ -40,7 +40,7 @@ export class ConfirmedState implements StreamState {
 
   #write(change: StateChange): void {
     this.revision += 1;
-    // The tables belong to the next home now. `stored` rejects.
+    // The tables belong to the next leader now. `stored` rejects.
     if (this.#confirmations.isEnded) return;
     try {
       this.#store.write([change]);

@@ -36,13 +36,13 @@ import { StrictEntry } from './strict-entry.js';
 
 /** How often failed steps are retried. One timer serves all streams, and runs only while there are any. */
 const lookMs = 250;
-/** How long `create` waits for the home of a stream that exists already. */
-const homeWaitMs = 9000;
+/** How long `create` waits for the leader of a stream that exists already. */
+const leaderWaitMs = 9000;
 /** How long a node that stops stays a replica while its successors are filled. */
 const leaveMs = 10_000;
 /** How long it then waits for the events that the members of its consumers have. No member gets a new event meanwhile, so this is short. */
 const settleMsMax = 3000;
-/** The request of a new home may be faster than its claim. */
+/** The request of a new leader may be faster than its claim. */
 const claimWaitMs = 500;
 
 /** The replicated streams of which this node has records. */
@@ -104,24 +104,24 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#removed.has(id);
   }
 
-  /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
+  /** Makes this node the leader of a new stream. If the stream exists, resolves when it has a leader. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
     const known = this.#replicas.get(stream);
     if (known !== undefined) {
       checkSameDefinition(stream, known.row.definition, definition);
-      if (await this.#waitForHome(stream)) return;
-      throw new ClusterError('unavailable', `stream ${stream} exists, but it has no home yet`);
+      if (await this.#waitForLeader(stream)) return;
+      throw new ClusterError('unavailable', `stream ${stream} exists, but it has no leader yet`);
     }
     const { newId, clock, dataNodes } = this.#parts;
     const replica = this.#addNew({ stream, id: newId(), definition, createdMs: clock.wallMs() });
     try {
       await replica.create();
     } catch (error) {
-      if (isEnteredByOther(error) && (await this.#waitForHome(stream))) return;
+      if (isEnteredByOther(error) && (await this.#waitForLeader(stream))) return;
       throw error;
     }
     // The stream exists even if its copy does not come in time. The log and `info` say so.
-    if (dataNodes().length > 0) await Promise.allSettled([replica.home?.confirmations.wait(1, 0)]);
+    if (dataNodes().length > 0) await Promise.allSettled([replica.leader?.confirmations.wait(1, 0)]);
   }
 
   async adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
@@ -148,28 +148,28 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(stream).redefine(definition);
   }
 
-  /** Removes a stream on all nodes. Those that do not answer learn it when they ask for its home. */
+  /** Removes a stream on all nodes. Those that do not answer learn it when they ask for its leader. */
   async remove(stream: string): Promise<void> {
     const replica = this.#find(stream);
-    if (replica.home === undefined && !(await replica.isOrphan())) {
-      throw new ClusterError('unavailable', `node ${this.#parts.self} is not the home of stream ${stream}`);
+    if (replica.leader === undefined && !(await replica.isOrphan())) {
+      throw new ClusterError('unavailable', `node ${this.#parts.self} is not the leader of stream ${stream}`);
     }
     await this.#removed.announce(replica.row, replica.remove());
   }
 
   status({ stream, id, resigning }: StatusRequest): Promise<ReplicaStatus> {
-    if (resigning !== undefined) this.#replicas.get(stream)?.home?.copies.dismiss(resigning);
+    if (resigning !== undefined) this.#replicas.get(stream)?.leader?.copies.dismiss(resigning);
     const note = this.#removed.find(id);
     if (note !== undefined) return Promise.resolve({ kind: 'removed', ...note });
     return Promise.resolve(this.#replicas.get(stream)?.status() ?? { kind: 'none' });
   }
 
   async open(request: CopyRequest): Promise<CopyStart> {
-    const { stream, id, definition, createdMs, home, format } = request;
+    const { stream, id, definition, createdMs, home: leader, format } = request;
     const { clock, directory } = this.#parts;
-    const isKnown = (): boolean => directory.find(stream)?.home === home;
+    const isKnown = (): boolean => directory.find(stream)?.home === leader;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
-    if (this.#removed.tellIfRemoved(home, stream, id)) throw this.#busyError(stream);
+    if (this.#removed.tellIfRemoved(leader, stream, id)) throw this.#busyError(stream);
     return (this.#replicas.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
@@ -178,9 +178,9 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   async merge(offer: MergeOffer): Promise<void> {
-    const { home } = this.#find(offer.stream);
-    if (home === undefined) throw new ClusterError('unavailable', `stream ${offer.stream} has changed its home`);
-    await home.merge(offer);
+    const { leader } = this.#find(offer.stream);
+    if (leader === undefined) throw new ClusterError('unavailable', `stream ${offer.stream} has changed its leader`);
+    await leader.merge(offer);
   }
 
   async standBy(request: StandbyRequest): Promise<void> {
@@ -208,8 +208,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const replica = this.#replicas.get(stream);
     this.#removed.add(removal);
     if (replica?.row.id === id) {
-      if (replica.home !== undefined) {
-        this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
+      if (replica.leader !== undefined) {
+        this.#parts.logger.warn('another node has removed a stream, so its leader deletes it too', { stream });
       }
       await replica.remove(removal);
     }
@@ -219,14 +219,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   async dropLate(removal: Removal): Promise<void> {
     const { stream, id } = removal;
     if (await this.#find(stream, id).removeLate(removal)) {
-      this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
+      this.#parts.logger.warn('another node has removed a stream, so its leader deletes it too', { stream });
     }
   }
 
-  #waitForHome(stream: string): Promise<boolean> {
+  #waitForLeader(stream: string): Promise<boolean> {
     const { clock, directory } = this.#parts;
-    const hasHome = (): boolean => directory.find(stream)?.present === true;
-    return waitUntil(clock, homeWaitMs, hasHome, (done) => directory.listen(done));
+    const hasLeader = (): boolean => directory.find(stream)?.present === true;
+    return waitUntil(clock, leaderWaitMs, hasLeader, (done) => directory.listen(done));
   }
 
   #find(stream: string, id?: string): StreamReplica {
@@ -250,7 +250,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   async #waitForSuccessors(): Promise<void> {
     const { clock, directory, ownCopies } = this.#parts;
     directory.offerData({ copies: ownCopies, isLeaving: true });
-    for (const replica of this.#replicas.values()) replica.home?.copies.prepareToLeave();
+    for (const replica of this.#replicas.values()) replica.leader?.copies.prepareToLeave();
     const isFree = (): boolean => ![...this.#replicas.values()].some(({ isNeeded }) => isNeeded);
     await waitUntil(
       clock,

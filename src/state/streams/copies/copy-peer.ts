@@ -32,7 +32,7 @@ export interface Removal extends StreamIdentity, RemovalNote {}
 
 /** Asks a node what it has of a stream. */
 export interface StatusRequest extends StreamIdentity {
-  /** The node that asks, if it has lost files. A home then stops to count it as a copy. Earlier releases ignore this. */
+  /** The node that asks, if it has lost files. A leader then stops to count it as a copy. Earlier releases ignore this. */
   readonly resigning?: string | undefined;
 }
 
@@ -48,8 +48,8 @@ export interface StreamFacts extends StreamIdentity {
   readonly createdMs: number;
 }
 
-/** The answer of a home. */
-export interface HomeStatus extends TermHistory, CopyNames {
+/** The answer of a leader. */
+export interface LeaderStatus extends TermHistory, CopyNames {
   readonly kind: 'home';
   /** Nodes of earlier releases leave it out. */
   readonly isStrict?: boolean;
@@ -57,7 +57,7 @@ export interface HomeStatus extends TermHistory, CopyNames {
   readonly id?: string;
 }
 
-/** The answer of a node that has records and is not the home. Nodes of earlier releases send only the history. */
+/** The answer of a node that has records and is not the leader. Nodes of earlier releases send only the history. */
 export interface WaitingStatus extends TermHistory {
   readonly kind: 'holder';
   readonly id?: string;
@@ -72,11 +72,11 @@ export interface WaitingStatus extends TermHistory {
 }
 
 /**
- * What a node has of a stream. With `isFailing`, it has records but cannot be the home, and `lastTerm` is the number of its newest term.
+ * What a node has of a stream. With `isFailing`, it has records but cannot be the leader, and `lastTerm` is the number of its newest term.
  * With `isStopping`, the reason is not its disk.
  */
 export type ReplicaStatus =
-  | HomeStatus
+  | LeaderStatus
   | WaitingStatus
   | ({ readonly kind: 'removed' } & RemovalNote)
   | {
@@ -101,7 +101,7 @@ export interface CheckedRange {
   readonly damaged: readonly SequenceRange[];
 }
 
-/** A home asks a node to keep the copy. */
+/** A leader asks a node to keep the copy. */
 export interface CopyRequest extends StreamFacts {
   readonly home: string;
   /** See `HeldRow.format`. */
@@ -119,13 +119,13 @@ export interface CopyStart {
   readonly run?: string;
 }
 
-/** What is new at the home. */
+/** What is new at the leader. */
 export interface CopyUpdate {
   readonly stream: string;
   readonly session: string;
-  /** The oldest record that the home keeps. */
+  /** The oldest record that the leader keeps. */
   readonly first: number;
-  /** Nobody needs the records before this one. It is below `first` if limits or a full disk made the home delete more. Earlier releases leave it out. */
+  /** Nobody needs the records before this one. It is below `first` if limits or a full disk made the leader delete more. Earlier releases leave it out. */
   readonly released?: number;
   readonly batches: readonly LogBatch[];
   /** Consumers and positions. The first update of a session has all of them. */
@@ -139,24 +139,24 @@ export interface CopyUpdate {
 /** Records that the other half of a partition has written. */
 export interface MergeOffer {
   readonly stream: string;
-  /** The newest term of the home when `fork` was computed. */
+  /** The newest term of the leader when `fork` was computed. */
   readonly term: string;
   readonly fork: number;
-  /** Consumers of the sender, with their stored options. The home makes those that it lacks. */
+  /** Consumers of the sender, with their stored options. The leader makes those that it lacks. */
   readonly consumers: readonly (readonly [name: string, settings: Uint8Array])[];
   /** The history of the sender. */
   readonly terms: readonly Term[];
   readonly batches: readonly LogBatch[];
 }
 
-/** A home that stops asks its copy to record the topics of the stream. */
+/** A leader that stops asks its copy to record the topics of the stream. */
 export interface StandbyRequest {
   readonly stream: string;
   /** The topic of the markers. Each handover has its own. */
   readonly marker: string;
 }
 
-/** The members whose markers the home has seen. */
+/** The members whose markers the leader has seen. */
 export interface RecordingEnd extends StandbyRequest {
   readonly members: readonly string[];
 }
@@ -182,6 +182,6 @@ export interface CopyPeer {
   tryDisk(request: DiskRequest): Promise<void>;
   /** The stream was removed. Earlier releases answer nothing. */
   drop(removal: Removal): Promise<DropAnswer | undefined>;
-  /** Tells a home that it has missed a removal. It keeps a stream that is in use, with a new id. Earlier releases reject it. */
+  /** Tells a leader that it has missed a removal. It keeps a stream that is in use, with a new id. Earlier releases reject it. */
   dropLate(removal: Removal): Promise<void>;
 }

@@ -8,7 +8,7 @@ import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CopyStart } from './copy-peer.js';
 import type { HeldStream } from './held-stream.js';
 
-/** One session in which a home sends its stream to another node. After an error it is not used again. */
+/** One session in which a leader sends its stream to another node. After an error it is not used again. */
 export class CopySender {
   readonly node: NodeId;
   /** The node has stored the records before `next`, and the state up to `revision`. */

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { LogFields } from '../../../core/logger.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
-import { checkHome } from './check-home.js';
+import { checkLeader } from './check-leader.js';
 import type { Confirmations } from './confirmations.js';
 import type { ConfirmedState } from './confirmed-state.js';
 import { CopyChoice } from './copy-choice.js';
@@ -13,7 +13,7 @@ import type { CopyStart } from './copy-peer.js';
 import { CopySender } from './copy-sender.js';
 import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
-import { HomeWishes } from './home-wishes.js';
+import { LeaderWishes } from './leader-wishes.js';
 import type { StrictEntry } from './strict-entry.js';
 
 /**
@@ -29,10 +29,10 @@ interface Copy {
   isSending: boolean;
 }
 
-/** What the copies of a stream take from its home. */
-export interface CopySetHome {
+/** What the copies of a stream take from its leader. */
+export interface CopySetLeader {
   readonly held: HeldStream;
-  /** The term with which the home took over. */
+  /** The term with which the leader took over. */
   readonly firstTerm: Term;
   readonly strict: StrictEntry | undefined;
   readonly state: ConfirmedState;
@@ -41,7 +41,7 @@ export interface CopySetHome {
   readonly onChange: () => void;
 }
 
-/** A node refuses a new stream until it has heard of its home. So a copy that was not complete yet has this time to succeed without a warning. */
+/** A node refuses a new stream until it has heard of its leader. So a copy that was not complete yet has this time to succeed without a warning. */
 const quietMs = 10_000;
 /** A stream for which nobody has waited in this time keeps its degraded replicas. Each file is a stream, and each change costs a write to the registry. */
 const idleMs = 600_000;
@@ -49,22 +49,22 @@ const idleMs = 600_000;
 const entryFreshMs = 1000;
 
 /**
- * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
+ * The copies of a stream, as its leader sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
  * list. A copy that fails is taken out of both, and a new one is filled while the others go on. A degraded one is taken out before it fails.
  *
  * A takeover is safe because of three invariants, which hold whichever copies are chosen:
  * 1. Each replica that the registry may list has every confirmed record. So a copy is listed only when it is `complete`, and receipts wait for it
  *    until a list without it is stored.
- * 2. A receipt of a strict stream needs a list with a copy, which this home has written.
+ * 2. A receipt of a strict stream needs a list with a copy, which this leader has written.
  * 3. A copy that begins another session, as after its restart, is listed again before the next receipt.
  */
 export class CopySet {
-  /** The registry names another home, or it is a new one. */
+  /** The registry names another leader, or it is a new one. */
   isReplaced = false;
-  readonly #home: CopySetHome;
+  readonly #leader: CopySetLeader;
   readonly #parts: CopyParts;
   readonly #choice: CopyChoice;
-  readonly #wishes: HomeWishes;
+  readonly #wishes: LeaderWishes;
   readonly #copies = new Map<string, Copy>();
   /** What the term and the registry got last. Not set while they may name a copy that is gone. */
   #agreed: readonly Copy[] | undefined;
@@ -82,12 +82,12 @@ export class CopySet {
   /** The last copy that has failed since the stream was full, and the time from which that is worth a warning. */
   #lack: { readonly copy: string; readonly error: ClusterError; readonly warnAtMs: number } | undefined;
 
-  constructor(home: CopySetHome, parts: CopyParts) {
-    this.#home = home;
+  constructor(leader: CopySetLeader, parts: CopyParts) {
+    this.#leader = leader;
     this.#parts = parts;
     const dataNodes = (): readonly DataNode[] => parts.dataNodes().filter((node) => this.#isSound(node));
-    this.#choice = new CopyChoice(home.held, { ...parts, dataNodes });
-    this.#wishes = new HomeWishes(home.held.row.stream, parts);
+    this.#choice = new CopyChoice(leader.held, { ...parts, dataNodes });
+    this.#wishes = new LeaderWishes(leader.held.row.stream, parts);
   }
 
   /** The nodes that have every confirmed record too, in the order in which they would take over. */
@@ -101,7 +101,7 @@ export class CopySet {
     return this.names.length >= this.#wanted && this.#copies.size === this.names.length;
   }
 
-  /** The complete copy to which this home should hand over; see `HomeWishes`. */
+  /** The complete copy to which this leader should hand over; see `LeaderWishes`. */
   get successor(): string | undefined {
     return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
   }
@@ -111,12 +111,12 @@ export class CopySet {
     return this.#avoided.includes(this.#parts.self);
   }
 
-  /** The complete copy to which this home should hand over because it `isAvoided`. Work that only a home can do must go on there. */
+  /** The complete copy to which this leader should hand over because it `isAvoided`. Work that only a leader can do must go on there. */
   get relief(): string | undefined {
     const { clock, directory } = this.#parts;
-    // A home can go on without the registry, but its successor could not begin.
+    // A leader can go on without the registry, but its successor could not begin.
     if (this.#isInDoubt || !this.isAvoided || clock.now() - this.#entrySeenAtMs > entryFreshMs) return undefined;
-    const { stream } = this.#home.held.row;
+    const { stream } = this.#leader.held.row;
     const able = directory.hasWish(stream) ? directory.findWishes(stream) : this.names;
     const heirs = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && this.names.includes(name));
     return heirs.find(({ name }) => able.includes(name))?.name;
@@ -135,7 +135,7 @@ export class CopySet {
 
   /** The number of the present term. */
   get termNumber(): number {
-    return (this.#home.held.row.terms.at(-1) ?? this.#home.firstTerm).number;
+    return (this.#leader.held.row.terms.at(-1) ?? this.#leader.firstTerm).number;
   }
 
   /** This node will stop. The copy that takes over then needs a copy itself. */
@@ -161,7 +161,7 @@ export class CopySet {
     this.wake();
   }
 
-  /** Takes a copy off the list that has lost files. Without new records, the home would not notice that. */
+  /** Takes a copy off the list that has lost files. Without new records, the leader would not notice that. */
   dismiss(name: string): void {
     const copy = this.#copies.get(name);
     if (copy?.stage !== 'complete') return;
@@ -171,7 +171,7 @@ export class CopySet {
   /** Sends what is new. */
   wake(): void {
     if (this.#isOver) return;
-    const { held, state } = this.#home;
+    const { held, state } = this.#leader;
     if (this.#isAlone) this.#confirmUpTo(held.log.end, state.revision, 1);
     for (const copy of this.#copies.values()) if (!copy.isSending && this.#hasWork(copy)) void this.#run(copy);
   }
@@ -182,14 +182,14 @@ export class CopySet {
 
   /** Resolves when the records that were merged are safe. */
   async confirmMerged(): Promise<void> {
-    // The sender may be the only node that can keep a copy, so a home without one cannot wait for it. A term without a copy says that no
+    // The sender may be the only node that can keep a copy, so a leader without one cannot wait for it. A term without a copy says that no
     // other node may take these records for unconfirmed.
-    if (this.#complete.length > 0) await this.#home.confirmations.wait(this.#home.held.log.end, 0);
+    if (this.#complete.length > 0) await this.#leader.confirmations.wait(this.#leader.held.log.end, 0);
     else await this.#beginTerm([]);
   }
 
   get #wanted(): number {
-    const wanted = (this.#home.held.row.definition.copies ?? 1) - 1;
+    const wanted = (this.#leader.held.row.definition.copies ?? 1) - 1;
     return this.#isLeaving && wanted === 1 ? 2 : wanted;
   }
 
@@ -198,7 +198,7 @@ export class CopySet {
   }
 
   get #isOver(): boolean {
-    return this.#home.confirmations.isEnded || this.isReplaced;
+    return this.#leader.confirmations.isEnded || this.isReplaced;
   }
 
   /** The complete copies on nodes that do not stop. */
@@ -217,7 +217,7 @@ export class CopySet {
 
   #findDegraded(): readonly string[] {
     const { self, clock, degraded, dataNodes } = this.#parts;
-    const { strict, confirmations } = this.#home;
+    const { strict, confirmations } = this.#leader;
     if (strict === undefined || clock.now() - confirmations.awaitedAtMs > idleMs) return [];
     return degraded.findAvoided(() => [
       ...(this.#isLeaving ? [] : [self]),
@@ -270,16 +270,16 @@ export class CopySet {
   }
 
   #add(node: DataNode): void {
-    const sender = new CopySender(node, this.#home.held, this.#home.state, this.#parts);
+    const sender = new CopySender(node, this.#leader.held, this.#leader.state, this.#parts);
     const copy: Copy = { name: node.name, sender, stage: 'filling', start: undefined, isSending: false };
     this.#copies.set(node.name, copy);
     void this.#run(copy);
   }
 
   #mayGoOnAlone(): boolean {
-    if (this.#hasJoiner || this.#home.strict !== undefined) return false;
+    if (this.#hasJoiner || this.#leader.strict !== undefined) return false;
     // A stream that grows has had one disk until now.
-    return this.#home.held.row.isGrowing === true || this.#wanted === 0 || this.#choice.isHopeless;
+    return this.#leader.held.row.isGrowing === true || this.#wanted === 0 || this.#choice.isHopeless;
   }
 
   get #hasJoiner(): boolean {
@@ -307,7 +307,7 @@ export class CopySet {
 
   /** Lets a node catch up. Receipts wait for it only during the last part. */
   async #fill(copy: Copy): Promise<void> {
-    const { held, confirmations } = this.#home;
+    const { held, confirmations } = this.#leader;
     const { sender } = copy;
     const { log } = held;
     const endBefore = log.end;
@@ -324,7 +324,7 @@ export class CopySet {
     }
     copy.stage = 'joining';
     this.#isAlone = false;
-    // Before its first confirmation, a new home has promised nothing beyond what it had. All writers would wait for one more update.
+    // Before its first confirmation, a new leader has promised nothing beyond what it had. All writers would wait for one more update.
     if (confirmations.next > 0 || sender.next < endBefore) await this.#sendUpTo(copy, log.end);
     copy.stage = 'complete';
     this.#choice.noteSuccess(copy.name);
@@ -357,9 +357,9 @@ export class CopySet {
     if (error.code === 'conflict') await this.checkEntry();
   }
 
-  /** Finds out whether the registry still names this home, and keeps its entry up to date. Never rejects. */
+  /** Finds out whether the registry still names this leader, and keeps its entry up to date. Never rejects. */
   async checkEntry(): Promise<void> {
-    const { strict, firstTerm, held } = this.#home;
+    const { strict, firstTerm, held } = this.#leader;
     try {
       if ((await strict?.refresh(firstTerm.id)) === false) this.isReplaced = true;
       this.#entrySeenAtMs = this.#parts.clock.now();
@@ -368,12 +368,12 @@ export class CopySet {
     }
   }
 
-  /** See `CopiedStorage.checkHome`. */
-  async checkHome(): Promise<void> {
-    const { strict, firstTerm, held } = this.#home;
+  /** See `CopiedStorage.checkLeader`. */
+  async checkLeader(): Promise<void> {
+    const { strict, firstTerm, held } = this.#leader;
     if (strict === undefined) return;
     const copies = this.#isInDoubt ? [] : this.names;
-    await checkHome(held.row, { copies, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
+    await checkLeader(held.row, { copies, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
   }
 
   #lose(copy: Copy, error: ClusterError): void {
@@ -395,7 +395,7 @@ export class CopySet {
   }
 
   #warn(text: string, fields: LogFields): void {
-    if (!this.#hasWarned) this.#parts.logger.warn(text, { stream: this.#home.held.row.stream, ...fields });
+    if (!this.#hasWarned) this.#parts.logger.warn(text, { stream: this.#leader.held.row.stream, ...fields });
     this.#hasWarned = true;
   }
 
@@ -414,9 +414,9 @@ export class CopySet {
   }
 
   async #enter(kept: readonly Copy[]): Promise<void> {
-    const { held, strict, firstTerm, onChange } = this.#home;
+    const { held, strict, firstTerm, onChange } = this.#leader;
     const { self, logger } = this.#parts;
-    const isWhole = ({ sender }: Copy): boolean => sender.next >= this.#home.confirmations.next;
+    const isWhole = ({ sender }: Copy): boolean => sender.next >= this.#leader.confirmations.next;
     assert(kept.every(isWhole), 'a listed copy has every confirmed record');
     // From now on the registry may list each of them, whatever it answers.
     this.#isInDoubt = true;
@@ -449,11 +449,11 @@ export class CopySet {
   }
 
   async #goOnAlone(): Promise<void> {
-    const { stream, isGrowing } = this.#home.held.row;
+    const { stream, isGrowing } = this.#leader.held.row;
     await this.#beginTerm([]);
     if (this.#hasJoiner) return;
     this.#isAlone = true;
-    this.#home.onChange();
+    this.#leader.onChange();
     if (this.#wanted === 0 || isGrowing === true) return;
     const { logger, fileWarnings, clock } = this.#parts;
     const why = 'no other node has a data folder that works';
@@ -463,14 +463,14 @@ export class CopySet {
 
   async #beginTerm(copies: readonly Copy[]): Promise<void> {
     this.#check([]);
-    const { held, strict } = this.#home;
+    const { held, strict } = this.#leader;
     const { row, log } = held;
     const names = namesOf(copies);
     if (copiesOfTerm(row.terms.at(-1)).join() === names.join()) {
       await this.#parts.store.stored();
       return;
     }
-    // A copy that takes over adds 1. So a home that only lost sight of its copy wins when they meet again.
+    // A copy that takes over adds 1. So a leader that only lost sight of its copy wins when they meet again.
     const number = this.termNumber + (strict === undefined ? 2 : 0);
     const [copy, ...others] = names;
     const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
@@ -481,7 +481,7 @@ export class CopySet {
 
   #confirm(): void {
     if (this.#agreed === undefined || this.#isOver) return;
-    const { terms } = this.#home.held.row;
+    const { terms } = this.#leader.held.row;
     let [next, revision, count] = [Infinity, Infinity, 1];
     for (const { stage, sender } of this.#copies.values()) {
       if (stage === 'filling') continue;
@@ -495,7 +495,7 @@ export class CopySet {
   }
 
   #confirmUpTo(next: number, revision: number, copies: number): void {
-    const { held, confirmations } = this.#home;
+    const { held, confirmations } = this.#leader;
     held.keepFrom(Math.max(next, confirmations.next));
     confirmations.confirm(next, revision, copies);
   }
@@ -510,7 +510,10 @@ export class CopySet {
 
   #check(copies: readonly Copy[]): void {
     if (!this.#isOver && copies.every((copy) => this.#has(copy))) return;
-    throw new ClusterError('unavailable', `stream ${this.#home.held.row.stream} has changed its home or its replicas`);
+    throw new ClusterError(
+      'unavailable',
+      `stream ${this.#leader.held.row.stream} has changed its leader or its replicas`,
+    );
   }
 }
 

@@ -92,7 +92,7 @@ export class SuccessorCheck {
   #tellOfEarlier(replica: string): void {
     const { lacksFiles, row } = this.#held;
     const text = lacksFiles
-      ? 'a replica of a stream has lost files, and a home of an earlier release cannot fill it again: update the home'
+      ? 'a replica of a stream has lost files, and a leader of an earlier release cannot fill it again: update the leader'
       : 'an old replica of a stream stays until the nodes of the stream are upgraded';
     if (text !== this.#told) {
       this.#parts.logger[lacksFiles ? 'warn' : 'info'](text, { stream: row.stream, holder: replica });

@@ -14,7 +14,7 @@ export function damageAt({ first, next }: SequenceRange): GapBatch {
   return { kind: 'gap', first, next, reason: 'damaged' };
 }
 
-/** A batch that keeps the sequences of records which the home has lost. It begins with a record without a head. */
+/** A batch that keeps the sequences of records which the leader has lost. It begins with a record without a head. */
 export function createPlaceholder({ first, next }: SequenceRange): NewBatch {
   const writer = new RecordWriter();
   writer.add({ topic: '', value: emptyBytes }, 0);

@@ -5,7 +5,7 @@ import type { DiskRoom } from '../../../io/storage/disk-watch.js';
 /** A disk that has not answered after this time counts as hanging. */
 const hangMs = 6000;
 
-/** Notices when the disk of a home is full or hangs. */
+/** Notices when the disk of a leader is full or hangs. */
 export class DiskTrouble {
   readonly #clock: Clock;
   /** When each running wait for the disk began, the oldest first. */

@@ -16,7 +16,7 @@ import { logName, repairsLogName, textOf, toLogOptions } from '../definition.js'
 import { isKeptAlike, toEarlier } from '../keeping.js';
 import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
 import { isBefore, type StreamPlace } from '../stream-directory.js';
-import { StreamHome } from '../stream-home.js';
+import { StreamLeader } from '../stream-leader.js';
 import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate, HeldRecords, StatusRequest, StreamFacts } from './copy-peer.js';
 import { keepFileReserve } from './keep-file-reserve.js';
@@ -35,7 +35,7 @@ export interface HeldRow extends StreamFacts {
   readonly terms: readonly Term[];
   /** Set from the first repair on. */
   readonly repairs?: readonly Repair[];
-  /** A home notes it from time to time and after a merge, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
+  /** A leader notes it from time to time and after a merge, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
   readonly confirmed?: ConfirmedMark;
   /** The stream had one replica, and its first copy is not complete yet. */
   readonly isGrowing?: true | undefined;
@@ -72,27 +72,27 @@ export class HeldStream {
   readonly run: string;
   /** See `CopyUpdate.released`. */
   released = 0;
-  /** An opening has found the end of the log incomplete, and no home has completed it since. */
+  /** An opening has found the end of the log incomplete, and no leader has completed it since. */
   hasLostEnd = false;
   /** See `Succession.isProven`. */
   isProven = false;
-  /** This node is the home, or has compared its log with no other home since it was. */
-  wasHome = false;
+  /** This node is the leader, or has compared its log with no other leader since it was. */
+  wasLeader = false;
   readonly #parts: CopyParts;
   #row: HeldRow;
   #log: Log | undefined;
   #repairs: Repairs | undefined;
   #hold: LogHold | undefined;
-  #writer: StreamHome | undefined;
+  #writer: StreamLeader | undefined;
   /** See `Log.missingFrom`. It outlasts an opening. */
   #missingFrom: number | undefined;
   readonly #mayDropAlone: (isFull: boolean) => boolean;
-  /** The oldest record of the home, as its last update said. */
-  #homeFirst = 0;
+  /** The oldest record of the leader, as its last update said. */
+  #leaderFirst = 0;
   /** This node has deleted records for its disk, and has had little room since. */
   #hasDropped = false;
 
-  /** `mayDropAlone` says whether a disk that is nearly full may take records that no other home has given up. */
+  /** `mayDropAlone` says whether a disk that is nearly full may take records that no other leader has given up. */
   constructor(row: HeldRow, parts: CopyParts, mayDropAlone: (isFull: boolean) => boolean) {
     this.run = parts.newId();
     this.#row = row;
@@ -143,7 +143,7 @@ export class HeldStream {
     return { terms: this.#row.terms, next: this.log.next };
   }
 
-  /** True if that home has begun the stream anew, because it knew nothing of this one. It must give way, so that records keep their sequences. */
+  /** True if that leader has begun the stream anew, because it knew nothing of this one. It must give way, so that records keep their sequences. */
   isOlderThan(place: StreamPlace): boolean {
     const { definition, createdMs } = this.row;
     const term = reachedTerms(this.history).at(-1)?.number;
@@ -176,10 +176,10 @@ export class HeldStream {
     return { history, batches };
   }
 
-  /** Comes when the term of this home is stored. */
+  /** Comes when the term of this leader is stored. */
   noteTakeOver(): void {
     this.hasLostEnd = false;
-    this.isProven = this.wasHome = true;
+    this.isProven = this.wasLeader = true;
   }
 
   /** Comes after an update. Returns true if this node is a complete copy now. */
@@ -191,7 +191,7 @@ export class HeldStream {
     return isComplete;
   }
 
-  /** Becomes another replica, which has only the records before its first missing file. The home MUST have all later ones. */
+  /** Becomes another replica, which has only the records before its first missing file. The leader MUST have all later ones. */
   async beginAgain(): Promise<void> {
     await this.save({ holder: this.#parts.newId() });
     await this.reopen();
@@ -204,7 +204,7 @@ export class HeldStream {
     if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
   }
 
-  /** Rejects with `disk-full` if this node would have to delete records as the home. */
+  /** Rejects with `disk-full` if this node would have to delete records as the leader. */
   async checkRoom(): Promise<void> {
     const { readRoom, self } = this.#parts;
     const room = await readRoom?.();
@@ -229,7 +229,7 @@ export class HeldStream {
     this.#hold = undefined;
     this.#writer?.release();
     this.#writer = undefined;
-    this.#homeFirst = 0;
+    this.#leaderFirst = 0;
     const results = await Promise.allSettled([log?.close(), repairs?.close()]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
@@ -253,8 +253,8 @@ export class HeldStream {
   }
 
   /**
-   * Stores a change of the row, together with other changes. A full state store takes them, because a stream gets no home and no copy without
-   * that. The heap limits the number of rows, and the store of the home has accepted the consumers and positions.
+   * Stores a change of the row, together with other changes. A full state store takes them, because a stream gets no leader and no copy without
+   * that. The heap limits the number of rows, and the store of the leader has accepted the consumers and positions.
    */
   async save(change: Partial<HeldRow>, others: readonly StateChange[] = []): Promise<void> {
     const row = { ...this.#row, ...change };
@@ -264,7 +264,7 @@ export class HeldStream {
     await store.stored();
   }
 
-  /** Takes the id and the definition of the home, whose log begins with the one here. Resolves with false if that is another stream. */
+  /** Takes the id and the definition of the leader, whose log begins with the one here. Resolves with false if that is another stream. */
   async follow({ id, definition }: StreamFacts, format: 2 | undefined): Promise<boolean> {
     if (id === toNextId(this.#row.id)) await this.save({ id });
     if (id !== this.#row.id) return false;
@@ -306,10 +306,10 @@ export class HeldStream {
     }
   }
 
-  /** Stores an update of the home. With `isFirst`, its state replaces the one here. */
+  /** Stores an update of the leader. With `isFirst`, its state replaces the one here. */
   apply(update: CopyUpdate, isFirst: boolean): Promise<void> {
     // First, because a full disk refuses the rest until it has deleted these records.
-    this.#homeFirst = update.first;
+    this.#leaderFirst = update.first;
     if (!isFileStream(this.#row.stream) || this.#isCopy()) return this.#store(update, isFirst);
     return keepFileReserve(this.#parts, update.batches, () => this.#store(update, isFirst));
   }
@@ -334,13 +334,13 @@ export class HeldStream {
       }
       if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) await this.cut(batch.next);
       else {
-        this.#writer ??= new StreamHome(stream, definition, this.log, local.homeParts);
+        this.#writer ??= new StreamLeader(stream, definition, this.log, local.leaderParts);
         this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);
       }
     }
     await Promise.all([this.log.stored(), changes.length > 0 ? store.stored() : undefined]);
     this.keepFrom(first);
-    // This also applies the limits of the stream, but to the files here. What the home deleted only for its full disk stays.
+    // This also applies the limits of the stream, but to the files here. What the leader deleted only for its full disk stays.
     if (first > this.log.first) this.log.trim(released);
   }
 
@@ -372,9 +372,9 @@ export class HeldStream {
     return copiesOfTerm(this.#row.terms.at(-1)).includes(this.#parts.self);
   }
 
-  /** A copy deletes only what its home has deleted. With less, it would lose the rest for all readers when it takes over. */
+  /** A copy deletes only what its leader has deleted. With less, it would lose the rest for all readers when it takes over. */
   #mayDrop(next: number, isFull: boolean): boolean {
-    const mayDrop = next <= this.#homeFirst || this.#mayDropAlone(isFull);
+    const mayDrop = next <= this.#leaderFirst || this.#mayDropAlone(isFull);
     this.#hasDropped ||= mayDrop;
     return mayDrop;
   }
@@ -382,11 +382,11 @@ export class HeldStream {
   #use(log: Log): void {
     this.#repairs = new Repairs(this, log, this.#parts);
     this.#hold?.release();
-    // The home decides what may be deleted. Only old records of a topic are deleted by each node itself.
+    // The leader decides what may be deleted. Only old records of a topic are deleted by each node itself.
     if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
   }
 
-  /** True if this copy has records that the home can only have deleted for its full disk. */
+  /** True if this copy has records that the leader can only have deleted for its full disk. */
   #keepsOlder(released: number): boolean {
     const { ageMs, bytes, events } = this.#row.definition.retention ?? {};
     const { first, next } = this.log;

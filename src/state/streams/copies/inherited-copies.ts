@@ -6,7 +6,7 @@ import type { CopyParts } from './copy-context.js';
 /** The pause lets a program on a node that has just started give its own value first. It is also the pause after a failure. */
 const pauseMs = 2000;
 
-/** Gives the streams of this home the copies of the nodes' option, as soon as every node with a data folder has that option. */
+/** Gives the streams of this leader the copies of the nodes' option, as soon as every node with a data folder has that option. */
 export class InheritedCopies {
   readonly #parts: CopyParts;
   readonly #unlisten: readonly Unlisten[];

@@ -1,6 +1,6 @@
-import { findFork, replicasOfTerm, isBetterHome, reachedTerms, type Candidate } from '../machine/term-history.js';
+import { findFork, replicasOfTerm, isBetterLeader, reachedTerms, type Candidate } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
-import type { ReplicaStatus, HomeStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
+import type { ReplicaStatus, LeaderStatus, RemovalNote, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** What a node said when it was asked for a stream. */
@@ -11,12 +11,12 @@ interface ReplicaAnswer {
 }
 
 /** False for a stream of the same name that was defined while its nodes knew nothing of this one. Nodes of earlier releases send no id. */
-export function isSameStream(row: HeldRow, { id, terms }: HomeStatus | WaitingStatus): boolean {
+export function isSameStream(row: HeldRow, { id, terms }: LeaderStatus | WaitingStatus): boolean {
   if (id !== undefined) return id === row.id;
   return row.terms.length === 0 || terms.some((term) => row.terms.some((own) => own.id === term.id));
 }
 
-/** What the other nodes have of a stream that looks for a home. */
+/** What the other nodes have of a stream that looks for a leader. */
 export class OtherReplicas {
   /** The other nodes of the last term that have not answered. */
   readonly away: readonly string[];
@@ -29,8 +29,8 @@ export class OtherReplicas {
   readonly heard: readonly string[];
   /** From the nodes that know the stream as removed. */
   readonly removals: readonly RemovalNote[];
-  /** For a strict stream, a home that has missed the change to `strict` does not count. */
-  readonly hasHome: boolean;
+  /** For a strict stream, a leader that has missed the change to `strict` does not count. */
+  readonly hasLeader: boolean;
   /** The ids of those that have the stream; `undefined` for a node of an earlier release. */
   readonly ids: readonly (string | undefined)[];
   /** The ids of those that know that their disk is whole; see `Succession.isProven`. */
@@ -61,7 +61,7 @@ export class OtherReplicas {
       !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
     this.heard = answers.filter(isHeard).map(({ node }) => node);
     this.removals = answers.flatMap(({ status }) => (status.kind === 'removed' ? [status] : []));
-    this.hasHome = answers.some(({ status }) => {
+    this.hasLeader = answers.some(({ status }) => {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
       return isSameStream(row, status);
     });
@@ -70,7 +70,7 @@ export class OtherReplicas {
     // A node of an earlier release ignores damage, and all must come to the same order.
     const knowsDamage = replicas.every(({ isDamaged }) => isDamaged !== undefined);
     const [successor] = knowsDamage ? [own, ...replicas].flatMap((one) => one.successor ?? []).toSorted() : [];
-    this.better = replicas.filter((replica) => isBetterHome(replica, own, knowsDamage, successor));
+    this.better = replicas.filter((replica) => isBetterLeader(replica, own, knowsDamage, successor));
     this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder: replica }) => replica);
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
     const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(replicasOfTerm));

@@ -14,9 +14,9 @@ import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import type { Repairs } from './repairs.js';
 
-/** The log of a home as this node alone has it. Its readers get repairs in place of damage, and the trouble of its disk is noticed. */
+/** The log of a leader as this node alone has it. Its readers get repairs in place of damage, and the trouble of its disk is noticed. */
 export class OwnLog implements Log {
-  /** The id of the stream, which is the same on every home. */
+  /** The id of the stream, which is the same on every leader. */
   readonly id: string;
   readonly #held: HeldStream;
   readonly #log: Log;

@@ -1,6 +1,6 @@
 /**
- * A home that stops hands the recording of topics to its copy. Both subscribe, and then each member publishes a marker. Events of one member keep
- * their order, so both see the same events before its marker. The home records these, and the copy the rest.
+ * A leader that stops hands the recording of topics to its copy. Both subscribe, and then each member publishes a marker. Events of one member keep
+ * their order, so both see the same events before its marker. The leader records these, and the copy the rest.
  */
 import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
@@ -13,18 +13,18 @@ import type { RecordingEnd, StandbyRequest } from './copy-peer.js';
 
 /** Time for each step in which all members take part. */
 export const markerWaitMs = 2000;
-/** A copy that has not become the home by then drops its events. */
+/** A copy that has not become the leader by then drops its events. */
 const standbyMaxMs = 60_000;
 
-/** The part of the home. It records nothing afterwards. If this rejects, the next home writes a gap. */
+/** The part of the leader. It records nothing afterwards. If this rejects, the next leader writes a gap. */
 export async function handOverRecording(
-  { home, recorder }: HostedStream,
+  { leader, recorder }: HostedStream,
   copy: string,
   parts: CopyParts,
 ): Promise<void> {
   if (recorder === undefined) return;
   const { feed } = recorder;
-  const { name: stream, definition } = home;
+  const { name: stream, definition } = leader;
   // As a log line, a marker does not reach subscriptions to all topics.
   const marker = `/logging/debug/handover-${parts.newId()}`;
   const markers = new Markers(marker, parts.clock);
@@ -44,7 +44,7 @@ export async function handOverRecording(
   await parts.peer(copy).endRecording({ stream, marker, members });
 }
 
-/** The part of the copy: holds events until this node is the home. */
+/** The part of the copy: holds events until this node is the leader. */
 export class Standby implements EarlyFeed {
   isComplete = false;
   /** It has expired, or a recorder has its subscription. */
@@ -93,7 +93,7 @@ export class Standby implements EarlyFeed {
   stop(): void {
     if (this.isEnded) return;
     this.#feed.subscription.stop();
-    const error = new ClusterError('unavailable', 'this node has not become the home of the stream');
+    const error = new ClusterError('unavailable', 'this node has not become the leader of the stream');
     this.#end({ record: () => Promise.reject(error), miss: () => undefined });
   }
 
@@ -106,13 +106,13 @@ export class Standby implements EarlyFeed {
 
   #hold(event: BusEvent): Promise<void> | undefined {
     if (this.#markers.take(event)) return void this.#unmarked.delete(event.source);
-    // The home records what comes before a marker. But it may be gone, if this member never sends one.
+    // The leader records what comes before a marker. But it may be gone, if this member never sends one.
     const isEarly = !this.#markers.has(event.source);
     if (isEarly) this.#unmarked.add(event.source);
     const pass = async (sink: FeedSink): Promise<void> => {
       if (!isEarly) await sink.record(event, 'turn');
       else if (!this.#markers.has(event.source)) {
-        throw new ClusterError('unavailable', 'the stream changed its home, and may lack this event');
+        throw new ClusterError('unavailable', 'the stream changed its leader, and may lack this event');
       }
     };
     return new Promise((resolve) => void this.#waiting.push((sink) => resolve(pass(sink))));

@@ -41,7 +41,7 @@ export class RemovedStreams {
     const nowMs = Math.floor(this.#parts.clock.wallMs());
     if (!this.has(id)) this.#ids.put(id, textToBytes(`${by}\n${history ?? ''}\n${nowMs}`));
     if (this.#table.size > notesMax) this.#deleteOldest(id);
-    this.#parts.directory.forgetHome(stream);
+    this.#parts.directory.forgetLeader(stream);
   }
 
   /** Like `add`, for a stream that this node holds. Without the `note` of another node, this one removes it. */
@@ -49,12 +49,12 @@ export class RemovedStreams {
     this.add({ ...(note ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
   }
 
-  /** Returns true if that home serves a removed stream, and tells it so. If it misses that, its next contact repeats it. */
-  tellIfRemoved(home: string, stream: string, id = ''): boolean {
+  /** Returns true if that leader serves a removed stream, and tells it so. If it misses that, its next contact repeats it. */
+  tellIfRemoved(leader: string, stream: string, id = ''): boolean {
     const note = this.find(id);
     if (note === undefined) return false;
     const by = this.#isMovingIn(stream) ? undefined : note.by;
-    void Promise.allSettled([this.#parts.peer(home).dropLate({ stream, id, by, history: note.history })]);
+    void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: note.history })]);
     return true;
   }
 
@@ -62,7 +62,7 @@ export class RemovedStreams {
    * For a replica that has missed a removal. If it may have records from after it, it takes a new id, which no note of a removal names, and resolves
    * with true. It then goes on with the stream, or hands its records to a new one.
    */
-  async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isHome: boolean): Promise<boolean> {
+  async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isLeader: boolean): Promise<boolean> {
     const { stream, id, definition } = held.row;
     const all = [...notes];
     let newId = toNextId(id);
@@ -71,7 +71,7 @@ export class RemovedStreams {
       all.push(note);
       newId = toNextId(newId);
     }
-    const isServing = isHome || this.#hasGivenWay(held);
+    const isServing = isLeader || this.#hasGivenWay(held);
     if (!all.every((note) => this.#isInUse(held, note, isServing))) return false;
     // A strict stream is in the registry after its removal only if it has become strict since.
     if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
@@ -95,7 +95,7 @@ export class RemovedStreams {
     await deleting;
     if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
-    // The last term of a full home may have no copy, while that of an earlier term still has its files.
+    // The last term of a full leader may have no copy, while that of an earlier term still has its files.
     const replicas = terms
       .slice(
         Math.max(
@@ -137,12 +137,12 @@ export class RemovedStreams {
     if (isServing && !isStrict && (by === undefined || this.#isMovingIn(row.stream))) return true;
     const hasUnseen = history === undefined ? undefined : hasUnseenRecords(own, history, row.confirmed);
     if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
-    // Only the terms here can tell. The home has all records that its copies have.
+    // Only the terms here can tell. The leader has all records that its copies have.
     const hasWrittenWithout = (node: string): boolean => {
       const later = own.terms[own.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < own.next;
     };
-    // A serving home can take a record at any moment, so it also stays if `by` was never a replica.
+    // A serving leader can take a record at any moment, so it also stays if `by` was never a replica.
     if (isServing) return hasWrittenWithout(by);
     // A node that was no replica has only heard of the removal, so any replica may have made it.
     const replicas = own.terms.flatMap(replicasOfTerm);
@@ -150,13 +150,13 @@ export class RemovedStreams {
     return findTerm(own.terms, own.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout);
   }
 
-  /** True for a home that has just stepped down for a new stream of that name. */
-  #hasGivenWay({ row, wasHome }: HeldStream): boolean {
+  /** True for a leader that has just stepped down for a new stream of that name. */
+  #hasGivenWay({ row, wasLeader }: HeldStream): boolean {
     const place = this.#parts.directory.find(row.stream);
-    return wasHome && place?.present === true && place.createdMs !== row.createdMs;
+    return wasLeader && place?.present === true && place.createdMs !== row.createdMs;
   }
 
-  /** A new stream without copies gives way to a home with copies at once, and then needs that home. */
+  /** A new stream without copies gives way to a leader with copies at once, and then needs that leader. */
   #isMovingIn(stream: string): boolean {
     return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
   }

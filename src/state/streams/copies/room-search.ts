@@ -5,10 +5,10 @@ import type { HeldStream } from './held-stream.js';
 
 /** The log asks every 5 seconds while its disk is nearly full, so an answer serves the next two questions. */
 const answerAgeMaxMs = 12_000;
-/** How long a home with a nearly full disk keeps its records for a replica that is away or behind. */
+/** How long a leader with a nearly full disk keeps its records for a replica that is away or behind. */
 const patienceMs = 600_000;
 
-/** The complete copies, and those among them that may become the home. */
+/** The complete copies, and those among them that may become the leader. */
 interface Copies {
   readonly complete: readonly string[];
   readonly able: readonly string[];
@@ -24,7 +24,7 @@ interface Answer {
 }
 
 /**
- * Looks for a copy with room before a home deletes records for its own disk. Readers get only what the home has, and so do new copies. So these
+ * Looks for a copy with room before a leader deletes records for its own disk. Readers get only what the leader has, and so do new copies. So these
  * records would be lost, although another disk still has them.
  */
 export class RoomSearch {
@@ -41,7 +41,7 @@ export class RoomSearch {
     this.#listCopies = listCopies;
   }
 
-  /** The copy to which the home should hand over. */
+  /** The copy to which the leader should hand over. */
   get refuge(): string | undefined {
     const refuge = this.#findAnswer()?.refuge;
     return refuge !== undefined && this.#listCopies().able.includes(refuge) ? refuge : undefined;

@@ -1,4 +1,4 @@
-/** How a replica judges itself when its stream needs a home. For a strict stream, `StrictEntry` has the last word. */
+/** How a replica judges itself when its stream needs a leader. For a strict stream, `StrictEntry` has the last word. */
 import type { Logger } from '../../../core/logger.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
@@ -9,15 +9,15 @@ export interface Standing {
   readonly held: HeldStream;
   /** It was a complete copy at its last update. */
   readonly hasAll: boolean;
-  /** It gave up being the home, and has stored nothing since. */
+  /** It gave up being the leader, and has stored nothing since. */
   readonly hasDiskFailed: boolean;
   /** Its time to wait for the other nodes of its last term is not over. */
   readonly mayWait: boolean;
 }
 
 /** True if this node should try to take over. With `isPatient`, it needs the answers of all nodes. */
-export function isNextHome(standing: Standing, others: OtherReplicas, isPatient: boolean, logger: Logger): boolean {
-  if (others.hasHome || (standing.hasDiskFailed && standing.mayWait)) return false;
+export function isNextLeader(standing: Standing, others: OtherReplicas, isPatient: boolean, logger: Logger): boolean {
+  if (others.hasLeader || (standing.hasDiskFailed && standing.mayWait)) return false;
   // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
   if (isPatient && !others.hasAllAnswers) return false;
   return standing.held.row.definition.strict === true || isBest(standing, others, logger);
@@ -36,7 +36,7 @@ function isBest({ held, hasAll, mayWait }: Standing, others: OtherReplicas, logg
   return true;
 }
 
-/** True if the home counts on the copy of this node, and another node could get one. */
+/** True if the leader counts on the copy of this node, and another node could get one. */
 export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory, dataNodes }: CopyParts): boolean {
   const place = directory.find(stream);
   if (place?.present !== true || place.copies?.includes(self) !== true) return false;

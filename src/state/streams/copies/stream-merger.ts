@@ -29,7 +29,7 @@ export class StreamMerger {
     this.ready = Promise.all([this.ids.ready, this.#scan(log)]);
   }
 
-  /** Notes the records that were written in the terms of this home. Call it before each `select`, because a merger serves several merges. */
+  /** Notes the records that were written in the terms of this leader. Call it before each `select`, because a merger serves several merges. */
   addTerms(terms: readonly Term[], end: number): void {
     for (const [index, { id, first }] of terms.entries()) {
       this.addOrigin({ log: id, life: 0, first, next: terms[index + 1]?.first ?? end });

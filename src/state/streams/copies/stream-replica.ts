@@ -2,7 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { isSpare, type StreamPlace } from '../stream-directory.js';
-import { CopiedHome } from './copied-home.js';
+import { ReplicatedLeader } from './replicated-leader.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type {
   CheckedRange,
@@ -11,7 +11,7 @@ import type {
   CopyUpdate,
   HeldRecords,
   ReplicaStatus,
-  HomeStatus,
+  LeaderStatus,
   RecordingEnd,
   Removal,
   RemovalNote,
@@ -25,7 +25,7 @@ import { logDisagreement } from './log-disagreement.js';
 import { askOthers } from './other-replicas.js';
 import { Standby } from './recording-handover.js';
 import { chooseNotes, type RemovedStreams } from './removed-streams.js';
-import { isNextHome, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
+import { isNextLeader, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { giveUpTail } from './tail.js';
 
@@ -34,7 +34,7 @@ const partnerWaitMs = 10_000;
 /** How long a replica of a strict stream lets another one go first although it has all confirmed records itself. */
 const patienceMs = 2000;
 
-/** The home whose updates this node takes. */
+/** The leader whose updates this node takes. */
 interface Session {
   readonly id: string;
   readonly home: string;
@@ -42,7 +42,7 @@ interface Session {
 }
 
 /**
- * One stream with copies on this node, which is its home, keeps its copy, or has records left from earlier. Steps that change the role or the files
+ * One stream with copies on this node, which is its leader, keeps its copy, or has records left from earlier. Steps that change the role or the files
  * run one after the other.
  */
 export class StreamReplica {
@@ -53,19 +53,19 @@ export class StreamReplica {
   readonly #entry: StrictEntry;
   readonly #removed: RemovedStreams;
   readonly #onDeleted: () => void;
-  #home: CopiedHome | undefined;
+  #leader: ReplicatedLeader | undefined;
   #session: Session | undefined;
   #standby: Standby | undefined;
   #steps: Promise<unknown> = Promise.resolve();
   /** Until then this node does not take over while its partner is away. 0 while it has everything. */
   #waitsUntilMs: number;
-  /** When this node first saw that the stream has no home. */
+  /** When this node first saw that the stream has no leader. */
   #vacantSinceMs: number | undefined;
-  /** This node gave up being the home, and has stored nothing since. The copy must not wait for it. */
+  /** This node gave up being the leader, and has stored nothing since. The copy must not wait for it. */
   #hasDiskFailed = false;
   /** The disk has not closed the log since then, and no step runs before it does. */
   #isHanging = false;
-  /** See `Candidate.successor`. Set until the stream has a home again. */
+  /** See `Candidate.successor`. Set until the stream has a leader again. */
   #successor: string | undefined;
   #isLooking = false;
   #isEnded = false;
@@ -87,14 +87,14 @@ export class StreamReplica {
     return this.#held.row;
   }
 
-  /** Set while this node is the home. */
-  get home(): CopiedHome | undefined {
-    return this.#home;
+  /** Set while this node is the leader. */
+  get leader(): ReplicatedLeader | undefined {
+    return this.#leader;
   }
 
   /** True while an orderly stop of this node would make receipts wait for a new copy that another node can still get. */
   get isNeeded(): boolean {
-    return this.#home?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
+    return this.#leader?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
   }
 
   status(): ReplicaStatus {
@@ -102,9 +102,9 @@ export class StreamReplica {
     const [lastTerm, isStopping] = [terms.at(-1)?.number, this.#isEnded];
     if (isStopping || this.#hasDiskFailed) return { kind: 'none', isFailing: true, isStopping, lastTerm };
     const { history, isDamaged, isProven } = this.#held;
-    return this.#home === undefined
+    return this.#leader === undefined
       ? { kind: 'holder', id, holder: replica, isDamaged, isProven, successor: this.#successor, ...history }
-      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#home.copyNames, ...history };
+      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#leader.copyNames, ...history };
   }
 
   /** See `CopyPeer.read`. It is no step, because a step of this node may be waiting for the one that asks. */
@@ -117,7 +117,7 @@ export class StreamReplica {
     return this.#held.repairs.check(range, 8 * updateBytes);
   }
 
-  /** Makes this node the first home. */
+  /** Makes this node the first leader. */
   create(): Promise<void> {
     return this.#step(async () => {
       await this.#held.save({});
@@ -132,14 +132,14 @@ export class StreamReplica {
     });
   }
 
-  /** Makes this node the home of a stream that it had without copies. `replace` stores the row. */
+  /** Makes this node the leader of a stream that it had without copies. `replace` stores the row. */
   adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
     // No step may open the log before that.
     const replaced = this.#steps.then(() => replace(this.#held));
     this.#steps = replaced.catch(() => void (this.#isEnded = true));
     const hosted = this.#step(() => this.#takeOver()).catch((error: unknown) => {
       // The next look goes on.
-      if (!this.#isEnded && this.#home === undefined) this.#parts.directory.withdraw(this.row.stream);
+      if (!this.#isEnded && this.#leader === undefined) this.#parts.directory.withdraw(this.row.stream);
       throw error;
     });
     return Promise.all([replaced, hosted]).then(() => undefined);
@@ -147,7 +147,7 @@ export class StreamReplica {
 
   /** Compares the role of this node with what the cluster says. Never rejects: the next look retries. */
   async look(): Promise<void> {
-    this.#home?.tick();
+    this.#leader?.tick();
     const isSettled = this.#isSettled();
     if (isSettled) this.#endVacancy();
     if (isSettled || this.#isLooking) return;
@@ -162,24 +162,24 @@ export class StreamReplica {
   }
 
   /** See `CopyPeer.open`. */
-  follow({ home, session, format, ...facts }: CopyRequest): Promise<CopyStart> {
+  follow({ home: leader, session, format, ...facts }: CopyRequest): Promise<CopyStart> {
     if (this.#isHanging) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
     }
     return this.#step(async () => {
       const place = this.#parts.directory.find(facts.stream);
-      if (place?.home !== home || this.#held.isOlderThan(place)) throw this.#refusal();
+      if (place?.home !== leader || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
       const found = this.#strict?.readAhead();
-      if (this.#held.lacksFiles || (await this.#align(home, found)) === undefined) throw this.#refusal();
+      if (this.#held.lacksFiles || (await this.#align(leader, found)) === undefined) throw this.#refusal();
       if (!(await this.#held.follow(facts, format))) {
-        // Both halves of a partition defined the stream. The home has all records of this one now.
+        // Both halves of a partition defined the stream. The leader has all records of this one now.
         await this.#delete();
         throw this.#refusal();
       }
       this.#standby?.stop();
       this.#endVacancy();
-      this.#session = { id: session, home, isNew: true };
+      this.#session = { id: session, home: leader, isNew: true };
       return { next: this.#held.log.next, holder: this.row.holder, run: this.#held.run };
     });
   }
@@ -217,12 +217,12 @@ export class StreamReplica {
     await this.#standby.complete(end);
   }
 
-  /** Opens the stream with another definition. The others do not see the home leave, so nobody takes over. */
+  /** Opens the stream with another definition. The others do not see the leader leave, so nobody takes over. */
   redefine(definition: StreamDefinition): Promise<void> {
     return this.#step(() => this.#redefine(definition));
   }
 
-  /** True for a stream without a home, if the disk here is too full for a takeover, or if it is strict and the registry knows nothing of it. */
+  /** True for a stream without a leader, if the disk here is too full for a takeover, or if it is strict and the registry knows nothing of it. */
   async isOrphan(): Promise<boolean> {
     const isStuck = (await isDiskFull(this.#parts.readRoom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
     return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
@@ -238,7 +238,7 @@ export class StreamReplica {
     return this.#step(async () => {
       if (id !== this.row.id) throw this.#refusal();
       await this.#removeUnlessInUse([note]);
-      if (this.#home !== undefined) await this.#redefine(this.row.definition);
+      if (this.#leader !== undefined) await this.#redefine(this.row.definition);
       return this.#isRemoved;
     });
   }
@@ -254,9 +254,9 @@ export class StreamReplica {
 
   /** The copy takes over at once. */
   async stop(): Promise<void> {
-    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the home of this stream, stops`);
-    await this.#home?.handOverRecording();
-    await this.#home?.drain(error);
+    const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
+    await this.#leader?.handOverRecording();
+    await this.#leader?.drain(error);
     this.#isEnded = true;
     await this.#steps;
     this.#leave(error);
@@ -284,16 +284,16 @@ export class StreamReplica {
   }
 
   async #redefine(definition: StreamDefinition): Promise<void> {
-    const home = this.#home;
-    if (home === undefined) throw this.#refusal();
+    const leader = this.#leader;
+    if (leader === undefined) throw this.#refusal();
     const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
     const { row } = this;
     const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
     // A registry that does not answer leaves the stream as it is.
     if (isStrict && !wasStrict) await this.#entry.listAlone(row);
     else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
-    await home.drain(error);
-    home.stop(error);
+    await leader.drain(error);
+    leader.stop(error);
     try {
       // A copy that misses the change must not take over.
       if (wasStrict && !isStrict) await this.#entry.listAlone(row);
@@ -310,14 +310,14 @@ export class StreamReplica {
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
     if (place?.present !== true) return false;
-    const home = this.#home;
-    if (home !== undefined) return place.home === self && !home.mustLeave;
+    const leader = this.#leader;
+    if (leader !== undefined) return place.home === self && !leader.mustLeave;
     return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.lacksFiles;
   }
 
   async #settle(): Promise<void> {
     if (this.#isSettled()) return;
-    if (this.#home !== undefined) this.#successor = await this.#home.yieldToSuccessor();
+    if (this.#leader !== undefined) this.#successor = await this.#leader.yieldToSuccessor();
     await this.#stepDown();
     const place = this.#parts.directory.find(this.row.stream);
     const isOlder = place?.present === true && this.#held.isOlderThan(place);
@@ -331,13 +331,13 @@ export class StreamReplica {
   }
 
   /** For a node that has lost files or is not needed. It may have records that the replicas cannot read, so these check them first. */
-  async #giveUpFiles(home: string, status: HomeStatus): Promise<void> {
+  async #giveUpFiles(leader: string, status: LeaderStatus): Promise<void> {
     const term = status.terms.at(-1)?.id;
     if (this.#held.lacksFiles) {
       this.#session = undefined;
-      if (await this.#successorCheck.step(term, [home])) await this.#held.beginAgain();
+      if (await this.#successorCheck.step(term, [leader])) await this.#held.beginAgain();
     } else if (status.copy !== undefined && isSpare(this.#parts.self, status)) {
-      const replicas = [home, ...(status.copies ?? [status.copy])];
+      const replicas = [leader, ...(status.copies ?? [status.copy])];
       if (await this.#successorCheck.step(term, replicas)) await this.#delete();
     }
   }
@@ -351,7 +351,7 @@ export class StreamReplica {
     if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
     const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
-    if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;
+    if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
     try {
       await this.#takeOver({ others, isOlder, isPatient, isProven, stoppedRun, history, found });
     } catch (error) {
@@ -361,15 +361,15 @@ export class StreamReplica {
     }
   }
 
-  /** True if that home has missed that the stream became strict. It must give way, so that records keep their sequences. */
+  /** True if that leader has missed that the stream became strict. It must give way, so that records keep their sequences. */
   async #outranks({ definition }: StreamPlace): Promise<boolean> {
     return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
   }
 
-  /** A replica with room takes over within its time to wait. If none does, only deleting gives the stream a home again. */
+  /** A replica with room takes over within its time to wait. If none does, only deleting gives the stream a leader again. */
   #mayDrop(isFull: boolean): boolean {
     const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
-    return this.#home?.room.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
+    return this.#leader?.room.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
   }
 
   #endVacancy(): void {
@@ -409,19 +409,19 @@ export class StreamReplica {
     held.noteTakeOver();
     this.#hasDiskFailed = false;
     this.#endVacancy();
-    this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
-    await this.#home.start(this.#standby);
-    logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
+    this.#leader = new ReplicatedLeader(held, term, this.#strict, this.#parts);
+    await this.#leader.start(this.#standby);
+    logger.info('this node is the leader of a stream now', { stream: this.row.stream, term: number });
   }
 
   async #stepDown(): Promise<void> {
-    if (this.#home === undefined) return;
-    this.#hasDiskFailed = this.#home.mustHandOver;
+    if (this.#leader === undefined) return;
+    this.#hasDiskFailed = this.#leader.mustHandOver;
     if (this.#hasDiskFailed) {
       const text = 'the disk is full, hangs or has failed, so a stream moves to its replica: check the disk';
       this.#parts.logger.error(text, { stream: this.row.stream });
     }
-    this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its home`));
+    this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its leader`));
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
     this.#isHanging = this.#hasDiskFailed;
     try {
@@ -432,28 +432,28 @@ export class StreamReplica {
   }
 
   #leave(error: ClusterError): void {
-    const home = this.#home;
-    this.#home = undefined;
+    const leader = this.#leader;
+    this.#leader = undefined;
     this.#standby?.stop();
     this.#entry.clearConcern();
-    home?.stop(error);
-    if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
+    leader?.stop(error);
+    if (leader !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
 
-  /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, if its stream was removed, or if the files here were deleted. */
-  async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
-    const status = await this.#parts.peer(home).status(this.#held.statusRequest);
+  /** Makes the log here a beginning of the leader's log. Resolves with `undefined` if that node is not the leader, if its stream was removed, or if the files here were deleted. */
+  async #align(leader: string, found?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
+    const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
-    if (status.kind !== 'home' || this.#removed.tellIfRemoved(home, this.row.stream, status.id)) return undefined;
-    if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
+    if (status.kind !== 'home' || this.#removed.tellIfRemoved(leader, this.row.stream, status.id)) return undefined;
+    if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
     this.#entry.clearConcern();
-    this.#held.wasHome = false;
+    this.#held.wasLeader = false;
     const { history } = this.#held;
     const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
-    const handover = { home, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
+    const handover = { home: leader, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
     if (await giveUpTail(this.#held, handover, this.#parts)) return status;
     await this.#delete();
     return undefined;
@@ -465,14 +465,14 @@ export class StreamReplica {
 
   async #removeUnlessInUse(notes: readonly RemovalNote[]): Promise<void> {
     this.#checkOpen();
-    if (!(await this.#removed.keepIfInUse(this.#held, notes, this.#home !== undefined))) await this.#remove(notes[0]);
+    if (!(await this.#removed.keepIfInUse(this.#held, notes, this.#leader !== undefined))) await this.#remove(notes[0]);
   }
 
   async #remove(note?: RemovalNote): Promise<void> {
     this.#checkOpen();
     const isFirst = note === undefined;
     // A full replica enters itself in the registry, and then fails to take over.
-    if (isFirst || this.#entry.hasEntered || this.#home !== undefined) await this.#strict?.delete(this.row.id);
+    if (isFirst || this.#entry.hasEntered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
     await this.discard(note);
   }
 
@@ -485,7 +485,7 @@ export class StreamReplica {
   }
 
   #refusal(): ClusterError {
-    const text = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this home`;
+    const text = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this leader`;
     return new ClusterError('unavailable', text);
   }
 }

@@ -13,17 +13,17 @@ interface Entry {
   readonly format: 1;
   readonly id: string;
   readonly home: string;
-  /** The id of the term with which the home took over. */
+  /** The id of the term with which the leader took over. */
   readonly term: string;
   /** The in-sync replicas, which have every confirmed record. */
   readonly holders: readonly string[];
   /** The node of each replica. Earlier releases leave it out. */
   readonly nodes?: Readonly<Record<string, string>> | undefined;
-  /** The `HeldStream.run` in which each replica was listed. A home of an earlier release drops them when it takes over. */
+  /** The `HeldStream.run` in which each replica was listed. A leader of an earlier release drops them when it takes over. */
   readonly runs?: Readonly<Record<string, string>> | undefined;
-  /** The home has not listed its copies yet, so it has given no receipt. */
+  /** The leader has not listed its copies yet, so it has given no receipt. */
   readonly isIdle?: true | undefined;
-  /** A home has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
+  /** A leader has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
   readonly isLargeCluster?: true | undefined;
   /** Is added to the revision to give the number of a term, because the revisions of a new registry begin at 1 again. */
   readonly base?: number;
@@ -35,7 +35,7 @@ export interface FoundEntry {
   readonly revision: number;
 }
 
-/** How long a new home goes by the entry that it has written. In a new registry, another entry could have the same revision. */
+/** How long a new leader goes by the entry that it has written. In a new registry, another entry could have the same revision. */
 const enteredMs = 1000;
 
 /** A replica with the name of its node. */
@@ -45,10 +45,10 @@ interface NamedReplica {
   readonly run?: string;
 }
 
-/** What a node knows when it takes over from another home. */
+/** What a node knows when it takes over from another leader. */
 export interface Succession {
   readonly others: OtherReplicas;
-  /** The present home has a younger stream of the same name. */
+  /** The present leader has a younger stream of the same name. */
   readonly isOlder: boolean;
   /** What this node has. */
   readonly history: TermHistory;
@@ -62,7 +62,7 @@ export interface Succession {
   readonly found: Promise<FoundEntry> | undefined;
 }
 
-/** How a node was entered as the home. */
+/** How a node was entered as the leader. */
 export interface Admission {
   /** The number of its term. */
   readonly number: number;
@@ -93,7 +93,7 @@ export class StrictEntry {
     return this.#entered !== undefined;
   }
 
-  /** Enters this node as the home. Resolves with `undefined` if another replica goes first, and rejects if this one may lack confirmed records. */
+  /** Enters this node as the leader. Resolves with `undefined` if another replica goes first, and rejects if this one may lack confirmed records. */
   async takeOver(row: HeldRow, term: string, given?: Succession): Promise<Admission | undefined> {
     const { id, holder: replica, terms } = row;
     const { self, clock } = this.#parts;
@@ -128,11 +128,14 @@ export class StrictEntry {
   async listAlone({ id, holder: replica, terms }: HeldRow): Promise<void> {
     const { self } = this.#parts;
     const { entry, revision } = await this.#read();
-    // An entry without a term has given no receipt: its home has failed in the middle of such a change.
+    // An entry without a term has given no receipt: its leader has failed in the middle of such a change.
     const isKnown = (term: Term): boolean =>
       entry?.term === '' ? replicasOfTerm(term).includes(entry.home) : term.id === entry?.term;
     if (entry !== undefined && (entry.id !== id || !terms.some(isKnown))) {
-      throw new ClusterError('conflict', `the registry names node ${entry.home} as the home of stream ${this.#stream}`);
+      throw new ClusterError(
+        'conflict',
+        `the registry names node ${entry.home} as the leader of stream ${this.#stream}`,
+      );
     }
     const list = toList([{ name: self, holder: replica }]);
     await this.#write({ format: 1, id, term: '', ...entry, home: self, ...list }, revision);
@@ -143,18 +146,18 @@ export class StrictEntry {
     return entry?.id === id && entry.holders.includes(replica);
   }
 
-  /** The stream has a home again, or it has ended on this node. */
+  /** The stream has a leader again, or it has ended on this node. */
   clearConcern(): void {
     this.#clearConcern?.();
   }
 
   /** Tells the operator that records of this node have got new sequences, which a strict stream otherwise rules out. */
-  reportMoved(home: string, { first, next }: SequenceRange): void {
+  reportMoved(leader: string, { first, next }: SequenceRange): void {
     const { concerns, self } = this.#parts;
     concerns.raise({
       kind: 'lost',
       subject: `sequences of stream ${this.#stream}`,
-      message: `Node ${home} went on as the home although it lacked records ${first} to ${next - 1} of node ${self}. They were added with new sequences.`,
+      message: `Node ${leader} went on as the leader although it lacked records ${first} to ${next - 1} of node ${self}. They were added with new sequences.`,
       remedy: `Check the programs that store sequences of this stream or use expect. A restart of node ${self} clears this notice.`,
     });
   }
@@ -196,11 +199,11 @@ export class StrictEntry {
     return true;
   }
 
-  /** Rejects unless a node with this history is the home. */
-  async checkHome(home: string, terms: readonly Term[], found = this.#read()): Promise<void> {
+  /** Rejects unless a node with this history is the leader. */
+  async checkLeader(leader: string, terms: readonly Term[], found = this.#read()): Promise<void> {
     const { entry } = await found;
-    if (entry?.home === home && terms.some(({ id }) => id === entry.term)) return;
-    throw new ClusterError('conflict', `node ${home} is not the home of strict stream ${this.#stream} any more`);
+    if (entry?.home === leader && terms.some(({ id }) => id === entry.term)) return;
+    throw new ClusterError('conflict', `node ${leader} is not the leader of strict stream ${this.#stream} any more`);
   }
 
   /** Gives the stream another id. Resolves with false if the registry knows it by neither. */
@@ -243,7 +246,7 @@ export class StrictEntry {
     return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unheard])];
   }
 
-  /** Like `checkRecords`, for a node that is the home already or defines the stream. */
+  /** Like `checkRecords`, for a node that is the leader already or defines the stream. */
   async #checkUnasked({ holder: replica, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
     if (entry === undefined) throw this.#refusal('the registry does not know it');
     if (entry.holders.includes(replica)) return [];
@@ -251,8 +254,8 @@ export class StrictEntry {
     throw this.#unlistedError(entry);
   }
 
-  #unlistedError({ home }: Entry): ClusterError {
-    return this.#refusal(`start node ${home} or its replica`, { home });
+  #unlistedError({ home: leader }: Entry): ClusterError {
+    return this.#refusal(`start node ${leader} or its replica`, { home: leader });
   }
 
   /**
@@ -289,7 +292,7 @@ export class StrictEntry {
     const { self, concerns } = this.#parts;
     if (awaited.length === 0) return this.#refusal('another node has more of them');
     const nodes = awaited.join(' and ');
-    const message = `Strict stream ${this.#stream} has no home, because node ${nodes} may have records that node ${self} lacks.`;
+    const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
     const remedy =
       `Start ${nodes} with the old data folder. If that is lost, go on with the records of ${self} and give up any others: ` +

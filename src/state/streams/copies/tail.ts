@@ -1,8 +1,8 @@
-/** The tail of a replica is the records at its end that the home does not have. */
+/** The tail of a replica is the records at its end that the leader does not have. */
 import { syncOf } from '../keeping.js';
-import { type Candidate, findConfirmedEnd, hasHomeLostTail, isTailUnconfirmed } from '../machine/term-history.js';
+import { type Candidate, findConfirmedEnd, hasLeaderLostTail, isTailUnconfirmed } from '../machine/term-history.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
-import type { HomeStatus } from './copy-peer.js';
+import type { LeaderStatus } from './copy-peer.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
 import { isSameStream } from './other-replicas.js';
 import type { StrictEntry } from './strict-entry.js';
@@ -10,23 +10,23 @@ import type { StrictEntry } from './strict-entry.js';
 /** What the log says about each kind of tail. */
 const tailTexts = {
   unconfirmed: 'records that never got a receipt were taken back',
-  forked: 'a stream had two homes; the records of this node were added with new sequences',
-  lost: 'the disk of the home of a stream had lost records; they were added again from this replica',
+  forked: 'a stream had two leaders; the records of this node were added with new sequences',
+  lost: 'the disk of the leader of a stream had lost records; they were added again from this replica',
 } as const;
 
-/** Says why the home lacks the records of this node from `fork` on. */
-function judgeTail(row: HeldRow, own: Candidate, home: HomeStatus, fork: number): keyof typeof tailTexts {
-  if (!isSameStream(row, home)) return 'forked';
-  if (hasHomeLostTail(own, home)) return 'lost';
-  const isStrict = row.definition.strict === true && home.isStrict !== false;
-  if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(own, home))) return 'forked';
+/** Says why the leader lacks the records of this node from `fork` on. */
+function judgeTail(row: HeldRow, own: Candidate, leader: LeaderStatus, fork: number): keyof typeof tailTexts {
+  if (!isSameStream(row, leader)) return 'forked';
+  if (hasLeaderLostTail(own, leader)) return 'lost';
+  const isStrict = row.definition.strict === true && leader.isStrict !== false;
+  if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(own, leader))) return 'forked';
   return fork < findConfirmedEnd(own, row.confirmed) ? 'lost' : 'unconfirmed';
 }
 
 /** Where a tail goes. */
 interface Handover {
   readonly home: string;
-  readonly status: HomeStatus;
+  readonly status: LeaderStatus;
   readonly fork: number;
   readonly own: Candidate;
   readonly strict: StrictEntry | undefined;
@@ -34,9 +34,9 @@ interface Handover {
   readonly check: () => void;
 }
 
-/** Cuts the tail off, after the home has what may have got a receipt. Resolves with false if the whole copy must be deleted instead. */
+/** Cuts the tail off, after the leader has what may have got a receipt. Resolves with false if the whole copy must be deleted instead. */
 export async function giveUpTail(held: HeldStream, handover: Handover, parts: CopyParts): Promise<boolean> {
-  const { home, status, fork, own, strict } = handover;
+  const { home: leader, status, fork, own, strict } = handover;
   const tail = judgeTail(held.row, own, status, fork);
   if (tail !== 'unconfirmed') await handIn(held, handover, parts);
   // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
@@ -46,23 +46,23 @@ export async function giveUpTail(held: HeldStream, handover: Handover, parts: Co
     return false;
   }
   await held.cut(fork);
-  const fields = { stream: held.row.stream, home, from: fork, records: own.next - fork };
+  const fields = { stream: held.row.stream, home: leader, from: fork, records: own.next - fork };
   parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
-  if (tail !== 'unconfirmed') strict?.reportMoved(home, { first: fork, next: own.next });
+  if (tail !== 'unconfirmed') strict?.reportMoved(leader, { first: fork, next: own.next });
   return true;
 }
 
-/** Gives the tail to the home, which appends the records that it lacks. */
+/** Gives the tail to the leader, which appends the records that it lacks. */
 async function handIn(held: HeldStream, handover: Handover, { store, peer }: CopyParts): Promise<void> {
   const { log, row, repairs } = held;
-  const { home, status, fork, check } = handover;
+  const { home: leader, status, fork, check } = handover;
   const consumers = [...store.table(`consumers/${row.stream}`).entries()];
   const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
   const reader = repairs.read(fork);
   try {
     while (reader.position < log.end) {
       check();
-      await peer(home).merge({ ...offer, batches: await reader.next(updateBytes) });
+      await peer(leader).merge({ ...offer, batches: await reader.next(updateBytes) });
     }
   } finally {
     reader.close();

@@ -43,7 +43,7 @@ export interface WorkNote extends OpenWork {
   readonly restMs: number;
 }
 
-/** What a consumer finds when its home opens it. */
+/** What a consumer finds when its leader opens it. */
 export interface ConsumerPast {
   readonly now: number;
   readonly notes: readonly WorkNote[];
@@ -85,7 +85,7 @@ export class ConsumerMachine {
   readonly #unoffered: Map<number, WorkNote>;
   readonly #openedAtMs: number;
   readonly #pastEnd: number;
-  /** Each start of the home gets at least this far into the stream, or counts the attempt of the event that stops it. */
+  /** Each start of the leader gets at least this far into the stream, or counts the attempt of the event that stops it. */
   #storedFirstLeft: number;
   /** False while no event needs a note, which spares `notes` its walk. */
   #mayHaveNotes = false;
@@ -148,7 +148,7 @@ export class ConsumerMachine {
     this.#again = copyQueue(this.#again, max);
   }
 
-  /** The state with which the consumer goes on if its home ends now. */
+  /** The state with which the consumer goes on if its leader ends now. */
   state(): ConsumerState {
     const open: OpenWork[] = [];
     for (let item = this.#work.first; item !== undefined; item = item.next) {
@@ -157,7 +157,7 @@ export class ConsumerMachine {
     return { position: this.#position, open };
   }
 
-  /** The notes that belong to `state`. Unless `isLast`, the home may still crash, and an event that is stored first has that counted in advance. */
+  /** The notes that belong to `state`. Unless `isLast`, the leader may still crash, and an event that is stored first has that counted in advance. */
   notes(now: number, isLast: boolean): readonly WorkNote[] {
     const notes: WorkNote[] = [];
     for (const note of this.#unoffered.values()) {
@@ -355,7 +355,7 @@ export class ConsumerMachine {
     if (item.attempt > 1) this.redelivered += 1;
   }
 
-  /** The end of the home is no reason to give up an event that may be in flight together with others. */
+  /** The end of the leader is no reason to give up an event that may be in flight together with others. */
   #storedAttempt({ state, member, attempt, needsTurn }: WorkItem): number {
     if (needsTurn) return attempt - 1;
     const { attemptsMax } = this.#rules;

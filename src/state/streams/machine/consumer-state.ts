@@ -4,7 +4,7 @@ import type { ConsumerState, OpenWork, WorkNote } from './consumer-machine.js';
 /** The version of the stored form; see docs/reference/formats.md. */
 const stateVersion = 1;
 
-/** Writes the state of a consumer as the home stores it. */
+/** Writes the state of a consumer as the leader stores it. */
 export function consumerStateToBytes({ position, open }: ConsumerState): Uint8Array {
   const writer = new ByteWriter(16 + open.length * 3);
   writer.u8(stateVersion);

@@ -10,7 +10,7 @@ export interface RecordHead {
   /** The edge that recorded it first. */
   readonly edge: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
-  /** Set for a record that is no event: it says that the home missed events between two times. */
+  /** Set for a record that is no event: it says that the leader missed events between two times. */
   readonly missed: MissedTime | undefined;
 }
 

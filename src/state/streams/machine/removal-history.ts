@@ -14,7 +14,7 @@ import {
 const termsMax = 64;
 const idLength = 8;
 
-type NotedTerm = readonly [id: string, number: number, first: number, home: string];
+type NotedTerm = readonly [id: string, number: number, first: number, leader: string];
 
 /** The first item is 1 if the records of the last term needed the removing node for their receipts. */
 type NotedHistory = readonly [isReplica: 0 | 1, ...terms: NotedTerm[]];
@@ -22,7 +22,9 @@ type NotedHistory = readonly [isReplica: 0 | 1, ...terms: NotedTerm[]];
 /** The text for `Removal.history`. */
 export function termsToHistory(terms: readonly Term[], remover: string): string {
   const isReplica = terms.slice(-1).flatMap(replicasOfTerm).includes(remover);
-  const noted = terms.slice(-termsMax).map(({ id, number, first, home }): NotedTerm => [cut(id), number, first, home]);
+  const noted = terms
+    .slice(-termsMax)
+    .map(({ id, number, first, home: leader }): NotedTerm => [cut(id), number, first, leader]);
   return JSON.stringify([isReplica ? 1 : 0, ...noted] satisfies NotedHistory);
 }
 
@@ -59,7 +61,7 @@ function readHistory(text: string): TermHistory | undefined {
   const parsed: unknown = JSON.parse(text);
   if (!isNotedHistory(parsed)) return undefined;
   const [isReplica, ...noted] = parsed;
-  const terms = noted.map(([id, number, first, home]) => ({ id, number, first, home }));
+  const terms = noted.map(([id, number, first, leader]) => ({ id, number, first, home: leader }));
   return { terms, next: isReplica === 1 ? Infinity : (terms.at(-1)?.first ?? 1) };
 }
 

@@ -1,4 +1,4 @@
-/** A time in which one home wrote a stream, with the same copies. A record is known by the id of its term and its sequence. */
+/** A time in which one leader wrote a stream, with the same copies. A record is known by the id of its term and its sequence. */
 export interface Term {
   /** Random, 32 hexadecimal digits: both halves of a partition may use the same number. */
   readonly id: string;
@@ -10,7 +10,7 @@ export interface Term {
   readonly copy?: string;
   /** Further such nodes. A node of an earlier release never takes part in such a term. */
   readonly others?: readonly string[];
-  /** Its home had damage and took over without the other replica, so it may lack confirmed records. */
+  /** Its leader had damage and took over without the other replica, so it may lack confirmed records. */
   readonly isDoubtful?: boolean;
 }
 
@@ -22,12 +22,12 @@ export interface TermHistory {
   readonly next: number;
 }
 
-/** The nodes besides the home that had each record of a term before its receipt. */
+/** The nodes besides the leader that had each record of a term before its receipt. */
 export function copiesOfTerm(term: Term | undefined): readonly string[] {
   return term?.copy === undefined ? [] : [term.copy, ...(term.others ?? [])];
 }
 
-/** The home and the copies of a term. */
+/** The leader and the copies of a term. */
 export function replicasOfTerm(term: Term): readonly string[] {
   return [term.home, ...copiesOfTerm(term)];
 }
@@ -44,13 +44,13 @@ export function findFork(left: TermHistory, right: TermHistory): number {
 }
 
 /**
- * The history of a damaged node with the next terms of the home in which it took part itself. It stored them before their records, so if it has
+ * The history of a damaged node with the next terms of the leader in which it took part itself. It stored them before their records, so if it has
  * such records, it has only lost the terms.
  */
-export function recallTerms(own: Candidate, home: TermHistory): TermHistory {
-  const index = home.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
+export function recallTerms(own: Candidate, leader: TermHistory): TermHistory {
+  const index = leader.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
   if (own.isDamaged !== true || index === -1) return own;
-  const later = home.terms.slice(index + 1);
+  const later = leader.terms.slice(index + 1);
   const end = later.findIndex((term) => !replicasOfTerm(term).includes(own.node));
   return { terms: [...own.terms, ...(end === -1 ? later : later.slice(0, end))], next: own.next };
 }
@@ -63,27 +63,27 @@ function endOf({ terms, next }: TermHistory, index: number): number {
  * True if the records that only `own` has never got a receipt. That is sure when each needed several nodes, and one of these began the next term
  * without them. All must sync before they answer.
  */
-export function isTailUnconfirmed(own: TermHistory, home: TermHistory): boolean {
+export function isTailUnconfirmed(own: TermHistory, leader: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
   if (last?.copy === undefined) return false;
-  const successor = findSuccessor(home, last);
+  const successor = findSuccessor(leader, last);
   return successor !== undefined && replicasOfTerm(last).includes(successor.home);
 }
 
 /**
- * True if the disk of a home has lost records, or may have. It is sure when the home went on without a term or records of its own, which its copy
- * got only after the home had stored them.
+ * True if the disk of a leader has lost records, or may have. It is sure when the leader went on without a term or records of its own, which its copy
+ * got only after the leader had stored them.
  */
-export function hasHomeLostTail(own: Candidate, home: TermHistory): boolean {
+export function hasLeaderLostTail(own: Candidate, leader: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
   const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
-  if (home.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
+  if (leader.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
   if (last === undefined || !copiesOfTerm(last).includes(own.node)) return false;
   // The other copy of a term may take over before it has learned of that term.
-  if (!home.terms.some(({ id }) => id === last.id)) {
-    return last.others === undefined || home.terms.find(isNew)?.home === last.home;
+  if (!leader.terms.some(({ id }) => id === last.id)) {
+    return last.others === undefined || leader.terms.find(isNew)?.home === last.home;
   }
-  const successor = findSuccessor(home, last);
+  const successor = findSuccessor(leader, last);
   return successor?.home === last.home && successor.first < own.next;
 }
 
@@ -104,7 +104,7 @@ function findSuccessor({ terms }: TermHistory, term: Term): Term | undefined {
   return index === -1 ? undefined : terms[index + 1];
 }
 
-/** A node that could become the home. */
+/** A node that could become the leader. */
 export interface Candidate extends TermHistory {
   readonly node: string;
   /** Its consumers and positions may be incomplete. Nodes of earlier releases do not say. */
@@ -115,9 +115,9 @@ export interface Candidate extends TermHistory {
 
 /**
  * True if `left` should take over rather than `right`. The first difference decides: the newer term, more records, no damage, the `successor` that
- * the last home has named, the last home, the smaller name.
+ * the last leader has named, the last leader, the smaller name.
  */
-export function isBetterHome(left: Candidate, right: Candidate, knowsDamage: boolean, successor?: string): boolean {
+export function isBetterLeader(left: Candidate, right: Candidate, knowsDamage: boolean, successor?: string): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
   const lead =
     (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||

@@ -8,7 +8,7 @@ export interface WorkItem {
   countedAttempt: number;
   /** How often a member was lost while it had the event, since a handler last answered for it. */
   crashes: number;
-  /** It may have ended the last process of its home, so each delivery is stored before it is sent. */
+  /** It may have ended the last process of its leader, so each delivery is stored before it is sent. */
   isStoredFirst: boolean;
   /** It is alone with a member that has not begun it yet. Until then, the delivery does not count. */
   needsTurn: boolean;

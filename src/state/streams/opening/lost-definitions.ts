@@ -15,7 +15,7 @@ export class LostDefinitions {
     this.#parts = parts;
   }
 
-  /** Looks for logs that no stream of this node uses. Each counts until its stream has a home. */
+  /** Looks for logs that no stream of this node uses. Each counts until its stream has a leader. */
   async find(isUsed: (stream: string) => boolean): Promise<void> {
     const { self, store, logs, directory } = this.#parts;
     // In an intact store, such a log is the rest of a removal.
@@ -41,7 +41,7 @@ export class LostDefinitions {
   #add(name: string): void {
     const { directory, concerns, logger } = this.#parts;
     // `define` makes no stream that this node remembers.
-    directory.forgetHome(name);
+    directory.forgetLeader(name);
     logger.error('the records of a stream are here, but its definition is lost', { stream: name });
     const clear = concerns.raise({
       kind: 'stopped',

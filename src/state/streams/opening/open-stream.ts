@@ -2,7 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { type BuryIn, HostedStream } from '../hosted-stream.js';
 import { findLastTime } from '../record-time.js';
 import type { LocalStreamsParts } from '../stream-context.js';
-import type { StreamHome } from '../stream-home.js';
+import type { StreamLeader } from '../stream-leader.js';
 
 /** What `openStream` needs besides the parts. */
 export interface Opening {
@@ -14,26 +14,26 @@ export interface Opening {
 
 /** Starts a stream without copies. If that fails, nothing of it runs, and its log is closed for the next try. */
 export async function openStream(
-  home: StreamHome,
+  leader: StreamLeader,
   parts: LocalStreamsParts,
   { stoppedMs, bury, isStopped }: Opening,
 ): Promise<HostedStream> {
   let stream: HostedStream | undefined;
   try {
-    await home.open();
+    await leader.open();
     // A node that did not stop in order knows of its last moments what its newest record says.
-    const sinceMs = stoppedMs ?? (home.definition.topics === undefined ? undefined : await findLastTime(home.log));
-    stream = new HostedStream(home, parts, bury);
+    const sinceMs = stoppedMs ?? (leader.definition.topics === undefined ? undefined : await findLastTime(leader.log));
+    stream = new HostedStream(leader, parts, bury);
     // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
     if (stream.hasCorrected) await parts.store.stored();
-    if (isStopped()) throw new ClusterError('unavailable', `node ${parts.self}, the home of this stream, stops`);
+    if (isStopped()) throw new ClusterError('unavailable', `node ${parts.self}, the leader of this stream, stops`);
     if (sinceMs !== undefined) stream.missedSince(sinceMs);
     return stream;
   } catch (error) {
     stream?.retire(ClusterError.from(error, 'internal'));
-    home.release();
+    leader.release();
     // The caller gets the first error.
-    await Promise.allSettled([home.log.close()]);
+    await Promise.allSettled([leader.log.close()]);
     throw error;
   }
 }

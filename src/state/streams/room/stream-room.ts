@@ -58,8 +58,8 @@ export class StreamRoom {
 
   /** A stream that is stored and cannot be announced would fail each later start. */
   #checkLength(name: string, definition: StreamDefinition): void {
-    const { self: home, clock } = this.#parts;
-    const bytes = countPlaceBytes({ home, definition, createdMs: clock.wallMs() });
+    const { self: leader, clock } = this.#parts;
+    const bytes = countPlaceBytes({ home: leader, definition, createdMs: clock.wallMs() });
     const bytesMax = tableLimits.valueBytesMax - ((definition.copies ?? 1) > 1 ? copyNamesBytes : 0);
     if (bytes <= bytesMax) return;
     const text = `the definition of stream ${name} takes ${bytes} bytes, and may take ${bytesMax}: use wildcards`;
@@ -84,7 +84,7 @@ export class StreamRoom {
   }
 }
 
-/** A copy weighs as much as its home, which it may become. */
+/** A copy weighs as much as its leader, which it may become. */
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
   // The patterns of sources are not expanded.

@@ -51,7 +51,7 @@ const plans: readonly Plan[] = [
 ];
 const key = 'the secret key of the edge';
 const sources = [{ edge: '*', stream: 'jobs' }];
-/** With `drop-oldest`, a home whose disk is full may delete confirmed records while its copy is away. So only plans with `losses` have it. */
+/** With `drop-oldest`, a leader whose disk is full may delete confirmed records while its copy is away. So only plans with `losses` have it. */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
@@ -132,8 +132,8 @@ class CopiesRun {
 
   #options(): NodeOptions {
     const count = (text: string): void => {
-      if (text.startsWith('this node is the home')) this.#run.count('takeOvers');
-      if (text.startsWith('a stream had two homes')) this.#run.count('merges');
+      if (text.startsWith('this node is the leader')) this.#run.count('takeOvers');
+      if (text.startsWith('a stream had two leaders')) this.#run.count('merges');
       if (text.startsWith('records that never got')) this.#run.count('takenBack');
       if (text.startsWith('this node is degraded')) this.#run.count('degraded');
     };
@@ -251,8 +251,8 @@ class CopiesRun {
   /** One replica has a wrong bit, and the other one is away until a third node has a copy. */
   async #flipBit(): Promise<void> {
     const { cluster, random } = this.#run;
-    const { home, copy = home } = await cluster.settle(this.#info());
-    const [damaged, intact] = random.below(2) === 0 ? [home, copy] : [copy, home];
+    const { home: leader, copy = leader } = await cluster.settle(this.#info());
+    const [damaged, intact] = random.below(2) === 0 ? [leader, copy] : [copy, leader];
     const disk = cluster.disk(damaged).names;
     const [path = ''] = disk.filePaths.filter((one) => /jobs.*\.segment$/.test(one)).toSorted();
     const file = disk.file(path);
@@ -344,8 +344,8 @@ class CopiesRun {
     const infos = await Promise.all(names.map(async (name) => (await this.#open(name)).info()));
     const first = await this.#info();
     const { copies = 1 } = first.definition;
-    if (infos.some(({ home }) => home !== first.home)) return ['there is not one home'];
-    if (replicasOf(first).length !== copies) return ['the home does not have all its copies'];
+    if (infos.some(({ home: leader }) => leader !== first.home)) return ['there is not one leader'];
+    if (replicasOf(first).length !== copies) return ['the leader does not have all its copies'];
     const replicas = names.filter((name) =>
       this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );
@@ -364,7 +364,11 @@ class CopiesRun {
   }
 }
 
-/** The home comes first. */
-function replicasOf({ home, copy, copyNodes = copy === undefined ? [] : [copy] }: StreamInfo): readonly string[] {
-  return [home, ...copyNodes];
+/** The leader comes first. */
+function replicasOf({
+  home: leader,
+  copy,
+  copyNodes = copy === undefined ? [] : [copy],
+}: StreamInfo): readonly string[] {
+  return [leader, ...copyNodes];
 }

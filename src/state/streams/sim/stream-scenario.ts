@@ -7,17 +7,17 @@ import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.j
 
 /**
  * Nodes that define the same stream, append to it and share the work of a consumer, while nodes and network fail. Both halves of a partition may have
- * a home of the stream. In the end there is one, with every acknowledged record once, and each was handled.
+ * a leader of the stream. In the end there is one, with every acknowledged record once, and each was handled.
  */
 export const streamScenario: SimScenario = {
   name: 'streams',
   summary:
-    'a stream and its consumer: kills, power failures, slow disks, flapping, two homes; then one home with every record, all handled',
+    'a stream and its consumer: kills, power failures, slow disks, flapping, two leaders; then one leader with every record, all handled',
   run: (seed) => new StreamRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'] as const;
-const twoHomes = 'two nodes defined the same stream';
+const twoLeaders = 'two nodes defined the same stream';
 const strikes = ['kills', 'powerFailures', 'partitions', 'losses', 'stalls'] as const;
 const chaosSteps = 14;
 /** Longest time after the faults until everything was handled: pauses between deliveries grow. */
@@ -30,7 +30,7 @@ class StreamRun {
   readonly #consuming = new WeakSet<EventStream>();
 
   constructor(seed: number) {
-    this.#run = new ChaosRun(seed, names, [...strikes, ...grayFailures, 'twoHomes', 'failedHandlers']);
+    this.#run = new ChaosRun(seed, names, [...strikes, ...grayFailures, 'twoLeaders', 'failedHandlers']);
   }
 
   async run(): Promise<SimOutcome> {
@@ -49,7 +49,7 @@ class StreamRun {
 
   async #start(name: string): Promise<void> {
     const count = (text: string): void => {
-      if (text.startsWith(twoHomes)) this.#run.count('twoHomes');
+      if (text.startsWith(twoLeaders)) this.#run.count('twoLeaders');
     };
     const options = { data: 'data', logger: { error: count, warn: count, info: count, debug: () => undefined } };
     await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, options));

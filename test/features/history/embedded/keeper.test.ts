@@ -123,7 +123,7 @@ describe('the keeper of an embedded history', () => {
     await history.compact();
     await history.write(at(startMs + 3000, 100));
     const young = must(hostOf(history.node).find(streams)?.streams.local?.findHosted('history.test.young'), 'a shelf');
-    young.home.refuse(new ClusterError('unavailable', 'the stream moves'));
+    young.leader.refuse(new ClusterError('unavailable', 'the stream moves'));
     cluster.network.machine('a').loop.setWallClock(0.7 * dayMs);
     await cluster.pass(20_000);
     assert.ok(history.counts.of('failures_total') > 0);

@@ -14,7 +14,7 @@ describe('an embedded history under the switch copies', () => {
     assert.equal((await site.apply('root', '{ kind: history, name: all }')).status, 200);
     await plant.pass(8000);
     const inbox = await plant.settle(site.node.streams.open('history.all.inbox'));
-    const keeper = must((await plant.settle(inbox.info())).home, 'a home of the inbox');
+    const keeper = must((await plant.settle(inbox.info())).home, 'a leader of the inbox');
     const devices = [];
     for (const node of nodes) devices.push({ node, client: await site.connect('root', node, {}, `${node}:1883`) });
     const timeMs = plant.simulator.wallMs();
@@ -97,8 +97,8 @@ describe('an embedded history under the switch copies', () => {
     await plant.apply('{ kind: history, name: all }');
     await plant.pass(8000);
     const inbox = await plant.settle(plant.node('a').streams.open('history.all.inbox'));
-    const [home, other] = (await plant.settle(inbox.info())).home === 'a' ? ['a', 'b'] : ['b', 'a'];
-    await plant.settle(plant.stop(home));
+    const [leader, other] = (await plant.settle(inbox.info())).home === 'a' ? ['a', 'b'] : ['b', 'a'];
+    await plant.settle(plant.stop(leader));
     await plant.pass(5000);
     await assert.rejects(plant.settle(plant.node(other).history.points({}), 30_000), {
       message: /stream history\.all\.inbox has no in-sync replica on a second node/,

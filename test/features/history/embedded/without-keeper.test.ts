@@ -8,12 +8,12 @@ describe('an embedded history whose keeper cannot start', () => {
     await plant.apply('{ kind: history, name: all }');
     await plant.pass(8000);
     const inbox = await plant.settle(plant.node('a').streams.open('history.all.inbox'));
-    const { home } = await plant.settle(inbox.info());
-    plant.kill(home, 'reset');
+    const { home: leader } = await plant.settle(inbox.info());
+    plant.kill(leader, 'reset');
     await plant.pass(30_000);
-    await assert.rejects(plant.settle(plant.node(home === 'a' ? 'b' : 'a').history.points({}), 20_000), {
+    await assert.rejects(plant.settle(plant.node(leader === 'a' ? 'b' : 'a').history.points({}), 20_000), {
       code: 'deadline-exceeded',
-      message: /history all has no keeper now: .*the home of stream history\.all\.\w+, is away/,
+      message: /history all has no keeper now: .*the leader of stream history\.all\.\w+, is away/,
     });
   });
 });

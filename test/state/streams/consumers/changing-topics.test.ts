@@ -36,7 +36,7 @@ async function work(options: ConsumerOptions): Promise<() => Promise<void>> {
   };
 }
 
-async function restartHome(): Promise<void> {
+async function restartLeader(): Promise<void> {
   cluster.kill('home', 'reset');
   await cluster.settle(cluster.start('home', { data: 'data' }));
   await cluster.pass(8000);
@@ -55,8 +55,8 @@ describe('a consumer whose topics change', () => {
     ['first named', undefined, ['/a'], 'a1 b1 a2 b2 | a3 | b3 a4 b4'],
   ] as const) {
     for (const restarts of [false, true]) {
-      it(`gets each event once if they are ${what} and rolled back${restarts ? ', while its home restarts' : ''}`, async () => {
-        const disturb = restarts ? restartHome : () => cluster.pass(1);
+      it(`gets each event once if they are ${what} and rolled back${restarts ? ', while its leader restarts' : ''}`, async () => {
+        const disturb = restarts ? restartLeader : () => cluster.pass(1);
         const old = one === undefined ? {} : { topics: one };
         await start();
         const stopOld = await work(old);
@@ -109,7 +109,7 @@ describe('a consumer whose topics change', () => {
       const stopOld = await work({ topics: '/a' });
       const stopNew = await work({ topics: ['/a', '/b'] });
       await append('b1', 'a1');
-      await restartHome();
+      await restartLeader();
       await cluster.pass(100_000);
       assert.equal((await cluster.settle(orders.info())).first, 1);
       await (isGivenUp ? stopNew() : stopOld());

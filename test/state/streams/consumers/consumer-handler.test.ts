@@ -4,7 +4,7 @@ import type { EventStream, StreamEvent } from '../../../../src/state/streams/api
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 let cluster: SimCluster;
-/** At its home. */
+/** At its leader. */
 let jobs: EventStream;
 
 const open = (node: string, name = 'jobs'): Promise<EventStream> =>

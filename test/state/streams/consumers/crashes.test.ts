@@ -60,17 +60,17 @@ describe('a consumer', () => {
     ['a', 3, 0, [1, 2, 3]],
     ['a', 1, 200, [1, 1]],
   ] as const) {
-    const where = node === 'a' ? 'its home' : 'its worker';
+    const where = node === 'a' ? 'its leader' : 'its worker';
     it(`with ${attempts} attempts gives up only the event that kills ${where} after ${killMs} ms`, async () => {
       const causes: unknown[] = [];
       const warn = (text: string, fields?: LogFields): void => {
         if (text.includes('dead-letter')) causes.push(fields?.['cause']);
       };
-      const home = { ...data, logger: { ...silentLogger, warn } };
-      await cluster.settle(cluster.start('a', home));
+      const leader = { ...data, logger: { ...silentLogger, warn } };
+      await cluster.settle(cluster.start('a', leader));
       const orders = await cluster.settle(cluster.node('a').streams.define('orders'));
       for (const value of [1, 2, 3, 'bad', 4, 5]) await cluster.settle(orders.append(value, { key: `${value}` }));
-      const result = await supervise(node, node === 'a' ? home : {}, attempts, killMs);
+      const result = await supervise(node, node === 'a' ? leader : {}, attempts, killMs);
       assert.deepEqual(result, { badAttempts, handled: 5, dead: ['bad'] });
       const letters = (await open('a', 'orders.dead.billing')).read({ untilNow: true });
       const { headers } = await cluster.settle(firstValueFrom(from(letters)));
@@ -197,9 +197,9 @@ describe('a consumer', () => {
     await cluster.settle(cluster.stop('a'));
     await cluster.settle(cluster.start('a', withCopies(names)));
     await cluster.pass(15_000);
-    const { home } = await cluster.settle(orders.info());
-    assert.notEqual(home, 'c');
-    cluster.kill(home, 'reset');
+    const { home: leader } = await cluster.settle(orders.info());
+    assert.notEqual(leader, 'c');
+    cluster.kill(leader, 'reset');
     await cluster.settle(consumed, 180_000);
     const [firstMs = 0, secondMs = 0] = times;
     assert.equal(Math.round((secondMs - firstMs) / 1000), 120);

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { hasUnseenRecords, termsToHistory, toNextId } from '../../../../src/state/streams/machine/removal-history.js';
 import type { Term } from '../../../../src/state/streams/machine/term-history.js';
 
-function term(number: number, first: number, home: string, copy?: string): Term {
-  return { id: `${home}${number}`.padEnd(32, '-'), number, first, home, ...(copy !== undefined && { copy }) };
+function term(number: number, first: number, leader: string, copy?: string): Term {
+  return { id: `${leader}${number}`.padEnd(32, '-'), number, first, home: leader, ...(copy !== undefined && { copy }) };
 }
 
 describe('the history in the note of a removal', () => {
@@ -24,7 +24,7 @@ describe('the history in the note of a removal', () => {
     assert.deepEqual([judge(5), judge(6)], [false, true]);
   });
 
-  it('does not cover the records of another term, or those that a home confirmed alone', () => {
+  it('does not cover the records of another term, or those that a leader confirmed alone', () => {
     assert.equal(hasUnseenRecords({ terms: [shared, term(2, 5, 'b')], next: 6 }, history), true);
     const own = { terms: [term(1, 1, 'b')], next: 6 };
     assert.equal(hasUnseenRecords(own, termsToHistory([...own.terms, term(2, 5, 'a')], 'a')), true);

@@ -9,7 +9,7 @@ import { isBefore, type StreamDirectory, type StreamPlace } from './stream-direc
 import type { StreamHost } from './stream-host.js';
 
 /** What the end of a conflict takes. */
-export interface HomeConflictsParts {
+export interface LeaderConflictsParts {
   readonly self: string;
   readonly local: LocalStreams;
   readonly directory: StreamDirectory;
@@ -26,14 +26,14 @@ const retryMs = 1000;
  * Two nodes may define a stream at the same time, or in two halves of a cluster. One keeps it. The other one stops to take records and hands over
  * those that it has, until all have arrived.
  */
-export class HomeConflicts {
-  readonly #parts: HomeConflictsParts;
+export class LeaderConflicts {
+  readonly #parts: LeaderConflictsParts;
   /** Streams that another node keeps, with the tries to hand them over. */
   readonly #leaving = new Map<string, Promise<void>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
 
-  constructor(parts: HomeConflictsParts) {
+  constructor(parts: LeaderConflictsParts) {
     this.#parts = parts;
   }
 
@@ -66,33 +66,33 @@ export class HomeConflicts {
   }
 
   async #leave(name: string, winner: StreamPlace): Promise<void> {
-    const { home } = winner;
+    const { home: leader } = winner;
     const { local, findHost, logger } = this.#parts;
     const own = local.definitionOf(name);
     // Once, when the conflict is found: later tries find the stream retired.
     if (own !== undefined) this.#report(name, winner, own);
-    const host = findHost(home);
+    const host = findHost(leader);
     if (host === undefined) {
       this.#checkLater(name);
       return;
     }
     try {
       await moveStream(name, local, host);
-      logger.info('the records of a stream moved to its older home', { stream: name, home });
+      logger.info('the records of a stream moved to its older leader', { stream: name, home: leader });
     } catch (error) {
       if (this.#isStopped) return;
-      logger.warn('the records of a stream cannot move to its older home yet; it is retried', {
+      logger.warn('the records of a stream cannot move to its older leader yet; it is retried', {
         stream: name,
-        home,
+        home: leader,
         error,
       });
       this.#checkLater(name);
     }
   }
 
-  #report(stream: string, { home, definition: kept, createdMs }: StreamPlace, own: StreamDefinition): void {
+  #report(stream: string, { home: leader, definition: kept, createdMs }: StreamPlace, own: StreamDefinition): void {
     const { clock, logger } = this.#parts;
-    const place = { stream, home };
+    const place = { stream, home: leader };
     // Nodes that start together, or apply the same resource, define a new stream at the same time.
     logger[clock.wallMs() - createdMs < 1000 ? 'info' : 'warn'](
       'two nodes defined the same stream, as in a partition; the older one keeps it and gets all records',
@@ -125,18 +125,18 @@ export class HomeConflicts {
  */
 async function moveStream(name: string, local: LocalStreams, target: StreamHost): Promise<void> {
   const stream = local.retire(name);
-  const { log } = stream.home;
+  const { log } = stream.leader;
   for (const request of stream.consumerRequests()) {
     try {
       await target.acknowledge(request, 0);
     } catch (error) {
-      // The other home has this consumer with other options, and keeps those.
+      // The other leader has this consumer with other options, and keeps those.
       if (!(error instanceof ClusterError && error.code === 'incompatible')) throw error;
     }
   }
   await log.stored();
   let from = await target.transferPosition(name, log.id);
-  // A backup from before the stream got copies has the same log, and the other home has its older records.
+  // A backup from before the stream got copies has the same log, and the other leader has its older records.
   const { id, lives } = await target.sourceInfo(name);
   const shared = id === log.id && lives !== undefined ? findLifeFork(stream.lives(), lives) : 1;
   const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));

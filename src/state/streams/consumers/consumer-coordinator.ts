@@ -29,7 +29,7 @@ import type { TopicFilter } from '../topic-filter.js';
 /** Where an event goes that nobody could handle. */
 export type Bury = (record: RecordBatch, why: { readonly attempt: number; readonly reason: string }) => Promise<void>;
 
-/** What a consumer needs of its home. */
+/** What a consumer needs of its leader. */
 export interface ConsumerParts {
   readonly name: string;
   readonly stream: string;
@@ -55,8 +55,8 @@ export interface ConsumerParts {
   readonly onPosition: () => void;
 }
 
-/** Runs one consumer on the home of its stream: reads the log, hands events to members, stores what is finished. */
-export class ConsumerHome {
+/** Runs one consumer on the leader of its stream: reads the log, hands events to members, stores what is finished. */
+export class ConsumerCoordinator {
   readonly name: string;
   /** The stored position lay behind the end of the stream. */
   readonly wasAhead: boolean;
@@ -132,7 +132,7 @@ export class ConsumerHome {
     if (stored === undefined || isAhead) this.#save();
   }
 
-  /** The state with which the consumer goes on if its home ends now. */
+  /** The state with which the consumer goes on if its leader ends now. */
   get state(): ConsumerState {
     return this.#reader.complete(this.#machine.state());
   }
@@ -207,13 +207,13 @@ export class ConsumerHome {
     return this.#isChanged ? this.#store() : Promise.resolve();
   }
 
-  /** Before `stop`: delivers nothing more, and waits until the members have settled their events, which the next home would deliver again. */
+  /** Before `stop`: delivers nothing more, and waits until the members have settled their events, which the next leader would deliver again. */
   async finishDeliveries(timeoutMs: number): Promise<void> {
     if (this.#isFinished()) this.#onFinished = () => undefined;
     else await waitFor(this.#parts.clock, timeoutMs, (done) => void (this.#onFinished = done));
   }
 
-  /** Ends the consumer at this home. `error` says why to its members. */
+  /** Ends the consumer at this leader. `error` says why to its members. */
   stop(error: ClusterError): void {
     if (this.#isStopped) return;
     try {

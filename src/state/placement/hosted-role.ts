@@ -15,7 +15,7 @@ import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
 import { RoleConcerns } from './role-concerns.js';
 import { RoleMode } from './role-mode.js';
-import type { RoleDefinition, RoleHomeDeps } from './role-home-deps.js';
+import type { RoleDefinition, HostedRoleDeps } from './hosted-role-deps.js';
 import { RoleOutsiders } from './role-outsiders.js';
 import { RolePhases } from './role-phases.js';
 import { chooseSettings } from './role-settings.js';
@@ -29,14 +29,14 @@ import { checkChanges, checkValue, SlotChanges } from './slot-changes.js';
 import { countRecords, countSlots, recordsOf, type SlotCounts } from './slot-counts.js';
 
 /** One role on a node that joined it. */
-export class RoleHome implements PlacedRole {
+export class HostedRole implements PlacedRole {
   readonly name: string;
   readonly slots: number;
   /** Resolves when each slot has an owner and those of this node have their copies, or when the role is left. */
   readonly ready: Promise<void>;
   #whenReady: (() => void) | undefined;
   #definition: RoleDefinition;
-  readonly #deps: RoleHomeDeps;
+  readonly #deps: HostedRoleDeps;
   readonly #machine: RoleMachine;
   readonly #rows: OwnRows;
   readonly #changes: SlotChanges;
@@ -55,7 +55,7 @@ export class RoleHome implements PlacedRole {
   #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
   #whenLeft: (() => void) | undefined;
 
-  constructor(definition: RoleDefinition, deps: RoleHomeDeps) {
+  constructor(definition: RoleDefinition, deps: HostedRoleDeps) {
     const { clock, machine, view, table, logger, state } = deps;
     this.#definition = definition;
     this.#deps = deps;

@@ -3,8 +3,8 @@ import type { CopyParts } from './copy-context.js';
 /** Nodes that start together do not begin their work at the same moment. */
 const patienceMs = 2000;
 
-/** Says to which nodes a home should hand its stream, because they have work that only a home can do; see `StreamDirectory.wishForHome`. */
-export class HomeWishes {
+/** Says to which nodes a leader should hand its stream, because they have work that only a leader can do; see `StreamDirectory.wishForLeader`. */
+export class LeaderWishes {
   /** Empty while this node has such work itself. */
   nodes: readonly string[] = [];
   readonly #stream: string;

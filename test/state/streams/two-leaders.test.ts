@@ -68,7 +68,7 @@ describe('a stream that two halves of a cluster defined', () => {
       assert.equal(kept.size, atA.length, 'nothing is there twice');
       const infos = await cluster.settle(cluster.node('b').streams.list(), 10_000);
       assert.deepEqual(
-        infos.map(({ home, available }) => [home, available]),
+        infos.map(({ home: leader, available }) => [leader, available]),
         [['a', true]],
       );
       for (const name of ['b', 'a']) await cluster.settle(cluster.stop(name), 60_000);

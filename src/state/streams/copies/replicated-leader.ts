@@ -18,15 +18,15 @@ import type { StrictEntry } from './strict-entry.js';
 
 /** How long a merger stays in memory after its last use. */
 const mergerIdleMs = 60_000;
-/** How often the home of a strict stream asks whether the registry still knows it. */
+/** How often the leader of a strict stream asks whether the registry still knows it. */
 const entryCheckMs = 10_000;
-/** The same for a degraded home, which hands over as soon as the registry answers. */
+/** The same for a degraded leader, which hands over as soon as the registry answers. */
 const reliefCheckMs = 500;
-/** How often a home that gets records notes how far they are confirmed. */
+/** How often a leader that gets records notes how far they are confirmed. */
 const markMs = 5000;
 
-/** Runs a replicated stream while this node is its home: serves it, takes the records of merges, and watches the disk. */
-export class CopiedHome {
+/** Runs a replicated stream while this node is its leader: serves it, takes the records of merges, and watches the disk. */
+export class ReplicatedLeader {
   readonly confirmations: Confirmations;
   readonly copies: CopySet;
   readonly room: RoomSearch;
@@ -54,8 +54,8 @@ export class CopiedHome {
     this.confirmations = new Confirmations(held.row.stream, parts.clock, () => this.#wake());
     this.#trouble = new DiskTrouble(parts.clock);
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
-    const home = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
-    this.copies = new CopySet({ ...home, onChange: () => this.#claim() }, parts);
+    const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
+    this.copies = new CopySet({ ...leader, onChange: () => this.#claim() }, parts);
     this.room = new RoomSearch(held, parts, () => ({ complete: this.copies.names, able: this.#findRefuges() }));
     this.#entryCheckedAt = parts.clock.now();
     this.#markedAt = parts.clock.now();
@@ -78,7 +78,7 @@ export class CopiedHome {
     return this.#heirs.some((name) => hasFailed || name === this.#betterCopy);
   }
 
-  /** Another node is the home or should be, or this one must begin again. */
+  /** Another node is the leader or should be, or this one must begin again. */
   get mustLeave(): boolean {
     return this.#hasStartFailed || this.copies.isReplaced || this.mustHandOver || this.#successor !== undefined;
   }
@@ -96,7 +96,7 @@ export class CopiedHome {
       state: this.#state,
       copies: () => confirmations.copies,
       copyNodes: () => this.copies.names,
-      checkHome: () => this.copies.checkHome(),
+      checkLeader: () => this.copies.checkLeader(),
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
@@ -138,7 +138,7 @@ export class CopiedHome {
     this.#hosted?.retire(reason);
     if (!this.copies.canConfirm) return;
     // The writers get the error.
-    await Promise.allSettled([this.#hosted?.home.stored(), this.#state.stored()]);
+    await Promise.allSettled([this.#hosted?.leader.stored(), this.#state.stored()]);
   }
 
   /** Drains the stream if it should go to a certain copy, and resolves with that one. */
@@ -173,7 +173,7 @@ export class CopiedHome {
     this.#mergedAt = this.#parts.clock.now();
     const known = this.#merger;
     const merger =
-      known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork, hosted.home.indexPlace);
+      known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork, hosted.leader.indexPlace);
     this.#useMerger(merger);
     try {
       await merger.ready;
@@ -196,7 +196,7 @@ export class CopiedHome {
   }
 
   /**
-   * The sender deletes its records now, although no copy has them yet. If this home is replaced before one has, it must hand them in again. Without
+   * The sender deletes its records now, although no copy has them yet. If this leader is replaced before one has, it must hand them in again. Without
    * the mark, the replica of a strict stream would take them for records that never got a receipt.
    */
   async #keepMerged(end: number): Promise<void> {
@@ -210,7 +210,7 @@ export class CopiedHome {
   }
 
   /**
-   * The nodes that could take over. A new home needs its disk to complete a copy. Until its first confirmation, the earlier replicas of a strict stream
+   * The nodes that could take over. A new leader needs its disk to complete a copy. Until its first confirmation, the earlier replicas of a strict stream
    * lack nothing, and the registry decides among them.
    */
   get #heirs(): readonly string[] {
@@ -221,7 +221,7 @@ export class CopiedHome {
     return last === undefined ? [] : replicasOfTerm(last).filter((name) => name !== this.#parts.self);
   }
 
-  /** If no copy has room either, the stream stays: without a home, nobody could read it. */
+  /** If no copy has room either, the stream stays: without a leader, nobody could read it. */
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isTryingCopy = true;
@@ -239,7 +239,7 @@ export class CopiedHome {
     this.#isTryingCopy = false;
   }
 
-  /** The work of a home, such as sending a queue, makes room on its disk. It could never go on if the stream left it for a node without that work. */
+  /** The work of a leader, such as sending a queue, makes room on its disk. It could never go on if the stream left it for a node without that work. */
   #findRefuges(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
@@ -269,7 +269,7 @@ export class CopiedHome {
   #useMerger(merger: StreamMerger | undefined): void {
     if (this.#merger !== merger) this.#merger?.ids.release();
     this.#merger = merger;
-    this.#hosted?.home.watch(merger);
+    this.#hosted?.leader.watch(merger);
   }
 
   #wake(): void {
@@ -286,6 +286,6 @@ export class CopiedHome {
   }
 
   #movedError(): ClusterError {
-    return new ClusterError('unavailable', `stream ${this.#held.row.stream} has changed its home`);
+    return new ClusterError('unavailable', `stream ${this.#held.row.stream} has changed its leader`);
   }
 }

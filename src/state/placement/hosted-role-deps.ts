@@ -14,7 +14,7 @@ import type { PlacementEvent } from './machine/role-context.js';
 import type { MemberFolders } from './role-outsiders.js';
 
 /** What a role needs of its node. */
-export interface RoleHomeDeps {
+export interface HostedRoleDeps {
   readonly self: string;
   readonly clock: Clock;
   readonly logger: Logger;

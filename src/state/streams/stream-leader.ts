@@ -22,14 +22,14 @@ export interface RecordWatcher {
   addOrigin(origin: BatchOrigin): void;
 }
 
-/** What all homes and copies of a node share. */
-export interface HomeParts {
+/** What all leaders and copies of a node share. */
+export interface LeaderParts {
   readonly logger: Logger;
   readonly room?: IndexRoom;
 }
 
 /** The records of one stream, on the node that keeps them. */
-export class StreamHome {
+export class StreamLeader {
   readonly name: string;
   readonly definition: StreamDefinition;
   readonly log: Log;
@@ -51,7 +51,7 @@ export class StreamHome {
   /** Set while an index is read: records wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
 
-  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, { logger, room }: HomeParts) {
+  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, { logger, room }: LeaderParts) {
     const log = 'ownLog' in storage ? storage.log : storage;
     this.copied = 'ownLog' in storage ? storage : undefined;
     this.name = name;
@@ -298,7 +298,7 @@ export class StreamHome {
   }
 }
 
-/** Tells a full stream from a full disk, which has the same code. A home of an earlier release does not say which it is. */
+/** Tells a full stream from a full disk, which has the same code. A leader of an earlier release does not say which it is. */
 export function isAtLimit(error: unknown): boolean {
   return error instanceof ClusterError && error.code === 'disk-full' && readField(error.details, 'reason') === 'limit';
 }

@@ -3,9 +3,9 @@ import { within } from '../../../core/time/waiting.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldRow } from './held-stream.js';
 
-/** Who can tell the home of a strict stream that it has no successor. */
+/** Who can tell the leader of a strict stream that it has no successor. */
 export interface Witnesses {
-  /** The copies that the registry lists. Empty while the home does not know them for sure. */
+  /** The copies that the registry lists. Empty while the leader does not know them for sure. */
   readonly copies: readonly string[];
   /** Asks the registry. */
   readonly isReplaced: () => Promise<boolean>;
@@ -14,10 +14,10 @@ export interface Witnesses {
 const answerMs = 5000;
 
 /**
- * Rejects with `unavailable` unless no other node has given a receipt until now. A home that was paused or partitioned does not notice its successor, and
+ * Rejects with `unavailable` unless no other node has given a receipt until now. A leader that was paused or partitioned does not notice its successor, and
  * would take its own end for that of the stream. A successor is a listed copy and is entered in the registry, so either of them is proof enough.
  */
-export async function checkHome(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
+export async function checkLeader(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
   const { stream, id } = row;
   const askCopies = async (): Promise<boolean> => {
     const answers = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
@@ -26,13 +26,13 @@ export async function checkHome(row: HeldRow, { copies, isReplaced }: Witnesses,
     });
     return copies.length > 0 && !follows.includes(false);
   };
-  const proofs = [askCopies(), isReplaced().then((is) => !is)].map(async (isHome) => {
-    if (!(await isHome)) throw new ClusterError('conflict', 'another node may have taken over');
+  const proofs = [askCopies(), isReplaced().then((is) => !is)].map(async (isLeader) => {
+    if (!(await isLeader)) throw new ClusterError('conflict', 'another node may have taken over');
   });
   try {
     await within(parts.clock, answerMs, Promise.any(proofs));
   } catch (cause) {
-    const text = `node ${parts.self} may not be the home of stream ${stream} any more, so it does not know the end: read again`;
+    const text = `node ${parts.self} may not be the leader of stream ${stream} any more, so it does not know the end: read again`;
     throw new ClusterError('unavailable', text, { cause });
   }
 }
