@@ -15,7 +15,7 @@ const fileBytes = 64 * 2 ** 20;
 const recordsPerFile = 280_000;
 const recordsPerBatch = 1000;
 
-/** Writes the files of a log into the folder of a stream that exists. The last file is full and was not closed in order. */
+/** Writes the files of a log into the folder of a stream that exists. The last file is full and was not closed cleanly. */
 export function writeBacklog(folder: string, bytes: number): void {
   for (const name of readdirSync(folder)) rmSync(join(folder, name));
   const id = '0123456789abcdef0123456789abcdef';

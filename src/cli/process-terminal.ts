@@ -28,7 +28,7 @@ export function createProcessTerminal(): Terminal {
   });
   const isWatched = process.stdout.isTTY || process.stderr.isTTY;
   // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
-  // A node whose `scalebus dev` was killed still stops in order.
+  // A node whose `scalebus dev` was killed still shuts down gracefully.
   if (isDevChild()) for (const stream of [process.stdout, process.stderr]) stream.on('error', () => abort.abort());
   else process.stdout.on('error', () => process.exit(exitCodes.done));
   return {

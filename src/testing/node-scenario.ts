@@ -8,7 +8,7 @@ import { findEventFaults, findInstanceFaults, findViewFaults } from './node-chec
 
 /**
  * Whole nodes under faults, then a quiet time. After it, all nodes must see the same members, call each other, get
- * each event exactly once, and stop in order.
+ * each event exactly once, and shut down gracefully.
  */
 export const nodeScenario: SimScenario = {
   name: 'nodes',

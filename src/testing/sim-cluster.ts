@@ -32,7 +32,7 @@ const simPort = 7700;
 /** Longer than anything that a sound cluster does. */
 const patienceMs = 60_000;
 
-/** The options of nodes with the switch `copies`, all of which are voters. */
+/** The options of nodes with replication, all of which are voters. */
 export function withCopies(names: readonly string[]): NodeOptions {
   return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:${simPort}`) } };
 }
@@ -112,7 +112,7 @@ export class SimCluster {
     return nodes;
   }
 
-  /** Stops a node in order. */
+  /** Shuts a node down gracefully. */
   async stop(name: string): Promise<void> {
     const node = this.node(name);
     await node.stop();

@@ -58,7 +58,7 @@ describe('node configuration', () => {
     assert.throws(() => resolveNodeConfig({ history: '90' }, {}), /such as 90d/);
   });
 
-  it('takes the switch copies from a flag, a variable and a file', () => {
+  it('takes the option copies from a flag, a variable and a file', () => {
     const config = join(folder, 'copies.yaml');
     writeFileSync(config, 'copies: 3');
     const data = folder;

@@ -121,7 +121,7 @@ describe(`a history beside a node of ${earlyRelease}`, function mixedHistory() {
     await eventually('the history has the report', async () => (await readNumbers(node)) === '1');
   });
 
-  it('puts no stream on that node, and gets its copies under the switch when that node is upgraded', async () => {
+  it('puts no stream on that node, and gets its copies with replication when that node is upgraded', async () => {
     const voter = await start(today, 'voter', { registry: true, data: undefined });
     const registry = { voters: [voter.address] };
     const options = { history: true, copies: 2, registry } as const;

@@ -9,7 +9,7 @@ describe('the example for Fastify @slow', function fastify() {
   before(() => void (programs = new Programs()));
   after(() => programs.stop());
 
-  it('calls a service, publishes an event, shows the metrics, and ends in order at SIGTERM', async () => {
+  it('calls a service, publishes an event, shows the metrics, and shuts down gracefully at SIGTERM', async () => {
     const app = programs.runFile('app', ['examples/fastify/main.ts'], { PORT: '0', CLUSTER_LABEL: drawLabel() });
     const [, url = ''] = await app.until(/^listening at (\S+)\n/m, 0, 120_000);
 

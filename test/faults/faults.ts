@@ -29,13 +29,13 @@ export interface Scene {
 export interface Fault {
   /** The words in the title of its test. */
   readonly title: string;
-  /** With the switch `copies`, the healthy nodes should be without a success for no longer than this. */
+  /** With replication, the healthy nodes should be without a success for no longer than this. */
   readonly goalSeconds?: number;
-  /** With the switch `copies`, the median write on the healthy nodes should take at most so many times as long as before. */
+  /** With replication, the median write on the healthy nodes should take at most so many times as long as before. */
   readonly goalSlowdown?: number;
-  /** It needs five members, and so the switch `copies`. */
+  /** It needs five members, and so replication. */
   readonly hitsTwo?: true;
-  /** It needs two spare nodes, and so the switch `copies`. */
+  /** It needs two spare nodes, and so replication. */
   readonly grows?: true;
   readonly disk?: DiskKind;
   /** Resolves when the fault is healed. */
@@ -103,7 +103,7 @@ type Harm = keyof typeof harms;
 
 /** Every fault, by the name that `FAULT_NAMES` takes. */
 export const faults: Readonly<Record<string, Fault>> = {
-  stop: { title: 'an orderly stop', goalSeconds: 1, strike: once('stop') },
+  stop: { title: 'a graceful shutdown', goalSeconds: 1, strike: once('stop') },
   kill: { title: 'kill -9', goalSeconds: 3, strike: once('kill') },
   pause: { title: 'a pause', goalSeconds: 10, strike: once('pause') },
   'second-pause': { title: 'the second pause of a node', goalSeconds: 10, strike: twice('pause') },

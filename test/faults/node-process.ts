@@ -64,7 +64,7 @@ export class NodeProcess {
     ipc.serve('listening', () => undefined);
     child.once('exit', (code, signal) => {
       if (!child.killed) this.crash = `${this.machine.name} has ended by itself with ${code ?? signal}`;
-      // A signal has no code. So this is an orderly stop that has failed.
+      // A signal has no code. So this is a graceful shutdown that has failed.
       else if (code !== null && code !== 0) this.crash = `${this.machine.name} has ended its stop with ${code}`;
       this.#child = undefined;
       this.#ipc = undefined;

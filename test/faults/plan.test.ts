@@ -3,7 +3,7 @@ import { faults } from './faults.js';
 import { commandOf, readPlan } from './plan.js';
 
 describe('the plan of the fault tests', () => {
-  it('gives each fault of three nodes to the cluster without the switch once in four seeds', () => {
+  it('gives each fault of three nodes to the cluster without replication once in four seeds', () => {
     const { trials } = readPlan({ FAULT_SEEDS: '4', FAULT_CLUSTERS: 'copies,plain' });
     const plain = trials.filter(({ cluster }) => cluster === 'plain');
     const expected = Object.entries(faults).flatMap(([name, { hitsTwo, grows }]) => (hitsTwo || grows ? [] : name));

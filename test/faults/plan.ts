@@ -5,7 +5,7 @@ import { workloads } from './workloads.js';
 
 /** One fault on one new cluster. */
 export interface Trial {
-  /** `copies` has the switch `copies: 3`. In `plain`, each workload asks for its own copies. */
+  /** `copies` has the node option `copies: 3`. In `plain`, each workload asks for its own copies. */
   readonly cluster: 'copies' | 'plain';
   readonly name: string;
   readonly fault: Fault;
@@ -24,7 +24,7 @@ export interface Plan {
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
-/** Beside the cluster with the switch, the one without it gets each fault in one of so many seeds. */
+/** Beside the cluster with replication, the one without it gets each fault in one of so many seeds. */
 const plainEvery = 4;
 
 /** Reads the variables `FAULT_…`, which docs/internals/fault-tests.md lists. Throws for a value that means nothing. */

@@ -24,7 +24,7 @@ describe('nodes with real processes, disks and cables keep what they have confir
 
   for (const trial of plan.trials) {
     const { cluster, fault, seed } = trial;
-    it(`${cluster === 'copies' ? 'with' : 'without'} the switch, after ${fault.title}, seed ${seed}`, function one() {
+    it(`${cluster === 'copies' ? 'with' : 'without'} replication, after ${fault.title}, seed ${seed}`, function one() {
       const obstacle = obstacles.get(fault.disk ?? 'memory');
       if (obstacle === undefined) return queue.outcomeOf(trial);
       process.stdout.write(`      skipped: ${obstacle}\n`);

@@ -44,7 +44,7 @@ function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 
     });
     return [name, String(own.length / names.length), String(goal ?? '-'), ...cells];
   });
-  const head = `${hasCopies ? 'With' : 'Without'} the switch copies: ${title} (medians; * is above the goal)`;
+  const head = `${hasCopies ? 'With' : 'Without'} replication: ${title} (medians; * is above the goal)`;
   return `${head}\n${alignRows([['fault', 'seeds', 'goal', ...names], ...rows], 1)}`;
 }
 

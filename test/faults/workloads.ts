@@ -24,7 +24,7 @@ export interface WorkloadContext {
   readonly names: readonly string[];
   /** False after a restart. */
   readonly isFirstStart: boolean;
-  /** The cluster has the switch `copies`, so the workload gives no settings of its own. */
+  /** The cluster has replication, so the workload gives no settings of its own. */
   readonly hasCopies: boolean;
   /** Starts the one MQTT broker of this node, if it does not run yet. */
   readonly startBroker: () => Promise<unknown>;
@@ -35,7 +35,7 @@ export interface WorkloadContext {
 /** A workload as the test process knows it. */
 export interface WorkloadKind extends Promises {
   readonly open: (context: WorkloadContext) => Promise<Workload>;
-  /** Its promises hold only with the switch `copies`. */
+  /** Its promises hold only with replication. */
   readonly needsCopies?: true;
   /** The clusters in which it is strict. There a read that ends without an error MUST have every confirmed write, also the first read. */
   readonly isStrictIn?: 'all' | 'copies';

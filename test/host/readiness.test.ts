@@ -97,7 +97,7 @@ describe('the readiness of a node', function readiness() {
     await cluster.until(() => reasonOf(cluster, 'a') === 'ready');
   });
 
-  it('lasts in a partition without the switch copies, because the node goes on alone @slow', async () => {
+  it('lasts in a partition without replication, because the node goes on alone @slow', async () => {
     const { copies: _copies, ...plain } = options;
     const brokers = await startBrokers({}, plain);
     const reasons = await watch(brokers.cluster, nodes, async () => {

@@ -60,7 +60,7 @@ export class BusProcess {
     return this.#ipc.ask('ping', {});
   }
 
-  /** Stops its node in order; the process waits for the next. */
+  /** Shuts its node down gracefully; the process waits for the next. */
   async stopNode(): Promise<void> {
     await this.#ipc.ask('stop', {});
     this.#handlers.clear();

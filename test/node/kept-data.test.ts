@@ -8,7 +8,7 @@ import { Outage, timeToWork, startNodes } from './outages.js';
 
 const three = ['a', 'b', 'c'];
 
-/** Three voters with the switch. Node a is the leader of a stream. */
+/** Three voters with replication. Node a is the leader of a stream. */
 async function begin(seed: number): Promise<SimCluster> {
   const { cluster } = await startNodes(seed, three, () => withCopies(three));
   await cluster.settle(cluster.node('a').streams.define('jobs'));
@@ -42,7 +42,7 @@ const diskFaults: Readonly<Record<string, (disk: SimDisk) => () => void>> = {
   hangs: (disk) => disk.hang(),
 };
 
-describe('nodes with the switch copies', () => {
+describe('nodes with replication', () => {
   for (const [kind, harm] of Object.entries(diskFaults)) {
     it(`go on while a disk ${kind}, and can lose another node 15 s after its repair @slow`, async () => {
       const cluster = await begin(1);

@@ -3,7 +3,7 @@ import { SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('a stream under the switch copies', function takeover() {
+describe('a stream with replication', function takeover() {
   this.timeout(120_000);
 
   for (const [copies, how, pauseMsMax] of [

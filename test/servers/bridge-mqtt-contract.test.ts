@@ -73,7 +73,7 @@ describe('a bridge to a real mosquitto', () => {
       },
       refusal: /not authorized/,
       stall: (isStalled) => server.kill(isStalled ? 'SIGSTOP' : 'SIGCONT'),
-      // mosquitto writes its sessions to the disk only when it stops in order.
+      // mosquitto writes its sessions to the disk only when it shuts down gracefully.
       kill: () => server.kill('SIGTERM') && once(server, 'exit'),
       start: async () => (server = await startMosquitto(folder, port, lines)),
     };

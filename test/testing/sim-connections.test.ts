@@ -5,7 +5,7 @@ import { SimNetwork } from '../../src/testing/sim-network.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 describe('connections under random faults', () => {
-  it('give an exact beginning of what was sent, all of it when both ended in order, and one end @slow', async () => {
+  it('give an exact beginning of what was sent, all of it when both ended gracefully, and one end @slow', async () => {
     const seen = new Map<string, number>();
     for (let seed = 1; seed <= 40; seed += 1) {
       try {

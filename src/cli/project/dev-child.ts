@@ -3,7 +3,7 @@ import { isSupervised } from '../../io/transport/socket-listening.js';
 /** `scalebus dev` gives its process id in this variable to the processes that it starts. */
 export const devChildVariable = 'SCALEBUS_DEV_CHILD';
 
-/** Time that such a process has to stop in order. */
+/** Time that such a process has to shut down gracefully. */
 export const devStopMaxMs = 30_000;
 
 /** Says whether `scalebus dev` has started this process. */

@@ -60,7 +60,7 @@ export interface LinkPeer extends NodeId {
 }
 
 /**
- * Why a link went down. `left`: the peer stopped in order. `replaced`: a newer connection, or a restarted peer, took its place. `closed`:
+ * Why a link went down. `left`: the peer shut down gracefully. `replaced`: a newer connection, or a restarted peer, took its place. `closed`:
  * one side closed it. `reset`: the network or the peer's system reset it. `silent`: nothing came for too long. `protocol`: one side broke
  * the protocol. `stopped`: this node stopped.
  */

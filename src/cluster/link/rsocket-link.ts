@@ -283,7 +283,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onMoved();
   }
 
-  /** After an orderly end of the link, the connection still sends what it has. */
+  /** After a graceful close of the link, the connection still sends what it has. */
   #countUnread(): void {
     this.#reader?.count(this.#state === 'ended' ? this.connection.bufferedBytes : this.engine.bufferedBytes);
   }

@@ -152,7 +152,7 @@ export class StreamConnection implements Connection, StreamSink {
     handlers.onClosed(this.#end);
   }
 
-  /** An orderly end is reported after the bytes before it. */
+  /** A graceful close is reported after the bytes before it. */
   #close(end: ConnectionEnd): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';

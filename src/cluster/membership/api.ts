@@ -3,7 +3,7 @@ import type { Unlisten } from '../../core/listeners.js';
 
 /**
  * `alive`: the member answers. `suspect`: a node could not reach it; send work elsewhere, but keep its state. `left`:
- * it left in order. `failed`: it was removed. `left` and `failed` take a member off the list.
+ * it left gracefully. `failed`: it was removed. `left` and `failed` take a member off the list.
  */
 export type MemberStatus = 'alive' | 'suspect' | 'left' | 'failed';
 
@@ -42,7 +42,7 @@ export interface LinkEvidence {
   readonly node: NodeId;
   readonly address: string;
   /**
-   * `refused`: nothing listens at the member's port. `reset`: the connection broke. `closed`: it ended in order.
+   * `refused`: nothing listens at the member's port. `reset`: the connection broke. `closed`: it ended gracefully.
    * `heard`: bytes arrived. `silent`: the link is open and does not answer, while others do.
    */
   readonly kind: 'refused' | 'reset' | 'closed' | 'heard' | 'silent';

@@ -7,7 +7,7 @@ import { UserListeners } from './user-listeners.js';
 
 /**
  * Measures how much of the known cluster is lost. Known members are those that are reachable and those that failed
- * less than `memoryMs` ago. Members that left in order are forgotten. A partition begins when half is lost and ends
+ * less than `memoryMs` ago. Members that left gracefully are forgotten. A partition begins when half is lost and ends
  * when only a quarter is, so that it does not begin and end repeatedly.
  */
 export class PartitionWatch {

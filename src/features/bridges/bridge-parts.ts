@@ -108,9 +108,9 @@ export interface BridgeDeps {
   readonly queues: Queues;
   /** Until the result is called, a leader that does not run the bridge hands this queue to a node that does. */
   readonly wishForLeader: (queue: string) => () => void;
-  /** Only under the switch `copies`. */
+  /** Only with replication. */
   readonly sinks?: Sinks | undefined;
-  /** Also without the switch, because other nodes may have it. */
+  /** Also without replication, because other nodes may have it. */
   readonly claims?: Pick<Sinks, 'claim' | 'remove'>;
   readonly clock: Clock;
   readonly random: Random;

@@ -126,7 +126,7 @@ const queue = fields(
     age: duration({ bare: 's' }),
     /** What happens at a limit. */
     whenFull: choice(['drop-oldest', 'refuse'], { usual: 'drop-oldest' }),
-    /** Nodes that keep the queue. @defaultValue 1; with `whenSplit: one`, 2; under the switch `copies`, its value */
+    /** Nodes that keep the queue. @defaultValue 1; with `whenSplit: one`, 2; with the node option `copies`, its value */
     copies: choice([1, 2, 3]),
   },
   { usual: {} },
@@ -162,7 +162,7 @@ export const deliveryFields = fields({
   retry: retry({ attempts: 10, backoff: '500ms', backoffMax: '30s' }),
   /** Where messages wait. */
   queue,
-  /** Which halves of a partition go on sending. `one` needs a registry. @defaultValue `both`; under the switch `copies`, `one` */
+  /** Which halves of a partition go on sending. `one` needs a registry. @defaultValue `both`; with the node option `copies`, `one` */
   whenSplit: choice(['both', 'one']),
 });
 

@@ -157,7 +157,7 @@ export class Receiver {
     return mayAddOnce(route) ? undefined : this.#file.place;
   }
 
-  /** Under the switch `copies`, only a final failure makes a dead letter. Returns the number of receivers. */
+  /** With replication, only a final failure makes a dead letter. Returns the number of receivers. */
   async #keep(sinks: Keeper, { topic, value, options }: Draft): Promise<number> {
     const { clock, newId } = this.#parts;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;

@@ -281,7 +281,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#end({ code, why, how: 'end', properties });
   }
 
-  /** Its stored session stays. An orderly end would keep the memory for as long as the client likes. */
+  /** Its stored session stays. A graceful close would keep the memory for as long as the client likes. */
   #closeForHeap(why: string): void {
     const { willPairs, connection, context, connect } = this.#deps;
     const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isOver;

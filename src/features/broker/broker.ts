@@ -50,9 +50,9 @@ export interface BrokerDeps {
   readonly acknowledgements?: Latency;
   readonly concerns: Concerns;
   readonly otherNodes: OtherNodes;
-  /** The switch of the node. */
+  /** The option `copies` of the node. */
   readonly copies?: Copies | undefined;
-  /** A node has one under the switch. */
+  /** A node has one with replication. */
   readonly keeper?: Keeper | undefined;
   readonly gate: ClientGate;
   /** Without it only the option `quotas` limits users. */

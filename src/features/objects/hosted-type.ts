@@ -27,7 +27,7 @@ export interface ObjectsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly wire: ObjectWire;
-  /** True on a node with the switch `copies`. */
+  /** True on a node with replication. */
   readonly keepsAll?: boolean;
   /** For a type without `slots`, in place of the default of placement. */
   readonly usualSlots?: number | undefined;

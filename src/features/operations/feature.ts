@@ -6,7 +6,7 @@ import { sinks } from '../../state/sinks/feature.js';
 import { files } from '../files/feature.js';
 import { serveOperations } from './serve-operations.js';
 import { withdrawOwnLoss } from './lose-node.js';
-import { logWrongSwitch } from './read-keeping.js';
+import { logWrongReplication } from './read-keeping.js';
 
 /** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
 export const operations = defineFeature({
@@ -16,6 +16,6 @@ export const operations = defineFeature({
   onLinked: serveOperations,
   onRunning: (host) => {
     withdrawOwnLoss(host);
-    logWrongSwitch(host);
+    logWrongReplication(host);
   },
 });

@@ -23,8 +23,8 @@ export function watchKeeping(node: FeatureHost): void {
   concernsOf(node).addCheck(() => findMissingCopies(readKeeping(node)));
 }
 
-/** Logs a wrong switch, because `status` needs a registry. The node MUST run: before that it does not know its registry. */
-export function logWrongSwitch(node: FeatureHost): void {
+/** Logs a wrong option `copies`, because `status` needs a registry. The node MUST run: before that it does not know its registry. */
+export function logWrongReplication(node: FeatureHost): void {
   if (copiesOf(node) === undefined) return;
   const { clock, logger } = node.parts;
   const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {

@@ -12,7 +12,7 @@ export interface DataNode {
   /** The host of its address. */
   readonly machine: string;
   readonly zone?: string | undefined;
-  /** Its switch. */
+  /** Its option `copies`. */
   readonly copies: Copies | undefined;
 }
 
@@ -47,14 +47,14 @@ export interface Keeping {
   readonly unlisted: readonly string[];
 }
 
-const setSwitch = 'set `copies: 3` on three nodes';
+const enableReplication = 'set `copies: 3` on three nodes';
 /** A queue keeps its one copy when `copies: 1` is only removed. */
 const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: one`';
 
 /** What one failure can lose. Nodes that see the same thing give the same words, so that a reader can list it once. */
 export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
   return [
-    ...judgeSwitch(keeping),
+    ...judgeReplication(keeping),
     ...judgeMachines(keeping),
     ...judgeZones(keeping),
     ...judgeRegistry(keeping),
@@ -65,7 +65,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
   ];
 }
 
-/** Names the nodes by their switch if they disagree, as in `3 on a, b; not set on c`. */
+/** Names the nodes by their option `copies` if they disagree, as in `3 on a, b; not set on c`. */
 export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies'>[]): string | undefined {
   const groups = ([3, 2, undefined] as const).flatMap((value) => {
     const names = nodes.filter(({ copies }) => copies === value).map(({ name }) => name);
@@ -74,7 +74,7 @@ export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies
   return groups.length > 1 ? groups.join('; ') : undefined;
 }
 
-function judgeSwitch({ dataNodes, copies, hasRegistry }: Keeping): readonly WeakPoint[] {
+function judgeReplication({ dataNodes, copies, hasRegistry }: Keeping): readonly WeakPoint[] {
   const subject = 'option copies';
   if (copies !== undefined && !hasRegistry) {
     const message = 'it needs a registry, and no member has one, so nothing that is strict can be stored';
@@ -156,7 +156,11 @@ function judgeStream({ name, definition, replicas }: KeptStream, copies: Copies 
   }
   if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
   return [
-    { subject, message: 'it misses the events that are published while its leader is replaced', remedy: setSwitch },
+    {
+      subject,
+      message: 'it misses the events that are published while its leader is replaced',
+      remedy: enableReplication,
+    },
   ];
 }
 
@@ -169,13 +173,13 @@ function judgeRole({ role, kept: { copies, strict, isLossless } }: KeptRole): re
   }
   if (strict || isLossless) return [];
   const message = 'if both halves of a partition change the same key, the change of one is dropped';
-  return [{ subject, message, remedy: `${setSwitch}, and do not define it with \`strict: false\`` }];
+  return [{ subject, message, remedy: `${enableReplication}, and do not define it with \`strict: false\`` }];
 }
 
 function judgeReports({ roles, copies }: Keeping): readonly WeakPoint[] {
   if (copies !== undefined || !roles.some(({ role }) => role === 'mqtt' || role === 'devices')) return [];
   const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
-  return [{ subject: 'reports of devices', message, remedy: setSwitch }];
+  return [{ subject: 'reports of devices', message, remedy: enableReplication }];
 }
 
 function judgeUnlisted({ unlisted, dataNodes, self }: Keeping): readonly WeakPoint[] {
@@ -186,7 +190,7 @@ function judgeUnlisted({ unlisted, dataNodes, self }: Keeping): readonly WeakPoi
 }
 
 function remedyOf(own: string, copies: Copies | undefined): string {
-  return copies === undefined ? `${own}, or ${setSwitch}` : own;
+  return copies === undefined ? `${own}, or ${enableReplication}` : own;
 }
 
 const roleWords: ReadonlyMap<string, string> = new Map([

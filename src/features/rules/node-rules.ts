@@ -32,7 +32,7 @@ export interface NodeRules {
   readonly names: readonly string[];
   /** Counters and the last error of each rule at this node. */
   stats(): readonly RuleStats[];
-  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. Under the switch `copies`, reports wait for the rules of a node that has stopped, but not after this call. */
+  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. With replication, reports wait for the rules of a node that has stopped, but not after this call. */
   stop(): Promise<void>;
 }
 

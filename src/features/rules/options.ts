@@ -439,7 +439,7 @@ export const ruleFields = fields(
     key: expression('an expression that gives a text'),
     /** With `one`, all events go to one node. With `spread`, the key of an event decides which node gets it. */
     placement: choice(['one', 'spread'], { usual: 'one' }),
-    /** A key then never has two owners, and stops in a part of the cluster without a majority. @defaultValue false; under the switch `copies`, true for a rule with state */
+    /** A key then never has two owners, and stops in a part of the cluster without a majority. @defaultValue false; with the node option `copies`, true for a rule with state */
     strict: boolean(),
   },
   { expected: 'a rule: a map with name, from, and to or command' },

@@ -22,7 +22,7 @@ export interface RuleRunnerDeps {
   readonly host?: RuleHost;
   /** Missing outside a node. */
   readonly sinks?: RuleSinks | undefined;
-  /** The node runs without the switch `copies`. Its rules take the reports of nodes that have it, and keep nothing more for that. */
+  /** The node runs without replication. Its rules take the reports of nodes that have it, and keep nothing more for that. */
   readonly isPlain?: boolean;
 }
 
@@ -52,7 +52,7 @@ export interface RuleStats {
   /** The last failure, with its wall-clock time. */
   readonly lastError: RuleFailure | undefined;
   readonly paused: boolean;
-  /** What a rule with state holds at this node: keys, active alarms, and outputs whose actions have not ended. Under the switch `copies`, a rule whose steps wait has it too. */
+  /** What a rule with state holds at this node: keys, active alarms, and outputs whose actions have not ended. With replication, a rule whose steps wait has it too. */
   readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
   /** Says so if the last change of the rule did not keep its state. */
   readonly note: string | undefined;

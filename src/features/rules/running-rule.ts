@@ -58,7 +58,7 @@ export class RunningRule {
   /** By a text that changes when the subscription must change. */
   readonly #subscriptions = new Map<string, Pick<BusSubscription, 'stop'>>();
   readonly #sink: RuleSink | undefined;
-  /** Only under the switch `copies`. */
+  /** Only with replication. */
   readonly #createOutputs: (() => KeptOutputs) | undefined;
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
   readonly #share: TenantShare | undefined;

@@ -24,7 +24,7 @@ export interface SharedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** True on a node with the switch `copies`, because maps and queues cannot merge without loss. */
+  /** True on a node with replication, because maps and queues cannot merge without loss. */
   readonly isStrict?: boolean;
 }
 

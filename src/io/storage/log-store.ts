@@ -162,7 +162,7 @@ export class LogStore implements Logs {
   }
 }
 
-/** A log without records, or one that was closed in order. */
+/** A log without records, or one that was closed cleanly. */
 function isAtRest({ files, synced, next, segment }: OpenedLog): boolean {
   return files.all.length === 0 || (synced === next && segment !== undefined);
 }

@@ -87,7 +87,7 @@ export interface ConnectionHandlers {
 }
 
 /**
- * How a connection ended. `ended`: both sides closed it in order. `reset`: the other side reset it. `failed`: the network or the system
+ * How a connection ended. `ended`: both sides closed it gracefully. `reset`: the other side reset it. `failed`: the network or the system
  * reported an error. `destroyed`: this side called `destroy`.
  */
 export type ConnectionEnd = 'ended' | 'reset' | 'failed' | 'destroyed';

@@ -8,7 +8,7 @@ import { TurnBudget } from '../../core/time/turn-budget.js';
 export const endsPerTurn = 128;
 
 const findPacer = perClock((clock) => createPacer(new TurnBudget(clock, endsPerTurn)));
-/** The sockets whose orderly end was read, and had to wait. */
+/** The sockets whose graceful close was read, and had to wait. */
 const endedSockets = new WeakSet<Socket>();
 
 /**

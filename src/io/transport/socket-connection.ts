@@ -255,7 +255,7 @@ export class SocketConnection implements Connection {
     this.#reading.runSoon(() => this.#reportClosed());
   }
 
-  /** Reports the end. An orderly end is reported after the bytes before it, a failure without them. */
+  /** Reports the end. A graceful close is reported after the bytes before it, a failure without them. */
   #reportClosed(): void {
     if (this.#state !== 'closed' || this.#handlers === undefined || this.#held.length > 0) return;
     this.#state = 'reported';

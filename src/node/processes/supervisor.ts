@@ -84,7 +84,7 @@ export class Supervisor {
     this.#abortReplacing(reason);
   }
 
-  /** `failure` is `undefined` for a process that has stopped in order. Only a drained one stays stopped. */
+  /** `failure` is `undefined` for a process that has shut down gracefully. Only a drained one stays stopped. */
   onExit(number: number, failure: ClusterError | undefined, isDrained = false): void {
     const one = this.#find(number);
     const before = one.state;

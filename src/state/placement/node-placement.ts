@@ -54,7 +54,7 @@ export interface NodePlacementDeps {
   readonly state: StateStore | undefined;
   readonly folders: MemberFolders;
   readonly zoneOf: ZoneOf;
-  /** The switch of the node. */
+  /** The option `copies` of the node. */
   readonly copies: Copies | undefined;
   /** Called only for strict roles. */
   readonly registry: () => Registry;

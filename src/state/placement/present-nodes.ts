@@ -40,7 +40,7 @@ export class PresentNodes {
     return this.#epochs.get(node);
   }
 
-  /** Looks at members and tables again. Returns the nodes that are gone, those of them that stopped in order, and whether anything changed. */
+  /** Looks at members and tables again. Returns the nodes that are gone, those of them that shut down gracefully, and whether anything changed. */
   refresh(): { readonly gone: readonly string[]; readonly stopped: readonly string[]; readonly isChanged: boolean } {
     const { table } = this.#parts;
     const found = new Map<string, number>();

@@ -3,7 +3,7 @@ import type { PlacementRole } from './api.js';
 import type { RoleSettings } from './machine/role-context.js';
 import type { RoleView } from './role-view.js';
 
-/** How a role is kept now: by its definition, the switch `copies` of the node, the mode in force and the releases of its nodes. */
+/** How a role is kept now: by its definition, the option `copies` of the node, the mode in force and the releases of its nodes. */
 export function chooseSettings(
   definition: PlacementRole,
   nodeCopies: Copies | undefined,

@@ -98,9 +98,9 @@ export interface SinkRole {
 export interface SinkDirectory {
   /** By their ids. */
   readonly listed: ReadonlyMap<string, Sink>;
-  /** Those of all versions on nodes with the switch `copies`, each as the newest one has it; `undefined` if there is no such node. */
+  /** Those of all versions on nodes with replication, each as the newest one has it; `undefined` if there is no such node. */
   rolesOf(id: string): readonly SinkRole[] | undefined;
-  /** The nodes with the switch `copies` that run a bridge or rule, also those that are away. */
+  /** The nodes with replication that run a bridge or rule, also those that are away. */
   nodesOf(id: string): readonly string[];
   /** Hears of each change. It gets the id of a sink that is deleted, which may be before or after the list shows that. */
   listen(listener: (deletedId: string | undefined) => void): Unlisten;

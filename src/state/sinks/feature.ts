@@ -5,8 +5,8 @@ import { copiesCapability } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
 
 /**
- * Brings acknowledged events to the streams, bridges and rules that select them. It runs under the switch `copies`, and
- * on a node with a data folder as soon as another member has the switch.
+ * Brings acknowledged events to the streams, bridges and rules that select them. It runs with replication, and
+ * on a node with a data folder as soon as another member has replication.
  */
 export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   name: 'takers',
@@ -20,7 +20,7 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   },
 });
 
-/** The reports that other nodes acknowledge must wait for the rules and bridges of this one, also while it restarts to get the switch. */
+/** The reports that other nodes acknowledge must wait for the rules and bridges of this one, also while it restarts to turn replication on. */
 function startWithOthers(host: FeatureHost): void {
   const { links } = host.clusterParts;
   const look = (): void => {

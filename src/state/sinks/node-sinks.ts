@@ -142,7 +142,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return this.#changes.add(listener);
   }
 
-  /** Calls the listener when a node with the switch becomes unready, because the registry does not answer. */
+  /** Calls the listener when a node with replication becomes unready, because the registry does not answer. */
   onOutage(listener: () => void): Unlisten {
     return this.#outages.add(listener);
   }
@@ -373,7 +373,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return taken?.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
   }
 
-  /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the sink has no other. */
+  /** The node that the group chooses, if it is another one. A member without replication keeps less, so it is chosen only if the sink has no other. */
   #findOther(sink: SinkEntry, group: string, topic: string, key: string | undefined): string | undefined {
     const { name: self, clusterParts } = this.#host;
     for (let except: ReadonlySet<string> | undefined; ;) {
@@ -387,7 +387,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     }
   }
 
-  /** The entries of nodes with the switch, the newest last. */
+  /** The entries of nodes with replication, the newest last. */
   #findSwitched(id: string): readonly SinkEntry[] {
     return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(
       ({ isPlain, isAwaited }) => !isPlain && !isAwaited,

@@ -22,7 +22,7 @@ import { type KnownSinks, leaseMs, type SinkList } from './sink-list.js';
 /** What the writer needs. */
 export interface OwnSinksDeps {
   readonly self: string;
-  /** This node runs without the switch `copies`. It writes nothing before `wake`. */
+  /** This node runs without replication. It writes nothing before `wake`. */
   readonly isPlain: boolean;
   readonly registry: () => Pick<Registry, 'commit' | 'list'>;
   readonly list: SinkList;

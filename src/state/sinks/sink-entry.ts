@@ -15,7 +15,7 @@ export const earlierRoot = `${sinksRoot}/earlier`;
 /** A key of the registry. A stream has one. A bridge or rule has one for each node that runs it. */
 export interface SinkEntry extends Sink {
   readonly node?: string;
-  /** That node runs without the switch `copies`. */
+  /** That node runs without replication. */
   readonly isPlain?: true | undefined;
   /** An earlier registry has listed this sink, and no node has started it again. Such an entry has no node. */
   readonly isAwaited?: true | undefined;

@@ -31,7 +31,7 @@ export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'cod
 const scheduleMs = 15_000;
 const retryMs = 100;
 
-/** Under the switch `copies`: keeps the events of `publishAt` as strict keys. An event stays until the sinks of its topic have it. */
+/** With replication: keeps the events of `publishAt` as strict keys. An event stays until the sinks of its topic have it. */
 export class CopiedScheduler {
   readonly #parts: CopiedSchedulerParts;
   readonly #alarm: Alarm;

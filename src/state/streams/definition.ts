@@ -63,8 +63,8 @@ export function checkSameDefinition(stream: string, known: StreamDefinition, giv
 /** Size of the files of a stream that keeps only the newest records of each topic, or those that are not acknowledged. */
 export const cleanedFileBytes = 0x40_0000;
 
-/** The options of the log that keeps a stream. `hasSwitch`: the node has the option `copies`. */
-export function toLogOptions(definition: StreamDefinition, hasSwitch: boolean): LogOptions {
+/** The options of the log that keeps a stream. `hasReplication`: the node has the option `copies`. */
+export function toLogOptions(definition: StreamDefinition, hasReplication: boolean): LogOptions {
   const { retention = {}, whenFull = 'drop-oldest', strict = false } = definition;
   const { ageMs } = retention;
   // A stream that refuses checks these limits itself.
@@ -78,7 +78,7 @@ export function toLogOptions(definition: StreamDefinition, hasSwitch: boolean): 
       ...(bytes === undefined ? undefined : { bytes }),
       ...(events === undefined ? undefined : { records: events }),
       // Such a stream deletes only what its retention names.
-      whenFull: strict || hasSwitch ? 'refuse' : whenFull,
+      whenFull: strict || hasReplication ? 'refuse' : whenFull,
     },
   };
 }

@@ -8,8 +8,8 @@ import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 const lookMs = 1000;
 
 /**
- * Lists the streams of leaders without the switch `copies` as sinks, because such a leader lists nothing itself. So they miss no acknowledged report
- * while the switch is turned on node by node. A leader of an earlier release is left out: it would store each report twice.
+ * Lists the streams of leaders without replication as sinks, because such a leader lists nothing itself. So they miss no acknowledged report
+ * while replication is turned on node by node. A leader of an earlier release is left out: it would store each report twice.
  */
 export class ForeignSinks {
   readonly #directory: StreamDirectory;

@@ -31,7 +31,7 @@ export interface NodeStreamsParts
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
-  /** Only under the switch `copies`. */
+  /** Only with replication. */
   readonly sinks?: Sinks | undefined;
   /** Missing on a node without a data folder: its streams live on other nodes. */
   readonly local: LocalStreams | undefined;
@@ -45,7 +45,7 @@ export interface NodeStreamsParts
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
   /** A node that the registry lists for a strict stream, and that is not declared lost. */
   readonly findListedNode?: (stream: string) => Promise<string | undefined>;
-  /** Only under the switch `copies`. */
+  /** Only with replication. */
   readonly scheduler?: Pick<CopiedScheduler, 'schedule'> | undefined;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
@@ -292,7 +292,7 @@ export class NodeStreams implements Streams {
     if (local === undefined) {
       throw new ClusterError('unavailable', 'this node has no data folder to keep the event in: give the option data');
     }
-    // While the switch is turned on node by node, there may be no second node for a copy.
+    // While replication is turned on node by node, there may be no second node for a copy.
     const copied = usualCopies?.() === undefined ? undefined : scheduler;
     await (copied ?? local.scheduler).schedule({ topic, value, headers }, atMs);
   }
@@ -301,7 +301,7 @@ export class NodeStreams implements Streams {
     if (!(await this.#removeOrphan(name))) {
       await this.forgetRemoved(name);
       const listed = await this.#findListedNode(name);
-      // Nodes without the switch may have removed it, and reports still wait for it then.
+      // Nodes without replication may have removed it, and reports still wait for it then.
       if (this.#parts.directory.find(name) === undefined) {
         await this.#parts.sinks?.removeListed('stream', name);
         if (listed !== undefined) throw unservedError(name, listed);
@@ -447,7 +447,7 @@ export class NodeStreams implements Streams {
       // That node may have defined the stream a moment ago.
       return listed === undefined ? undefined : ((await this.#waitForReplicas(name)) ?? listed);
     } catch (error) {
-      // Without the switch, a program may go on in a partition by defining the stream anew.
+      // Without replication, a program may go on in a partition by defining the stream anew.
       if (usualCopies?.() !== undefined && directory.find(name) === undefined) throw unknownError(name, error);
       logger.debug('the registry did not answer for a stream', { stream: name, error });
       return undefined;

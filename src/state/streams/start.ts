@@ -96,7 +96,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   return { streams, directory, stop };
 }
 
-/** Under the switch `copies`, each node helps to keep the events of `publishAt`, from the first such event in the cluster on. */
+/** With replication, each node helps to keep the events of `publishAt`, from the first such event in the cluster on. */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
   const { name: self, environment, storage, stopAsked } = host;
   const { clock, logger, secrets } = environment;

@@ -42,7 +42,7 @@ export interface LocalStreamsParts {
   readonly concerns: Concerns;
   /** The copies of a stream that is defined without its own. */
   readonly usualCopies?: () => Copies | undefined;
-  /** Only under the switch `copies`. */
+  /** Only with replication. */
   readonly sinks?: Sinks | undefined;
   /** Without it, the number of streams has no limit. */
   readonly readHeap?: (() => HeapReading) | undefined;

@@ -29,7 +29,7 @@ export function streamHandlers(local: LocalStreams, sinks?: Sinks): ServiceHandl
     update: ({ stream, definition, onlyRaises }) => local.update(stream, definition, onlyRaises),
     remove: async ({ stream }) => {
       await local.remove(stream);
-      // The caller does that too, but it may be gone, or run without the switch.
+      // The caller does that too, but it may be gone, or run without replication.
       void sinks?.remove('stream', stream);
     },
   };

@@ -130,7 +130,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.ok(sameBytes(right.bytes(), sent));
   },
 
-  'ends in order: everything sent arrives, then both sides are told once': async (network) => {
+  'ends gracefully: everything sent arrives, then both sides are told once': async (network) => {
     const { left, right } = await network.pair();
     const sent = pattern(700_000);
     left.connection.write(sent);

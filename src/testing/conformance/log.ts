@@ -8,7 +8,7 @@ import { describeCases, type TestRunner, useFixture, type Waiter } from './suite
 /** An empty set of logs, made anew for each test. */
 export interface LogsFixture extends Waiter {
   readonly logs: Logs;
-  /** Closes everything in order and opens it again. */
+  /** Closes everything cleanly and opens it again. */
   readonly reopen: () => Promise<Logs>;
   stop(): Promise<void>;
 }

@@ -6,7 +6,7 @@ import { describeCases, type TestRunner, useFixture, type Waiter } from './suite
 /** An empty store, made anew for each test. */
 export interface StateStoreFixture extends Waiter {
   readonly store: StateStore;
-  /** Closes the store in order and opens it again. */
+  /** Closes the store cleanly and opens it again. */
   readonly reopen: () => Promise<StateStore>;
   stop(): Promise<void>;
 }

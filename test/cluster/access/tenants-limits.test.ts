@@ -337,7 +337,7 @@ describe('tenants in a cluster', () => {
     assert.notEqual(await put('late'), 'unavailable');
   });
 
-  it('get an acknowledgement under the switch copies only when their rules have the report @slow', async () => {
+  it('get an acknowledgement with replication only when their rules have the report @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
     const { plant } = site;
     const from = "from: '/device/boiler/{device}/message/property/report'";

@@ -80,7 +80,7 @@ describe('a bridge that only some nodes run', function () {
     assert.deepEqual(await receive(1), [`1 from ${next}`]);
   });
 
-  it('gets its copies with the switch, unless it asks for one @slow', async () => {
+  it('gets its copies with replication, unless it asks for one @slow', async () => {
     await begin(undefined, 'c');
     assert.equal((await queue()).definition.copies, undefined);
     await cluster.settle(Promise.all(voters.map((name) => cluster.stop(name))));

@@ -326,7 +326,7 @@ describe('a broker whose queues fill the heap', () => {
     assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
   });
 
-  it('stops another login for as long as it takes with the switch copies', async () => {
+  it('stops another login for as long as it takes with replication', async () => {
     const { fixture, losses } = await fill({ copies: 3 });
     const other = await waitBehindAnn(fixture);
     assert.equal(await publish(other, 'a', 'x'), false);
@@ -337,7 +337,7 @@ describe('a broker whose queues fill the heap', () => {
   });
 
   for (const topic of ['a', '$p2p/away/a']) {
-    it(`with the switch copies acknowledges no message on ${topic} that its slot has no room for`, async () => {
+    it(`with replication acknowledges no message on ${topic} that its slot has no room for`, async () => {
       const losses: string[] = [];
       const onLoss = (why: string): void => void losses.push(why);
       const fixture = await start({ readHeap, onLoss, copies: 3, inFlightMax: 1000 });

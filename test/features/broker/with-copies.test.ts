@@ -23,7 +23,7 @@ async function assertKept(brokers: SimBrokers, clients: SimMqttClient[], expecte
   }
 }
 
-describe('MQTT brokers with the switch copies', function copies() {
+describe('MQTT brokers with replication', function copies() {
   this.timeout(120_000);
 
   it('acknowledge nothing and refuse nobody on the smaller side of a partition @slow', async () => {
@@ -58,7 +58,7 @@ describe('MQTT brokers with the switch copies', function copies() {
     });
   }
 
-  it('keep the sessions and retained messages from before the switch @slow', async () => {
+  it('keep the sessions and retained messages from before replication @slow', async () => {
     const { copies: count, ...before } = options;
     const brokers = await startBrokers({}, before);
     const clients = await leaveSessions(brokers);

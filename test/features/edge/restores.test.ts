@@ -49,7 +49,7 @@ class Transfer {
     await this.pair.cluster.pass(30_000);
   }
 
-  /** Stops a node in order, and starts it again, with the backup if there is one. */
+  /** Shuts a node down gracefully, and starts it again, with the backup if there is one. */
   async restart(name: string, backup?: DiskBackup): Promise<void> {
     await this.pair.settle(this.pair.cluster.stop(name), 60_000);
     if (backup !== undefined) this.pair.cluster.disk(name).restore(backup);

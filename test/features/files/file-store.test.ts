@@ -12,7 +12,7 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 import { askPart, hashAll, hashOf, hashParts, inPieces, makeBytes, mebibyte } from './file-fixture.js';
 
 const three = ['a', 'b', 'c'];
-const { copies: _copies, ...withoutSwitch } = withCopies(three);
+const { copies: _copies, ...withoutReplication } = withCopies(three);
 const bytes = makeBytes(3 * mebibyte + 17);
 const sha256 = hashOf(bytes);
 const small = makeBytes(1000, 2);
@@ -28,7 +28,7 @@ async function startOne(options: NodeOptions = {}): Promise<void> {
   await sim.startAll({ data: '/data', registry: true, ...options });
 }
 
-async function startThree(options: NodeOptions = withoutSwitch): Promise<void> {
+async function startThree(options: NodeOptions = withoutReplication): Promise<void> {
   sim = new SimCluster(1, three);
   await sim.settle(Promise.all(three.map((name) => sim.start(name, options))));
   await sim.pass(3000);
@@ -135,7 +135,7 @@ describe('the store of files', function suite() {
     assert.notDeepEqual(await findLeft(), []);
     await sim.pass(80_000);
     assert.deepEqual(await findLeft(), []);
-    await sim.settle(sim.start('a', withoutSwitch));
+    await sim.settle(sim.start('a', withoutReplication));
     await sim.pass(60_000);
     assert.deepEqual(await findLeft(), []);
   });
@@ -176,11 +176,11 @@ describe('the store of files', function suite() {
   });
 
   for (const [kind, options] of [
-    ['without', withoutSwitch],
+    ['without', withoutReplication],
     ['with', withCopies(three)],
   ] as const) {
     for (const step of ['upload', 'download']) {
-      it(`survives the loss of the node with the bytes during the ${step}, ${kind} the switch copies @slow`, async () => {
+      it(`survives the loss of the node with the bytes during the ${step}, ${kind} replication @slow`, async () => {
         sim = new SimCluster(2, [...three, 'client']);
         await sim.settle(Promise.all([...three.map((name) => sim.start(name, options)), sim.start('client')]));
         await sim.pass(3000);
@@ -273,7 +273,7 @@ describe('the store of files', function suite() {
   });
 
   it('keeps to its quota, also if several nodes take the room at once @slow', async () => {
-    await startThree({ ...withoutSwitch, files: { bytesMax: 2500, countMax: 3 } });
+    await startThree({ ...withoutReplication, files: { bytesMax: 2500, countMax: 3 } });
     const results = await sim.settle(Promise.allSettled(three.map((name) => at(name).put(name, inPieces(small)))));
     const refused = results.flatMap((one) => (one.status === 'rejected' ? String(one.reason) : []));
     assert.equal(refused.length, 1);

@@ -45,7 +45,7 @@ async function subjectsOf(cluster: SimCluster, node: ClusterNode): Promise<reado
 }
 
 describe('what one failure can lose', () => {
-  it('is named once for each thing in a cluster without the switch', async () => {
+  it('is named once for each thing in a cluster without replication', async () => {
     const cluster = await startAll(() => ({}));
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
     await defineData(cluster);
@@ -55,7 +55,7 @@ describe('what one failure can lose', () => {
     assert.deepEqual(weakPointsToLines(waited), []);
   });
 
-  it('is nothing with the switch on three machines @slow', async () => {
+  it('is nothing with replication on three machines @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     await defineData(cluster);
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
@@ -77,7 +77,7 @@ describe('what one failure can lose', () => {
     assert.equal(await apply('queue: { copies: 3 }\nwhenSplit: one'), '');
   });
 
-  it('has a stream from before the switch until its first copy is complete @slow', async () => {
+  it('has a stream from before replication until its first copy is complete @slow', async () => {
     const cluster = await startAll(() => ({}));
     const stream = await cluster.settle(cluster.node('a').streams.define('old'));
     for (let count = 0; count < 3; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
@@ -119,7 +119,7 @@ describe('what one failure can lose', () => {
     assert.ok(isNamed());
   });
 
-  it('has nodes that disagree about the switch, in the status and in the log @slow', async () => {
+  it('has nodes that disagree about replication, in the status and in the log @slow', async () => {
     const warnings: string[] = [];
     const logger = { error() {}, info() {}, debug() {}, warn: (text: string) => void warnings.push(text) };
     const cluster = await startAll((name) => (name === 'c' ? {} : { copies: 3, logger }));
@@ -171,7 +171,7 @@ describe('what one failure can lose', () => {
     }
   });
 
-  it('cannot be mended by the switch on a node without a folder', async () => {
+  it('cannot be mended by replication on a node without a folder', async () => {
     await assert.rejects(
       async () => new SimCluster(1, ['a']).start('a', { copies: 3 }),
       /copies needs the option data/,

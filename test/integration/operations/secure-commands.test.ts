@@ -17,7 +17,7 @@ function certificate(name: string): Record<string, string> {
 describe('a node with TLS, in the middle of a change of the key', () => {
   const real = new RealBrokers();
 
-  it('serves commands with a certificate of its authority and both keys, reloads on SIGHUP, and stops in order', async function secure() {
+  it('serves commands with a certificate of its authority and both keys, reloads on SIGHUP, and shuts down gracefully', async function secure() {
     this.timeout(240_000);
     const programs = new Programs();
     real.onEnd(() => programs.stop());

@@ -14,7 +14,7 @@ describe('a process that scalebus dev has started', () => {
   };
   afterEach(() => void child.kill('SIGKILL'));
 
-  it('stops in order at Ctrl-C, also if dev has closed the channel before the signal is handled', async () => {
+  it('shuts down gracefully at Ctrl-C, also if dev has closed the channel before the signal is handled', async () => {
     start('signalled', process.pid);
     await once(child, 'message');
     child.disconnect();

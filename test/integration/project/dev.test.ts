@@ -137,7 +137,7 @@ describe('scalebus dev', function dev() {
     assert.equal(await program.exit(60_000), 0, program.errors);
   });
 
-  it('stops in order when the process that has started it ends, as npx does at SIGTERM', async () => {
+  it('shuts down gracefully when the process that has started it ends, as npx does at SIGTERM', async () => {
     const parent = `require('node:child_process').spawn(process.execPath, process.argv.slice(1), { stdio: 'inherit' })`;
     program = new Program('parent', ['-e', parent, builtCommand(), 'dev'], { cwd: folder });
     await program.until(/Ctrl-C stops/, 0, 120_000);

@@ -100,7 +100,7 @@ export class Pods {
     if (!isEarly) publish();
   }
 
-  /** Runs the hook, which must end the node in order within the grace period. */
+  /** Runs the hook, which must shut the node down gracefully within the grace period. */
   async stop(at: number): Promise<void> {
     const pod = this.get(at);
     const graceMs = (this.#set.template.spec?.terminationGracePeriodSeconds ?? 30) * 1000;

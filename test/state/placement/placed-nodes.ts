@@ -58,7 +58,7 @@ export class PlacedNodes {
     return role;
   }
 
-  /** Stops a node in order. */
+  /** Shuts a node down gracefully. */
   async stop(name: string): Promise<void> {
     await this.cluster.settle(this.cluster.stop(name));
     this.#forget(name);

@@ -11,7 +11,7 @@ function countReplicas(rows: readonly RoleRow[]): number {
   return chooseSettings({ name: 'role' } as PlacementRole, 3, { nodes, strict: false }).copies;
 }
 
-describe('a role under the switch copies', () => {
+describe('a role with replication', () => {
   it('gets its third replica only when none of its nodes has an earlier release', () => {
     assert.equal(countReplicas([current, current, earlier]), 2);
     assert.equal(countReplicas([current, current, current]), 3);

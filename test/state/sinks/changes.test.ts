@@ -88,7 +88,7 @@ describe('sinks that change or fail', function () {
     assert.equal((await keep('b', 1, 300)).kind, 'kept');
   });
 
-  it('passes over a member of a rule that runs without the switch @slow', async () => {
+  it('passes over a member of a rule that runs without replication @slow', async () => {
     await cluster.settle(cluster.stop('a'));
     const { copies: _copies, ...plain } = withCopies(names);
     await cluster.settle(cluster.start('a', plain));
@@ -106,7 +106,7 @@ describe('sinks that change or fail', function () {
   });
 
   for (const text of [ruleOn('a'), bridgeOn('a')]) {
-    it(`waits for the ${text.split(/\s/)[1]} of a node that restarts to get the switch @slow`, async () => {
+    it(`waits for the ${text.split(/\s/)[1]} of a node that restarts to turn replication on @slow`, async () => {
       const { copies: _copies, ...plain } = withCopies(names);
       await cluster.settle(cluster.stop('a'));
       await cluster.settle(cluster.start('a', plain));
@@ -195,7 +195,7 @@ describe('sinks that change or fail', function () {
     return changes;
   }
 
-  it('waits for the stream of a node without the switch, until that node removes it @slow', async () => {
+  it('waits for the stream of a node without replication, until that node removes it @slow', async () => {
     const { copies: _copies, ...plain } = withCopies(names);
     const startPlain = async (): Promise<void> => {
       await cluster.settle(cluster.start('a', plain));

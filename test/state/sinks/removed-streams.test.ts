@@ -16,7 +16,7 @@ async function begin(settings: StreamSettings): Promise<void> {
   await nodes.cluster.pass(1000);
 }
 
-/** Only the leader runs without the switch. */
+/** Only the leader runs without replication. */
 async function beginWithPlainLeader(more: { copies?: 2 } = {}): Promise<void> {
   nodes = new ReplicaCluster(names);
   await nodes.start('a');
@@ -99,7 +99,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('c'), 'retry');
   });
 
-  it('ends when a leader without the switch is back from a removal that nobody saw', async () => {
+  it('ends when a leader without replication is back from a removal that nobody saw', async () => {
     await beginWithPlainLeader();
     nodes.cluster.network.faults.partition(['a'], ['b', 'c']);
     await interruptRemoval();
@@ -110,7 +110,7 @@ describe('the entry of a stream among the sinks', () => {
     assert.equal(await keep('b'), 'kept');
   });
 
-  it('ends with a warning when a leader without the switch has an empty data folder, until it has its own again', async () => {
+  it('ends with a warning when a leader without replication has an empty data folder, until it has its own again', async () => {
     await beginWithPlainLeader();
     const countWarnings = watchWarnings();
     const disk = nodes.cluster.disk('a');

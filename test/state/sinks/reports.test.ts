@@ -169,7 +169,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual((await cluster.settle(devices.read('meter/m'))).properties, {});
   });
 
-  it('are stored once at QoS 2 only on connections that began after all brokers had the switch @slow', async () => {
+  it('are stored once at QoS 2 only on connections that began after all brokers had replication @slow', async () => {
     const { copies: _copies, ...plain } = withCopies(names);
     const brokers = await startGateways(plain);
     const { cluster } = brokers;
@@ -198,7 +198,7 @@ describe('acknowledged reports', function () {
     assert.deepEqual(counts, [2, 1]);
   });
 
-  it('find the alarms and devices from before the switch, which is turned on node by node @slow', async () => {
+  it('find the alarms and devices from before replication, which is turned on node by node @slow', async () => {
     const cluster = new SimCluster(1, names);
     const fleet = new SimFleet(cluster);
     const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";

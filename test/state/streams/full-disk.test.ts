@@ -44,7 +44,7 @@ describe('a stream on a disk with faults', () => {
     await cluster.settle(cluster.stop('a'), 60_000);
   });
 
-  it('deletes nothing for a full disk under the switch copies, also with one copy of its own @slow', async () => {
+  it('deletes nothing for a full disk with replication, also with one copy of its own @slow', async () => {
     const cluster = new SimCluster(54, ['a']);
     const { streams } = await cluster.settle(cluster.start('a', withCopies(['a'])));
     const stream = await cluster.settle(streams.define('log', { copies: 1, retention: { bytes: '2MB' } }));

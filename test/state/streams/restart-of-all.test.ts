@@ -60,7 +60,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     await expectWaitForC();
   });
 
-  it('does not trust the backup of an earlier orderly stop', async () => {
+  it('does not trust the backup of an earlier graceful shutdown', async () => {
     await nodes.stop('a');
     await nodes.stop('b');
     const backup = nodes.cluster.disk('b').backUp();

@@ -264,7 +264,7 @@ describe('a stream with three replicas', () => {
 
   describe('gives receipts again @slow', () => {
     const faults: Record<string, readonly [limitMs: number, (name: string) => unknown]> = {
-      'an orderly stop': [1000, (name) => nodes.stop(name)],
+      'a graceful shutdown': [1000, (name) => nodes.stop(name)],
       'a kill': [3000, (name) => nodes.cluster.kill(name, 'reset')],
       'a cut': [10_000, (name) => nodes.cluster.network.faults.isolate(name)],
       'a pause': [10_000, (name) => nodes.cluster.network.machine(name).loop.stall(30_000, 'timer')],

@@ -3,7 +3,7 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('a stream that a node has not heard of, under the switch copies', () => {
+describe('a stream that a node has not heard of, with replication', () => {
   it('is unavailable while the registry is away, and is not found only when the registry says so', async () => {
     const cluster = new SimCluster(1, names);
     await cluster.startAll(withCopies(names));

@@ -31,7 +31,7 @@ export interface ClusterBusDeps extends BusCoreDeps {
 }
 
 /**
- * A bus that reaches other nodes. To stop it in order, call `drain`, `leaveGroups`, `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
+ * A bus that reaches other nodes. To shut it down gracefully, call `drain`, `leaveGroups`, `withdraw`, `finish`, `sayFinal`, `stop`. Each step MAY be
  * left out; `stop` alone loses events like a crash.
  */
 export interface ClusterBus

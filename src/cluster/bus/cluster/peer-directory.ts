@@ -123,7 +123,7 @@ export class PeerDirectory {
     this.#deps.onRoom();
   }
 
-  /** Ends every lane in order, because the bus stops. */
+  /** Ends every lane gracefully, because the bus stops. */
   close(): void {
     for (const peer of this.#peers.values()) {
       for (const lane of peer.inLanes.values()) lane.close();

@@ -177,7 +177,7 @@ export class OutLane implements LaneStreamOwner {
     this.#abandon();
   }
 
-  /** Ends the channel in order, and reports what is not acknowledged. */
+  /** Ends the channel gracefully, and reports what is not acknowledged. */
   close(): void {
     this.#stream?.channel?.complete();
     this.end();

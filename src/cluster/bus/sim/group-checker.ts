@@ -38,7 +38,7 @@ export class GroupChecker {
     this.#members.add(member);
   }
 
-  /** Notes that a member's process was killed with this many events in its queue. A member that stops in order reports everything. */
+  /** Notes that a member's process was killed with this many events in its queue. A member that shuts down gracefully reports everything. */
   died(member: CheckedMember, queued: number): void {
     this.#queuedAtDeath.set(member.life, queued);
     for (const from of new Set(Array.from(this.#events.values(), ({ life }) => life))) {

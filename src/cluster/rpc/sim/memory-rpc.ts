@@ -66,7 +66,7 @@ export class MemoryRpc {
     await tables.stop();
   }
 
-  /** Ends a node in order. */
+  /** Shuts a node down gracefully. */
   async leave(name: string, drainMs: number): Promise<void> {
     const { rpc, tables } = this.get(name);
     await rpc.withdraw(drainMs);

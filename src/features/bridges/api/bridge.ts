@@ -164,7 +164,7 @@ export interface BridgeLink {
    * MUST limit what it delivers until then. Calls are taken in order. After a rejection the bridge closes the link.
    */
   receive?(deliver: (batch: readonly ReceivedMessage[]) => Promise<void>): Promise<void>;
-  /** Closes in order. `cancel` follows when it has ended or takes too long. */
+  /** Closes gracefully. `cancel` follows when it has ended or takes too long. */
   close(): Promise<void>;
 }
 

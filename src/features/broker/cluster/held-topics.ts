@@ -19,7 +19,7 @@ export interface HeldTopicsDeps {
   readonly limits: SessionLimits;
   /** See `MissingNodes.isCrowded`. */
   readonly isCrowded: () => boolean;
-  /** The switch `copies` is on. */
+  /** Replication is on. */
   readonly isStrict: () => boolean;
   readonly slots: () => Iterable<BrokerSlot>;
 }

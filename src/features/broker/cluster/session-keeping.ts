@@ -8,7 +8,7 @@ export interface SessionKeeping {
   readonly strict: boolean;
 }
 
-/** `nodeCopies` is the switch of the node. The broker's own option comes first. */
+/** `nodeCopies` is the option `copies` of the node. The broker's own option comes first. */
 export function toSessionKeeping(
   { sessionCopies }: Pick<ResolvedBrokerLimits, 'sessionCopies'>,
   nodeCopies: Copies | undefined,

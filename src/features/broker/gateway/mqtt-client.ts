@@ -273,7 +273,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     const { channel, request } = this.#deps;
     if (request.version === 5) channel.send(writeReason('disconnect', reasonCodes[reason]));
     this.#end(end);
-    // A client that does not read would delay an orderly end.
+    // A client that does not read would delay a graceful close.
     if (end === 'silent') channel.destroy();
     else channel.end();
   }

@@ -38,7 +38,7 @@ export interface SessionLink {
 
 /** Learns what changes in a session, so that it can be stored. */
 export interface SessionKeeper {
-  /** The switch `copies` is on, so publishers wait for the heap as long as it takes. */
+  /** Replication is on, so publishers wait for the heap as long as it takes. */
   readonly isStrict?: boolean;
   /** A delivery is new, was sent, or was released. */
   onDelivery(session: Session, delivery: Delivery): void;

@@ -10,7 +10,7 @@ import { findClientFaults, findDeliveryFaults, findRetainedFaults, type SentMess
 import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 
-/** MQTT clients that roam between three brokers while these fail. One run in four has the switch `copies`, and then no failure is an excuse. */
+/** MQTT clients that roam between three brokers while these fail. One run in four has replication, and then no failure is an excuse. */
 export const sessionsScenario: SimScenario = {
   name: 'sessions',
   summary:

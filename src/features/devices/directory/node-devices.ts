@@ -74,7 +74,7 @@ import type { SlotQueries } from './slot-queries.js';
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
   readonly history: HistorySources;
-  /** Only under the switch `copies`. */
+  /** Only with replication. */
   readonly keeper: Sinks | undefined;
   /** Only with a data folder. */
   readonly store: StateStore | undefined;

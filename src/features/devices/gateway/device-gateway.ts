@@ -56,7 +56,7 @@ interface Sender {
 /** What a gateway needs. */
 export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'acknowledgements'> {
   readonly bus: BusApi;
-  /** A node has one under the switch `copies`. An acknowledgement then means that all sinks have the message. */
+  /** A node has one with replication. An acknowledgement then means that all sinks have the message. */
   readonly keeper?: Keeper | undefined;
   readonly component: NetworkComponent;
   readonly protocol: DeviceProtocol;

@@ -14,7 +14,7 @@ import {
 } from './devices-checker.js';
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
-/** Devices that come, go and move, while nodes die, stop, restart and separate. One run in four has the switch `copies`. */
+/** Devices that come, go and move, while nodes die, stop, restart and separate. One run in four has replication. */
 export const devicesScenario: SimScenario = {
   name: 'devices',
   summary:

@@ -23,7 +23,7 @@ const queueFields = fields({
   bytes: size(),
   /** What happens at this size. @defaultValue `drop-oldest` */
   whenFull: choice(['drop-oldest', 'refuse']),
-  /** Nodes that keep the queue. @defaultValue 1; under the switch `copies`, its value */
+  /** Nodes that keep the queue. @defaultValue 1; with the node option `copies`, its value */
   copies: count({ most: 3 }),
 });
 

@@ -40,7 +40,7 @@ export interface RuleMemory {
   readonly joins: readonly JoinPlan[];
   /** True if `where` can decide before the captures of an event are read. */
   readonly isWhereFirst: boolean;
-  /** Its role in placement; `undefined` if it remembers nothing. Without `strict`, the switch `copies` decides. */
+  /** Its role in placement; `undefined` if it remembers nothing. Without `strict`, the node option `copies` decides. */
   readonly role: { readonly name: RoleName; readonly strict: boolean | undefined } | undefined;
 }
 
@@ -165,7 +165,7 @@ export class PlanReader {
     if (strict === true && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
     }
-    // The switch does not change the name, so that a rule keeps its state when the switch is turned on.
+    // Replication does not change the name, so that a rule keeps its state when replication is turned on.
     // A node of an earlier release may still run the version before the total, and must not own its keys.
     const source = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);
     const role: RoleName = `rule${source === undefined ? '' : (`-${source}` as const)}${strict === true ? '-strict' : ''}/${name}`;

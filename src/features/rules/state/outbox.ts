@@ -28,7 +28,7 @@ export interface OutboxDeps {
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
-  /** Under the switch `copies`: the record of an output stays until all that its actions have sent is kept. */
+  /** With replication: the record of an output stays until all that its actions have sent is kept. */
   readonly createOutputs?: (() => KeptOutputs) | undefined;
   /** No output begins while this is true. */
   readonly isHeld?: (() => boolean) | undefined;

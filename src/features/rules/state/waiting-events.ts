@@ -4,7 +4,7 @@ import { KeyedRule, type KeyedRuleDeps } from './keyed-rule.js';
 import { RuleJoins } from './rule-joins.js';
 
 /**
- * Under the switch `copies`: keeps the acknowledged events of a rule without state until their steps have ended. An event goes into a slot of the
+ * With replication: keeps the acknowledged events of a rule without state until their steps have ended. An event goes into a slot of the
  * node that has taken it, so its steps run where `placement` says. The next owner of that slot runs them again.
  */
 export class WaitingEvents {

@@ -87,7 +87,7 @@ function readCopy(bytes: Uint8Array, at: number, checksum: Checksum): SegmentHea
   return { kind: 'good', header, seed };
 }
 
-/** What a batch holds. `closed` stands at the end of a log that was closed in order; its body is the log's first sequence. */
+/** What a batch holds. `closed` stands at the end of a log that was closed cleanly; its body is the log's first sequence. */
 export const batchKinds = { records: 0, closed: 1 } as const;
 
 /** Bits of a batch's flags. */

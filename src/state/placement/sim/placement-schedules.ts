@@ -76,8 +76,8 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   async powerFailure(cluster) {
     if (!cluster.kind.isStored) return;
     const { names } = cluster;
-    const isOrderly = cluster.random.below(3) === 0;
-    if (isOrderly) for (const name of names) await cluster.stop(name);
+    const isGraceful = cluster.random.below(3) === 0;
+    if (isGraceful) for (const name of names) await cluster.stop(name);
     else for (const name of names) cluster.kill(name, 'power');
     // Nodes that left one by one did not see the later changes, and wait for those that stayed.
     for (const name of cluster.random.below(2) === 0 ? names : names.toReversed()) {

@@ -4,10 +4,10 @@ import { perNode } from '../../../host/host-of.js';
 import type { Sinks } from '../api.js';
 import { NodeSinks } from '../node-sinks.js';
 
-/** The sinks of a node. They exist before it starts, and withhold until it knows them. Without the switch `copies` they only take claims. */
+/** The sinks of a node. They exist before it starts, and withhold until it knows them. Without replication they only take claims. */
 export const nodeSinksOf = perNode('takers', (host) => new NodeSinks(host));
 
-/** `undefined` without the switch `copies`: nothing is kept then beyond what the bus confirms. */
+/** `undefined` without replication: nothing is kept then beyond what the bus confirms. */
 export function keeperOf(node: Pick<HostNode, 'parts'>): Sinks | undefined {
   return copiesOf(node) === undefined ? undefined : nodeSinksOf(node);
 }

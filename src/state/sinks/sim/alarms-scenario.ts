@@ -14,7 +14,7 @@ import { keeperOf } from '../api/keeper-of.js';
 import { findAlarmFaults } from './alarms-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
-/** Reports that mostly change nothing, to an alarm rule on three nodes with the switch `copies`. */
+/** Reports that mostly change nothing, to an alarm rule on three nodes with replication. */
 export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,

@@ -14,7 +14,7 @@ import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../..
 import { findReportFaults, type TakenReports } from './reports-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
-/** Reports through the brokers of three nodes with the switch `copies`, to a stream, three rules and a bridge. */
+/** Reports through the brokers of three nodes with replication, to a stream, three rules and a bridge. */
 export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,

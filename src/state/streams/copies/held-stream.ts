@@ -41,7 +41,7 @@ export interface HeldRow extends StreamFacts {
   readonly isGrowing?: true | undefined;
   /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
   readonly mended?: number | undefined;
-  /** The last run that has ended in order with a whole disk, and the end of its log. A backup from before that moment lacks this note. */
+  /** The last run that has ended gracefully with a whole disk, and the end of its log. A backup from before that moment lacks this note. */
   readonly stopped?: { readonly run: string; readonly next: number };
 }
 

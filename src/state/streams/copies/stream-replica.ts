@@ -92,7 +92,7 @@ export class StreamReplica {
     return this.#leader;
   }
 
-  /** True while an orderly stop of this node would make receipts wait for a new copy that another node can still get. */
+  /** True while a graceful shutdown of this node would make receipts wait for a new copy that another node can still get. */
   get isNeeded(): boolean {
     return this.#leader?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
   }

@@ -21,7 +21,7 @@ export async function openStream(
   let stream: HostedStream | undefined;
   try {
     await leader.open();
-    // A node that did not stop in order knows of its last moments what its newest record says.
+    // A node that did not shut down gracefully knows of its last moments what its newest record says.
     const sinceMs = stoppedMs ?? (leader.definition.topics === undefined ? undefined : await findLastTime(leader.log));
     stream = new HostedStream(leader, parts, bury);
     // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.

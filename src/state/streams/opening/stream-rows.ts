@@ -13,7 +13,7 @@ export const heldTable = 'stream copies';
 export interface StoredStream {
   readonly definition: StreamDefinition;
   readonly createdMs: number;
-  /** When the node stopped in order, or since when the stream had failed to record then. */
+  /** When the node shut down gracefully, or since when the stream had failed to record then. */
   readonly stoppedMs?: number;
 }
 

@@ -84,7 +84,7 @@ class CopiesRun {
         'removals',
         'linkless',
         'degraded',
-        'orderlyStops',
+        'gracefulStops',
         ...diskOutages,
         ...grayFailures,
       ],
@@ -222,7 +222,7 @@ class CopiesRun {
     const findRunning = (): readonly string[] => this.#names.filter((name) => cluster.running.includes(name));
     if (random.below(2) === 0) cluster.failPower(...findRunning());
     while (findRunning().length > 0) {
-      this.#run.count('orderlyStops');
+      this.#run.count('gracefulStops');
       await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
       await this.#load();
     }

@@ -60,7 +60,7 @@ async function startGateway(items: readonly DecodedItem[]): Promise<Setup> {
   return { simulator, metrics, gateway, client: component.connect('c'), open, values };
 }
 
-describe('a device gateway with the switch copies', () => {
+describe('a device gateway with replication', () => {
   it('times a report until it is kept, unless it needs no acknowledgement', async () => {
     const { simulator, metrics, gateway, client, open } = await startGateway([report]);
     client.say('frame', '', { qos: 0 });

@@ -98,7 +98,7 @@ describe('the inbox of a history', () => {
     assert.ok(listConcerns(history).includes('the inbox of history test'));
   });
 
-  it('lets no MQTT report be acknowledged under the switch copies while it is full @slow', async () => {
+  it('lets no MQTT report be acknowledged with replication while it is full @slow', async () => {
     const site = await TenantSite.start({ copies: 2 }, ['b', 'c']);
     const { plant } = site;
     const running = await plant.settle(runSimHistory(site.node, settings));

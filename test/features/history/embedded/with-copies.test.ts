@@ -7,7 +7,7 @@ import { Plant } from '../../../state/resources/plant.js';
 const nodes = ['a', 'b', 'c'];
 const rounds = 60;
 
-describe('an embedded history under the switch copies', () => {
+describe('an embedded history with replication', () => {
   it('has each acknowledged MQTT report once, after its keeper is lost amid them @slow', async () => {
     const site = await TenantSite.start({ copies: 2 }, nodes.slice(1));
     const { plant } = site;

@@ -16,7 +16,7 @@ const documents = [
 
 for (const [title, options, others] of [
   ['on one node', {}, []],
-  ['under the switch copies', { copies: 2 }, ['b', 'c']],
+  ['with replication', { copies: 2 }, ['b', 'c']],
 ] as const) {
   describe(`what reaches a history ${title} @slow`, () => {
     let site: TenantSite;

@@ -8,7 +8,7 @@ import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('a rule without state under the switch copies', function () {
+describe('a rule without state with replication', function () {
   this.timeout(180_000);
   let cluster: SimCluster;
 

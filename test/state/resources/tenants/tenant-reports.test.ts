@@ -29,7 +29,7 @@ describe('the usage of a tenant on three nodes', function usage() {
     await site.plant.pass(6000);
   });
 
-  it('agrees with what the clients have counted, across an orderly restart, and names the node that is away', async () => {
+  it('agrees with what the clients have counted, across a graceful restart, and names the node that is away', async () => {
     const counted = { messagesIn: 0, bytesIn: 0, messagesOut: 0, bytesOut: 0, connections: 1 };
     const reader = await site.connect(acme, 'reader');
     await subscribe(reader, 'room/#');

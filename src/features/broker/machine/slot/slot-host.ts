@@ -66,7 +66,7 @@ export interface SlotHost {
   /** Bytes of all changes so far. */
   writtenBytes: number;
   nameJob(slot: number): Serial;
-  /** The slots are strict, so all brokers have the switch `copies`. */
+  /** The slots are strict, so all brokers have replication. */
   readonly isStrict?: () => boolean;
   /** The state store of a replica of the slot is full. */
   readonly isStoreFull?: (slot: number) => boolean;

@@ -43,7 +43,7 @@ async function readStream(site: Site): Promise<unknown[]> {
   return found;
 }
 
-describe('a report whose stream is away, with the switch copies @slow', function suite() {
+describe('a report whose stream is away, with replication @slow', function suite() {
   this.timeout(120_000);
 
   it('gets 503 by HTTP', async () => {

@@ -118,7 +118,7 @@ async function measureStop(cluster: SimCluster, victim: string): Promise<Record<
   return longestMs;
 }
 
-describe('the orderly stop of one of three nodes with the switch copies', function () {
+describe('the graceful shutdown of one of three nodes with replication', function () {
   this.timeout(180_000);
 
   it('holds up no write on the others for more than a second, also if it leads the registry @slow', async () => {
