@@ -110,12 +110,12 @@ describe('the summaries of a history of 98126cf8', function summaries() {
   it('stay readable for a node of that release that is away for a while', async () => {
     const node = await start(today, 'a');
     await write(node, 'm/a', hourMs, [1]);
-    const countKeepers = (): number => node.rpc.instances('scalebus.history-keeper').length;
+    const countLeaders = (): number => node.rpc.instances('scalebus.history-keeper').length;
     const earlier = await start(old, 'b');
-    await eventually('both have the history', () => countKeepers() === 2);
+    await eventually('both have the history', () => countLeaders() === 2);
     await assert.rejects(node.history.move({ device: 'm/a', target: 'm/b' }), /upgrade all nodes first/);
     await stop(earlier);
-    await eventually('the old node has left', () => countKeepers() === 1);
+    await eventually('the old node has left', () => countLeaders() === 1);
     await write(node, 'm/a', hourMs, [1, 2, 4]);
     await node.history.compact();
     await stop(node);

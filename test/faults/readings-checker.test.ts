@@ -26,7 +26,7 @@ describe('the checker of the readings in the fault tests', () => {
     { shelf: 'young', level: 1 },
     { shelf: 'hours', level: 0 },
   ];
-  itAccepts('a keeper that has merged and settled', () => findMissingWork([merged, settled]));
+  itAccepts('a leader that has merged and settled', () => findMissingWork([merged, settled]));
   itRefuses('a trial without a merge', /no runs were merged/, () => findMissingWork([settled]));
   itRefuses('a trial without a settled day', /no day was settled/, () => findMissingWork([merged]));
 });

@@ -39,7 +39,7 @@ export function findReadingFaults({ points, answer }: SeenReadings): readonly st
   return [...faults, ...Array.from(expected.keys(), (cell) => `${cell} has points, but no aggregates`)];
 }
 
-/** A trial in which the keeper had nothing to do would prove nothing about compaction. */
+/** A trial in which the leader had nothing to do would prove nothing about compaction. */
 export function findMissingWork(tables: readonly SeenTable[]): readonly string[] {
   return [
     ...(tables.some(({ level }) => level > 0) ? [] : ['no runs were merged']),

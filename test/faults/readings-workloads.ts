@@ -24,7 +24,7 @@ export async function openReadings(context: WorkloadContext): Promise<Workload> 
 }
 
 /**
- * Each write has the keeper flush, settle and merge at once, so that a fault meets it at work. Some also remove a device, which starts
+ * Each write has the leader flush, settle and merge at once, so that a fault meets it at work. Some also remove a device, which starts
  * an erasure. The number is written after that removal, so a history that has the number must not have the device.
  */
 export async function openCompaction(context: WorkloadContext): Promise<Workload> {

@@ -22,9 +22,9 @@ export interface KeyedCall {
 }
 
 /** Gives the stored answer of a call, or runs its handler and stores the answer. */
-export type AnswerKeeper = (call: KeyedCall) => Promise<unknown>;
+export type AnswerStore = (call: KeyedCall) => Promise<unknown>;
 
-/** The refusal of a node without an `AnswerKeeper`. The caller tries another instance. */
+/** The refusal of a node without an `AnswerStore`. The caller tries another instance. */
 export function refuseKey(): ClusterError {
   const remedy = 'give the cluster a registry, and serve it with a node of scalebus, not of scalebus/core';
   return new ClusterError('unavailable', `this node has no store for idempotency keys: ${remedy}`);

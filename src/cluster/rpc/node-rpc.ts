@@ -34,7 +34,7 @@ import {
 } from './contract.js';
 import type { Middleware } from './context-types.js';
 import { NodeContexts } from './node-contexts.js';
-import type { AnswerKeeper } from './idempotency-key.js';
+import type { AnswerStore } from './idempotency-key.js';
 import { InstanceDirectory } from './instance-directory.js';
 import { instanceKey } from './instance-row.js';
 import { LinkValues } from './link-values.js';
@@ -285,8 +285,8 @@ export class NodeRpc implements RpcManager, Startable {
     return this.#clients.incompatible.add(listener);
   }
 
-  keepAnswers(keeper: AnswerKeeper): void {
-    this.#serving.keeper = keeper;
+  keepAnswers(answerStore: AnswerStore): void {
+    this.#serving.answerStore = answerStore;
   }
 
   current(): CallContext | undefined {

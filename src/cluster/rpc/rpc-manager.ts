@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Unlisten } from '../../core/listeners.js';
-import type { AnswerKeeper } from './idempotency-key.js';
+import type { AnswerStore } from './idempotency-key.js';
 import type { RpcOptions } from './rpc-options.js';
 import type { InstanceEvent, InvokeOptions, RpcApi, ServiceInstance } from './api.js';
 import type { ContractMethods, MethodInput, MethodOutput, ServiceContract } from './contract.js';
@@ -55,7 +55,7 @@ export interface RpcManager extends RpcApi {
   /** The call that the running code belongs to, when it runs inside a handler. */
   current(): CallContext | undefined;
   /** @internal From now on this node takes calls with an idempotency key. */
-  keepAnswers(keeper: AnswerKeeper): void;
+  keepAnswers(answerStore: AnswerStore): void;
   /** Withdraws all registrations. Resolves true when all peers know it, false when time is up first. */
   withdraw(timeoutMs: number): Promise<boolean>;
   /** Refuses new calls as `not-executed`. */

@@ -5,20 +5,20 @@ import type { Logger } from '../../core/logger.js';
 interface PendingEndParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Ends a login at its keeper. */
-  readonly end: (id: string, keeper: string) => Promise<unknown>;
+  /** Ends a login at its store. */
+  readonly end: (id: string, store: string) => Promise<unknown>;
   /** After this time a login has ended by itself. */
   readonly lifeMs: number;
 }
 
 const retryMs = 1000;
-/** For each keeper. At the limit the oldest one is forgotten. */
+/** For each store. At the limit the oldest one is forgotten. */
 const idsMax = 10_000;
 
-/** Ends logins whose keeper, a node or the registry, has not answered. Each keeper costs one timer, and gets one call at a time. */
+/** Ends logins whose store, a node or the registry, has not answered. Each store costs one timer, and gets one call at a time. */
 export class PendingEnds {
   readonly #parts: PendingEndParts;
-  /** By keeper: the ids, with the time at which each is given up. */
+  /** By store: the ids, with the time at which each is given up. */
   readonly #waiting = new Map<string, BoundedMap<string, number>>();
   readonly #timers = new Map<string, CancelTimer>();
   #isStopped = false;
@@ -27,13 +27,13 @@ export class PendingEnds {
     this.#parts = parts;
   }
 
-  add(id: string, keeper: string): void {
+  add(id: string, store: string): void {
     const { clock, lifeMs } = this.#parts;
-    const ids = this.#waiting.get(keeper) ?? new BoundedMap<string, number>(idsMax);
+    const ids = this.#waiting.get(store) ?? new BoundedMap<string, number>(idsMax);
     ids.set(id, clock.now() + lifeMs);
-    if (this.#waiting.has(keeper)) return;
-    this.#waiting.set(keeper, ids);
-    this.#endLater(keeper, ids);
+    if (this.#waiting.has(store)) return;
+    this.#waiting.set(store, ids);
+    this.#endLater(store, ids);
   }
 
   stop(): void {
@@ -41,27 +41,27 @@ export class PendingEnds {
     for (const cancel of this.#timers.values()) cancel();
   }
 
-  #endLater(keeper: string, ids: BoundedMap<string, number>): void {
+  #endLater(store: string, ids: BoundedMap<string, number>): void {
     if (this.#isStopped) return;
     const { clock, logger } = this.#parts;
     const attempt = (): void => {
-      this.#timers.delete(keeper);
-      this.#endAll(keeper, ids).catch((error: unknown) => {
-        logger.debug('the end of a login is not stored yet', { keeper, error });
-        this.#endLater(keeper, ids);
+      this.#timers.delete(store);
+      this.#endAll(store, ids).catch((error: unknown) => {
+        logger.debug('the end of a login is not stored yet', { keeper: store, error });
+        this.#endLater(store, ids);
       });
     };
-    this.#timers.set(keeper, clock.setTimer(after(clock.now(), retryMs), attempt));
+    this.#timers.set(store, clock.setTimer(after(clock.now(), retryMs), attempt));
   }
 
   /** The loop also visits the ids that are added while it waits. */
-  async #endAll(keeper: string, ids: BoundedMap<string, number>): Promise<void> {
+  async #endAll(store: string, ids: BoundedMap<string, number>): Promise<void> {
     const { clock, end } = this.#parts;
     for (const [id, untilMs] of ids) {
       if (this.#isStopped) return;
-      if (clock.now() < untilMs) await end(id, keeper);
+      if (clock.now() < untilMs) await end(id, store);
       ids.delete(id);
     }
-    this.#waiting.delete(keeper);
+    this.#waiting.delete(store);
   }
 }

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
 import type { Language } from './file/field-kinds.js';
 import type { FieldTools } from './file/fields.js';
-import { SecretKeeper, type SecretSource } from './file/secret-keeper.js';
+import { SecretRedactor, type SecretSource } from './file/secret-redactor.js';
 import { must } from '../../core/assert.js';
 import type { Clock } from '../../core/clock.js';
 import { decodeTextFile } from '../../config/text-file.js';
@@ -33,7 +33,7 @@ export function createFileTools(
       topic: (text) => must(templates.compileTopic(toPlaced(text)), 'a topic'),
     };
   };
-  return { language, secrets: new SecretKeeper(isApplied ? limitedSource : anySource) };
+  return { language, secrets: new SecretRedactor(isApplied ? limitedSource : anySource) };
 }
 
 const throwFault: ReportFault = (_place, expected, found) => {

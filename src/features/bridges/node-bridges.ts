@@ -12,7 +12,7 @@ import type { RuleFunctions } from '../../expression/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { keeperOf, nodeSinksOf } from '../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf, nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { checkRunning, checkUsable } from '../../host/running-node.js';
@@ -179,7 +179,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     queues: createQueues(streams),
     wishForLeader: (queue) =>
       streams.local === undefined ? () => undefined : streams.parts.directory.wishForLeader(queue),
-    sinks: keeperOf(node),
+    sinks: durablePublisherOf(node),
     claims: nodeSinksOf(node),
     clock,
     random: random.fork('bridges'),

@@ -25,7 +25,7 @@ import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
 import type { ReceivedMessage } from './api/bridge.js';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
-import type { Keeper } from '../../state/sinks/api.js';
+import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
@@ -158,7 +158,7 @@ export class Receiver {
   }
 
   /** With replication, only a final failure makes a dead letter. Returns the number of receivers. */
-  async #keep(sinks: Keeper, { topic, value, options }: Draft): Promise<number> {
+  async #keep(sinks: DurablePublisher, { topic, value, options }: Draft): Promise<number> {
     const { clock, newId } = this.#parts;
     const { ackTimeoutMs: timeoutMs, sending } = this.#file;
     const id = newId();

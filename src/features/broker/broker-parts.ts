@@ -1,6 +1,6 @@
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Logger } from '../../core/logger.js';
-import type { Keeper } from '../../state/sinks/api.js';
+import type { DurablePublisher } from '../../state/sinks/api.js';
 import { BrokerSessions } from './broker-sessions.js';
 import { BusRoutes } from './bus-routes.js';
 import { ClientEvents } from './client-events.js';
@@ -24,7 +24,7 @@ export interface BrokerParts {
 interface PartsDeps extends BrokerClusterDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
   readonly logger: Logger;
-  readonly keeper?: Keeper | undefined;
+  readonly durablePublisher?: DurablePublisher | undefined;
   readonly isAlone: () => boolean;
 }
 
@@ -48,7 +48,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     clock,
     reports,
     isAlone,
-    keeper: deps.keeper,
+    durablePublisher: deps.durablePublisher,
     confirm: limits.confirm,
     p2p: limits.p2p,
     publisherHeader: limits.publisherHeader,
@@ -64,8 +64,8 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     cluster,
     busRoutes,
     events,
-    awaitsJobs: deps.keeper !== undefined,
-    keeper: {
+    awaitsJobs: deps.durablePublisher !== undefined,
+    observer: {
       onDelivery: () => undefined,
       onEnded: () => undefined,
       onIncoming: () => undefined,

@@ -5,7 +5,7 @@ import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
 import { addReadinessCheck } from '../../host/readiness.js';
-import { nodeSinksOf } from '../../state/sinks/api/keeper-of.js';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { brokerContract } from './operations.js';
 
 /** The service of a running broker. */

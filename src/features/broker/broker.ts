@@ -12,7 +12,7 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqtt/packet-owner.js';
 import type { Placement } from '../../state/placement/api.js';
-import type { Keeper } from '../../state/sinks/api.js';
+import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
@@ -53,7 +53,7 @@ export interface BrokerDeps {
   /** The option `copies` of the node. */
   readonly copies?: Copies | undefined;
   /** A node has one with replication. */
-  readonly keeper?: Keeper | undefined;
+  readonly durablePublisher?: DurablePublisher | undefined;
   readonly gate: ClientGate;
   /** Without it only the option `quotas` limits users. */
   readonly users?: UserQuotas;

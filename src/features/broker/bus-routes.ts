@@ -17,7 +17,7 @@ import type {
   Receipt,
 } from '../../cluster/bus/api.js';
 import { awaitedHandler, type SinkOptions } from '../../cluster/bus/bypass.js';
-import type { Keeper, KeepOutcome } from '../../state/sinks/api.js';
+import type { DurablePublisher, KeepOutcome } from '../../state/sinks/api.js';
 import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.js';
@@ -31,7 +31,7 @@ export interface BusRoutesDeps {
   readonly clock: Clock;
   readonly reports: ClientReports;
   readonly isAlone: () => boolean;
-  readonly keeper: Keeper | undefined;
+  readonly durablePublisher: DurablePublisher | undefined;
   readonly confirm: 'delivered' | 'handled';
   readonly p2p: boolean;
   readonly publisherHeader: boolean;
@@ -111,10 +111,17 @@ export class BusRoutes {
     this.#currentTopic = busTopic;
     this.#reached = 0;
     try {
-      const { keeper, confirm } = this.#deps;
-      if (keeper !== undefined && message.qos > 0 && (confirm === 'handled' || keeper.isNeeded(busTopic))) {
+      const { durablePublisher, confirm } = this.#deps;
+      if (
+        durablePublisher !== undefined &&
+        message.qos > 0 &&
+        (confirm === 'handled' || durablePublisher.isNeeded(busTopic))
+      ) {
         const withId = id === undefined ? options : { ...withMessageId(options, id, message.publisher), id };
-        return this.#keep(message, keeper.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }));
+        return this.#keep(
+          message,
+          durablePublisher.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }),
+        );
       }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
       const named = withMessageId(options, id, message.publisher);

@@ -22,7 +22,7 @@ import { type OpenListener, openListener } from './open-listener.js';
 import { SharedDenyList } from './shared-deny-list.js';
 import { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { placementOf } from '../../state/placement/feature.js';
-import { keeperOf } from '../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { usageOf } from '../../host/node-usage.js';
 import { UserQuotas } from './user-quotas.js';
 import { brokerMetrics } from './broker-metrics.js';
@@ -83,7 +83,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     concerns: concernsOf(node),
     otherNodes: otherNodesOf(node),
     copies: copiesOf(node),
-    keeper: keeperOf(node),
+    durablePublisher: durablePublisherOf(node),
     gate,
     users,
     devices: await openDevices(plan, users),

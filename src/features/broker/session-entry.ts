@@ -3,7 +3,7 @@ import { Delivery } from './machine/delivery.js';
 import type { Message, MessageFields } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
-import { Session, type SessionKeeper, type Subscription } from './machine/session.js';
+import { Session, type SessionObserver, type Subscription } from './machine/session.js';
 import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import { countRelease, nameMessage } from './machine/slot/packet-uses.js';
 import { toEnvelope } from './machine/slot/slot-delayed.js';
@@ -36,7 +36,7 @@ export interface SessionDeps {
   readonly limits: ResolvedBrokerLimits;
   readonly counters: BrokerCounters;
   readonly reports: ClientReports;
-  readonly keeper: SessionKeeper;
+  readonly observer: SessionObserver;
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
@@ -77,7 +77,7 @@ export class SessionEntry implements OfConnection {
     this.#uses = opened.uses;
     this.session = opened.isStored
       ? this.#createRemote()
-      : new Session(this.clientId, deps.keeper, deps.limits, client.holding);
+      : new Session(this.clientId, deps.observer, deps.limits, client.holding);
     this.session.expiryMs = opening.expiryMs;
     for (const subscription of opened.subscriptions) this.restore(subscription);
   }

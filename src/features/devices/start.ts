@@ -19,7 +19,7 @@ import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { keeperOf } from '../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf, wantedCode } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
 import { messageHoldOf } from './api/message-hold.js';
@@ -68,7 +68,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       isStrict: copiesOf(node) !== undefined,
       secrets,
       node,
-      keeper: keeperOf(node),
+      durablePublisher: durablePublisherOf(node),
       store: node.storage?.state,
       findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),

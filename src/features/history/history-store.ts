@@ -58,7 +58,7 @@ export interface StoreEntryQuery extends Omit<StoreRange, 'devices'> {
 
 /** What a store has said about the answers to a question. */
 export interface StoreCompleteness extends HistoryCompleteness {
-  /** The keeper that has said it, how many losses it had found by then, and the range. Only an embedded store has keepers. */
+  /** The leader that has said it, how many losses it had found by then, and the range. Only an embedded store has leaders. */
   readonly origin?: {
     readonly keeper: string;
     readonly losses: number;

@@ -22,8 +22,8 @@ export function watchLeftInbox(host: FeatureHost): void {
     return place?.home === host.name && (place.definition.topics ?? []).length > 0;
   };
   const check = (): void => {
-    const keepers = host.clusterParts.rpc.instances('scalebus.history-keeper');
-    if (!isRecording() || keepers.some(({ id }) => id === nodeHistoryName)) return clear?.();
+    const leaders = host.clusterParts.rpc.instances('scalebus.history-keeper');
+    if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName)) return clear?.();
     clear = concernsOf(host).raise({
       kind: 'stopped',
       subject: `stream ${inbox}`,

@@ -67,7 +67,7 @@ export class KeptAnswers {
     this.#parts = parts;
   }
 
-  /** See `AnswerKeeper`. */
+  /** See `AnswerStore`. */
   async answer(call: KeyedCall): Promise<unknown> {
     const attempt = this.#createAttempt(call);
     const { signal } = call.context;

@@ -7,7 +7,7 @@ import { findOnlyZone } from '../../core/zone-spread.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { nodeSinksOf } from '../../state/sinks/api/keeper-of.js';
+import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { findMissingCopies } from './missing-copies.js';
 import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js';
 

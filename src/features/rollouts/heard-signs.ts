@@ -54,7 +54,7 @@ export class HeardSigns {
     return this.#heard.get(findTenant(device))?.get(device) ?? {};
   }
 
-  /** See `ProgressKeeper`. */
+  /** See `ProgressTracker`. */
   keep(device: string, progress: Progress): void {
     this.#note(device, { kept: structuredClone({ ...progress, atMs: this.#node.parts.clock.wallMs() }) });
   }

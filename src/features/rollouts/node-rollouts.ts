@@ -11,7 +11,7 @@ import { HeardSigns } from './heard-signs.js';
 import { holdWrites } from './hold-writes.js';
 import { LeaderAnswers } from './leader-answers.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
-import { ProgressKeeper } from './progress-keeper.js';
+import { ProgressTracker } from './progress-tracker.js';
 import { RolloutLeader } from './rollout-leader.js';
 import { rolloutMetrics } from './rollout-metrics.js';
 
@@ -31,14 +31,14 @@ export class NodeRollouts {
   readonly #stopped = new AbortController();
   readonly #ends = new Listeners<void>();
   readonly #unlistens = new Map<string, Unlisten>();
-  readonly #keeper: ProgressKeeper;
+  readonly #tracker: ProgressTracker;
   readonly #standing: Promise<void>;
   #term: { readonly leader: RolloutLeader; readonly answers: LeaderAnswers } | undefined;
 
   constructor(host: FeatureHost) {
     this.#host = host;
     this.heard = new HeardSigns(host);
-    this.#keeper = new ProgressKeeper({
+    this.#tracker = new ProgressTracker({
       host,
       count: (event) => this.#count(event),
       findLeader: () => this.term?.leader,
@@ -77,7 +77,7 @@ export class NodeRollouts {
       this.#unlistens.set(name, this.heard.listen(settings));
     }
     unlisten?.();
-    this.#keeper.configure(this.documents.values());
+    this.#tracker.configure(this.documents.values());
     holdWrites(this.#host, this.documents.values());
     this.#term?.leader.syncSoon();
   }
@@ -92,7 +92,7 @@ export class NodeRollouts {
     this.#stopped.abort();
     this.#term?.leader.stop();
     this.#ends.tell();
-    this.#keeper.configure([]);
+    this.#tracker.configure([]);
     holdWrites(this.#host, []);
     for (const unlisten of this.#unlistens.values()) unlisten();
     await this.#standing;

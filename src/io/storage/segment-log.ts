@@ -9,7 +9,7 @@ import type { CleanedRecords, Durability, Log, LogHold, LogLoss, LogReader, LogR
 import { LogCleaner } from './log-cleaner.js';
 import { LogDisk } from './log-disk.js';
 import { cutLog, markEnd, type RestingLog } from './log-end.js';
-import { LogKeeper } from './log-keeper.js';
+import { RetentionManager } from './retention-manager.js';
 import { type ReadableLog, SegmentLogReader } from './log-reader.js';
 import { LogWaiters } from './log-waiters.js';
 import { MissingFiles } from './missing-files.js';
@@ -26,7 +26,7 @@ export class SegmentLog implements Log, ReadableLog {
   readonly #writer: LogWriter;
   #usedDisk: LogDisk | undefined;
   #usedMissing: MissingFiles | undefined;
-  readonly #keeper: LogKeeper;
+  readonly #retention: RetentionManager;
   readonly #waiters: LogWaiters;
   readonly #onClosed: () => void;
   #readers: Set<SegmentLogReader> | undefined;
@@ -53,10 +53,10 @@ export class SegmentLog implements Log, ReadableLog {
     const start = { id: this.id, next, life, term, timeMs, segment, durability, segmentBytes, waitingBytesMax };
     this.#writer = new LogWriter(start, shared.pool, shared.checksum);
     this.#waiters = new LogWaiters(this.#writer, durability);
-    this.#keeper = new LogKeeper(log, opened.first, this.#writer);
+    this.#retention = new RetentionManager(log, opened.first, this.#writer);
     log.segments.onAbsent = () => this.checkFiles();
     // A new record would keep the old ones of its file for another `ageMs`. Nothing is deleted yet, because holds come after the opening.
-    if (this.#keeper.endsOldFile(next, timeMs)) this.endFile();
+    if (this.#retention.endsOldFile(next, timeMs)) this.endFile();
   }
 
   get #missing(): MissingFiles {
@@ -116,7 +116,7 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   get first(): number {
-    return this.#keeper.first;
+    return this.#retention.first;
   }
 
   get end(): number {
@@ -207,11 +207,11 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   hold(from: number): LogHold {
-    return this.#keeper.hold(from);
+    return this.#retention.hold(from);
   }
 
   trim(before: number): void {
-    this.#keeper.trim(Math.min(before, this.end));
+    this.#retention.trim(Math.min(before, this.end));
     this.retain(false);
   }
 
@@ -231,7 +231,7 @@ export class SegmentLog implements Log, ReadableLog {
       isClosing: () => this.#closing !== undefined,
       syncAll: () => this.stored('synced'),
     });
-    const limit = Math.min(this.#writer.syncedNext, this.#keeper.heldFrom);
+    const limit = Math.min(this.#writer.syncedNext, this.#retention.heldFrom);
     const cleaning = cleaner.clean(from, limit, isNeeded).finally(() => {
       this.#cleaning = undefined;
     });
@@ -245,7 +245,7 @@ export class SegmentLog implements Log, ReadableLog {
     const isAhead = from > this.next;
     const segment = await cutLog(this.#resting(), from, this.#log);
     this.#writer.restart(segment);
-    this.#keeper.restart(from, isAhead);
+    this.#retention.restart(from, isAhead);
     for (const reader of this.#readers ?? []) reader.rewind(from);
   }
 
@@ -254,11 +254,11 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#closing;
   }
 
-  /** Applies the limits, see `LogKeeper.retain`. Called when the log grew by a file, and by the store from time to time. */
+  /** Applies the limits, see `RetentionManager.retain`. Called when the log grew by a file, and by the store from time to time. */
   retain(isSpaceShort: boolean): void {
     const { timeMs } = this.#writer;
-    if (this.#keeper.endsOldFile(this.end, timeMs)) this.endFile();
-    this.#keeper.retain(this.end, isSpaceShort, timeMs);
+    if (this.#retention.endsOldFile(this.end, timeMs)) this.endFile();
+    this.#retention.retain(this.end, isSpaceShort, timeMs);
   }
 
   /** Frees what a log without traffic does not need. Called by the store from time to time. */
@@ -301,7 +301,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     const { shared, options } = this.#log;
     if (shared.disk.isFull && options.priority === 'normal') throw shared.disk.fullError();
-    if (this.#keeper.isFull) throw new ClusterError('disk-full', `log ${this.name} has reached its limit of bytes`);
+    if (this.#retention.isFull) throw new ClusterError('disk-full', `log ${this.name} has reached its limit of bytes`);
   }
 
   /** Plans the write of a record that comes now, and returns its time. */
@@ -343,7 +343,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#moreWaits.length > 0) this.#wakeReaders();
     if (this.#readyWaits.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
     if (this.#log.options.durability === 'interval') this.#syncLater();
-    if (this.files.all.length === this.#segmentCount && !this.#keeper.isRemovalDue) return;
+    if (this.files.all.length === this.#segmentCount && !this.#retention.isRemovalDue) return;
     this.#segmentCount = this.files.all.length;
     this.retain(false);
   }

@@ -6,7 +6,7 @@ import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
-import { nodeSinksOf } from '../sinks/api/keeper-of.js';
+import { nodeSinksOf } from '../sinks/api/durable-publisher-of.js';
 import { degradedNodesOf } from './api/degraded-nodes.js';
 import { hasStoredRole } from './api/stored-roles.js';
 import { SinkCopies } from './sink-copies.js';

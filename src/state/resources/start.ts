@@ -25,7 +25,7 @@ import { authorHeader, beforeTag, resourceService, toIds, variablesTag } from '.
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
-import { keeperOf } from '../sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../sinks/api/durable-publisher-of.js';
 import { unlistDeleted } from './unlist-deleted.js';
 import { list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
@@ -90,7 +90,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const watchers = new ConfigWatchers(setKind);
   mirror.changes.add(refresh);
   reportNodesWithoutTenants(node, mirror);
-  const sinks = keeperOf(node);
+  const sinks = durablePublisherOf(node);
   if (sinks !== undefined) unlistDeleted(mirror, sinks, forgotten);
   dataKeys.holders.add({ isConverted: (key) => mirror.isSealedWith(key), convert: (key) => editor.convert(key) });
   const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });

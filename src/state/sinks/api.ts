@@ -3,7 +3,7 @@ import type { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 
 /** Publishes events that must not be lost. A _sink_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
-export interface Keeper {
+export interface DurablePublisher {
   /**
    * Publishes an event on the bus, synchronously and once, and brings it to each sink. It waits for sinks that are away, and keeps the order of
    * its calls meanwhile. It never rejects.
@@ -34,8 +34,8 @@ export type KeepOutcome =
   | { readonly kind: 'kept'; readonly reached: number; readonly missing: number }
   | { readonly kind: 'retry' | 'refused'; readonly error: ClusterError };
 
-/** The keeper, as streams, bridges and rules use it. */
-export interface Sinks extends Keeper {
+/** The durable publisher, as streams, bridges and rules use it. */
+export interface Sinks extends DurablePublisher {
   /** Lists a sink in the registry, or changes what is listed. */
   claim(sink: SinkClaim): Claim;
   /** The sink exists on no node any more. Resolves when the registry has that, or after a few seconds; the removal then goes on. */
@@ -54,7 +54,7 @@ export interface Sinks extends Keeper {
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
 }
 
-/** The streams of the cluster, as the keeper uses them. */
+/** The streams of the cluster, as the durable publisher uses them. */
 export interface ServedStreams {
   /** `isOnBeat`: many reports come, and this one has waited for others. */
   append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;

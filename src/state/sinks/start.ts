@@ -1,5 +1,5 @@
 import type { FeatureHost, RunningFeature } from '../../host/feature.js';
-import { nodeSinksOf } from './api/keeper-of.js';
+import { nodeSinksOf } from './api/durable-publisher-of.js';
 
 /** Begins to follow the sinks of the cluster, and to serve those of this node. */
 export function start(host: FeatureHost): RunningFeature {

@@ -1,7 +1,7 @@
 import { findTenant } from '../../core/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
-import { nodeSinksOf } from './api/keeper-of.js';
+import { nodeSinksOf } from './api/durable-publisher-of.js';
 
 /** The entries by which reports wait for the streams and rules of tenants. */
 export function extend(host: FeatureHost): TenantPart {

@@ -14,7 +14,7 @@ import { degradedNodesOf } from '../placement/api/degraded-nodes.js';
 import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
 import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
-import { keeperOf } from '../sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../sinks/api/durable-publisher-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { CopiedScheduler, laterRole } from './copied-scheduler.js';
@@ -59,7 +59,9 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const streams = createStreams(host, { codec, directory, extension, logs, scheduler, isStarting: () => isStarting });
   const { local } = streams;
   // Before the logs are opened, which takes time: older nodes take a missing service for proof that their stream was removed.
-  if (local !== undefined) rpc.register(streamContract, streamHandlers(local, keeperOf(host)), { id: 'node' });
+  if (local !== undefined) {
+    rpc.register(streamContract, streamHandlers(local, durablePublisherOf(host)), { id: 'node' });
+  }
   await streams.start();
   const shared = { self, directory, clock, logger, secrets, bus, rpc, membership, registry: host.api(registry) };
   const copies =
@@ -81,7 +83,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
-  const sinks = keeperOf(host);
+  const sinks = durablePublisherOf(host);
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
   const stop = async (): Promise<void> => {
     foreignSinks?.stop();
@@ -100,7 +102,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
   const { name: self, environment, storage, stopAsked } = host;
   const { clock, logger, secrets } = environment;
-  const sinks = keeperOf(host);
+  const sinks = durablePublisherOf(host);
   if (sinks === undefined || storage === undefined) return undefined;
   const life = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
@@ -140,7 +142,7 @@ function createStreams(
     bus,
     concerns: concernsOf(host),
     usualCopies,
-    sinks: keeperOf(host),
+    sinks: durablePublisherOf(host),
   };
   const findLeader = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);

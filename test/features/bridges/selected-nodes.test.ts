@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
 import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const voters = ['a', 'b', 'c'];
@@ -30,7 +30,7 @@ async function apply(nodes: string, fields = ''): Promise<void> {
 }
 
 async function report(value: number): Promise<void> {
-  const sinks = must(keeperOf(cluster.node('b')), 'takers');
+  const sinks = must(durablePublisherOf(cluster.node('b')), 'takers');
   assert.equal((await cluster.settle(sinks.keep('/in/x', value))).kind, 'kept');
 }
 
@@ -99,7 +99,7 @@ describe('a bridge that only some nodes run', function () {
     const { faults, names } = cluster.disk('c');
     const { totalBytes } = faults;
     faults.totalBytes = names.usedBytes;
-    const sinks = must(keeperOf(cluster.node('b')), 'takers');
+    const sinks = must(durablePublisherOf(cluster.node('b')), 'takers');
     assert.equal((await cluster.settle(sinks.keep('/in/x', 'x'.repeat(100_000), { timeoutMs: 3000 }))).kind, 'retry');
     assert.equal((await queue()).home, 'c');
     faults.totalBytes = totalBytes;

@@ -33,7 +33,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       ),
       notes: new HistoryNotes({
         bus: () => assert.fail('no history is on'),
-        keeper: undefined,
+        durablePublisher: undefined,
         log: { warn: () => undefined },
         isOnElsewhere: () => false,
       }),

@@ -10,7 +10,7 @@ import { hostOf } from '../../../src/host/host-of.js';
 import { hasStoredRole } from '../../../src/state/placement/api/stored-roles.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import type { KeepOutcome, Sinks } from '../../../src/state/sinks/api.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -298,7 +298,7 @@ describe('sinks that change or fail', function () {
   }
 
   function sinksOf(name: string): Sinks {
-    return must(keeperOf(cluster.node(name)), 'a keeper');
+    return must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
   }
 
   function keep(name: string, value: unknown, timeoutMs = 20_000): Promise<KeepOutcome> {

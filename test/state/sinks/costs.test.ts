@@ -3,7 +3,7 @@ import { headersMax } from '../../../src/core/limits.js';
 import { must } from '../../../src/core/assert.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import type { KeepOutcome } from '../../../src/state/sinks/api.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { beatMs } from '../../../src/state/sinks/beat.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
@@ -35,7 +35,7 @@ async function startPlant(): Promise<SimCluster> {
 }
 
 function report(cluster: SimCluster, device: number, node = names[device % names.length] ?? ''): Promise<KeepOutcome> {
-  return must(keeperOf(cluster.node(node)), 'the keeper').keep(`/report/d${device}`, 20);
+  return must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keep(`/report/d${device}`, 20);
 }
 
 /** Resolves with the simulated time of one report. */
@@ -74,8 +74,8 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('do not wait for an output whose sink is stuck @slow', async () => {
     const cluster = await startPlant();
-    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
-    const claim = keeper.claim({
+    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
+    const claim = durablePublisher.claim({
       kind: 'bridge',
       name: 'stuck',
       patterns: ['/stuck'],
@@ -85,7 +85,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     });
     await cluster.settle(claim.known());
     const ends: KeepOutcome[] = [];
-    void keeper.keepOutput('/stuck', 20, { id: 'stuck' }).outcome.then((end) => ends.push(end));
+    void durablePublisher.keepOutput('/stuck', 20, { id: 'stuck' }).outcome.then((end) => ends.push(end));
     await cluster.pass(1000);
     const loneMs = await cluster.settle(reportAlone(cluster));
     assert.ok(ends.length === 0 && loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
@@ -93,12 +93,12 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('do not wait for the outputs that they cause themselves @slow', async () => {
     const cluster = await startPlant();
-    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
     const reportWithOutputs = async (): Promise<number> => {
       const startMs = cluster.simulator.now();
       for (let at = 0; at < 40; at += 1) {
         await report(cluster, 1, 'b');
-        keeper.keepOutput('/output/one', 20, { id: `output ${at}` });
+        durablePublisher.keepOutput('/output/one', 20, { id: `output ${at}` });
         // The acknowledgement travels to the device, and its next report comes in a later turn.
         await sleep(cluster.simulator, 1);
       }
@@ -111,7 +111,9 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
   it('do not wait at the leader of their stream for the outputs of another node @slow', async () => {
     const cluster = await startPlant();
     const keepOutput = (node: string, topic: string, at: number): unknown =>
-      must(keeperOf(cluster.node(node)), 'the keeper').keepOutput(topic, 20, { id: `${node} ${at}` });
+      must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keepOutput(topic, 20, {
+        id: `${node} ${at}`,
+      });
     const times: number[] = [];
     for (let at = 0; at < 1000; at += 1) {
       keepOutput('b', '/output/one', at);
@@ -126,10 +128,10 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('let a storm of outputs share writes and syncs, also without reports @slow', async () => {
     const cluster = await startPlant();
-    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
     const [, before] = count(cluster);
     for (let at = 0; at < 500; at += 1) {
-      keeper.keepOutput('/output/one', 20, { id: `output ${at}` });
+      durablePublisher.keepOutput('/output/one', 20, { id: `output ${at}` });
       await cluster.pass(1);
     }
     const syncs = (count(cluster)[1] - before) / 500;
@@ -138,10 +140,12 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('do not wait for an output that the bus has refused @slow', async () => {
     const cluster = await startPlant();
-    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
     // They leave no room for the mark by which the event passes the stream.
     const headers = Object.fromEntries(Array.from({ length: headersMax }, (_, at) => [`h${at}`, 'text']));
-    assert.throws(() => keeper.keepOutput('/report/full', 20, { id: 'full', headers }), { code: 'too-large' });
+    assert.throws(() => durablePublisher.keepOutput('/report/full', 20, { id: 'full', headers }), {
+      code: 'too-large',
+    });
     const loneMs = await cluster.settle(reportAlone(cluster));
     assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
   });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
 import { readField } from '../../../src/core/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -114,11 +114,11 @@ describe('sinks that a new registry does not know', function () {
     wipe();
     await start('v');
     await cluster.pass(20_000);
-    const keeper = must(keeperOf(cluster.node('b')), 'a keeper');
-    const rule = keeper.claim({ kind: 'rule', name: 'hot', patterns: ['/in/*'], group: 'rule/hot' });
-    const up = keeper.claim({ kind: 'bridge', name: 'up', patterns: ['/up/**'], group: 'up' });
+    const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'a durable publisher');
+    const rule = durablePublisher.claim({ kind: 'rule', name: 'hot', patterns: ['/in/*'], group: 'rule/hot' });
+    const up = durablePublisher.claim({ kind: 'bridge', name: 'up', patterns: ['/up/**'], group: 'up' });
     await cluster.settle(Promise.all([rule.known(), up.known()]));
-    await cluster.settle(Promise.all([keeper.remove('rule', 'hot'), up.withdraw()]));
+    await cluster.settle(Promise.all([durablePublisher.remove('rule', 'hot'), up.withdraw()]));
     await cluster.pass(3000);
     assert.deepEqual(await keepAll(), ['kept', 'kept', 'kept']);
   });
@@ -140,8 +140,8 @@ describe('sinks that a new registry does not know', function () {
   }
 
   async function keep(topic: string, value: number, name = 'b'): Promise<string> {
-    const keeper = must(keeperOf(cluster.node(name)), 'a keeper');
-    return (await cluster.settle(keeper.keep(topic, value, { timeoutMs: 3000 }))).kind;
+    const durablePublisher = must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+    return (await cluster.settle(durablePublisher.keep(topic, value, { timeoutMs: 3000 }))).kind;
   }
 
   async function keepAll(): Promise<readonly string[]> {

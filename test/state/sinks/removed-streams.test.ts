@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { must } from '../../../src/core/assert.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { ReplicaCluster } from '../streams/replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -34,11 +34,11 @@ function watchWarnings(): () => number {
 }
 
 async function keep(node: string, topic = '/in/x'): Promise<string> {
-  const keeper = must(keeperOf(nodes.cluster.node(node)), 'a keeper');
-  return (await nodes.cluster.settle(keeper.keep(topic, 1, { timeoutMs: 1000 }))).kind;
+  const durablePublisher = must(durablePublisherOf(nodes.cluster.node(node)), 'a durable publisher');
+  return (await nodes.cluster.settle(durablePublisher.keep(topic, 1, { timeoutMs: 1000 }))).kind;
 }
 
-const isNeeded = (node: string, topic = '/in/x') => keeperOf(nodes.cluster.node(node))?.isNeeded(topic);
+const isNeeded = (node: string, topic = '/in/x') => durablePublisherOf(nodes.cluster.node(node))?.isNeeded(topic);
 
 /** The leader removes the stream, and dies before the registry has heard of it. */
 async function interruptRemoval(): Promise<void> {

@@ -7,7 +7,7 @@ import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarm
 import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -229,7 +229,10 @@ describe('acknowledged reports', function () {
       await cluster.settle(start(name, withCopies(names)));
       await cluster.pass(5000);
       const node = cluster.node(name);
-      assert.equal((await cluster.settle(must(keeperOf(node), 'a keeper').keep(`/in/${name}`, true))).kind, 'kept');
+      assert.equal(
+        (await cluster.settle(must(durablePublisherOf(node), 'a durable publisher').keep(`/in/${name}`, true))).kind,
+        'kept',
+      );
       keys.push(name);
       const { alarms } = await cluster.settle(clusterAlarms(node).list({}));
       assert.deepEqual(

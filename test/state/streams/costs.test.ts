@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
 import { writeTickMs } from '../../../src/io/storage/machine/write-pace.js';
 import { joinMs } from '../../../src/state/streams/copies/beat-join.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const count = 500;
@@ -40,7 +40,8 @@ async function start(names: readonly string[]) {
     for await (const { topic } of stream.read({ untilNow: true })) topics.push(topic);
     return topics.filter((topic) => topic.startsWith('/report/')).length;
   };
-  const keep = (node: string, topic: string) => must(keeperOf(cluster.node(node)), 'the keeper').keep(topic, 20);
+  const keep = (node: string, topic: string) =>
+    must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keep(topic, 20);
   return { cluster, stream, measure, timeOf, countReports, keep };
 }
 

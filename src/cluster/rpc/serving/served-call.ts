@@ -17,7 +17,7 @@ import type { Link } from '../../link/api.js';
 import type { CallHead } from '../call-metadata.js';
 import type { CallScope, ScopedCall } from '../call-scope.js';
 import { CreditedQueue } from '../credited-queue.js';
-import { type AnswerKeeper, idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
+import { type AnswerStore, idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
 import type { Live, LiveList } from '../../../core/collections/live-list.js';
 import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
 import { checkValue, checkValueNow } from './schema-check.js';
@@ -57,7 +57,7 @@ export interface ServingContext {
   readonly active: LiveList<ServedCall>;
   readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
   /** Set as soon as this node has a store for idempotency keys. */
-  keeper?: AnswerKeeper;
+  answerStore?: AnswerStore;
   /** Items that the caller of a channel may send in advance. */
   readonly inputWindow: number;
   dropped(count: number): void;
@@ -184,7 +184,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   /** Says why the handler may not begin now. */
   findRefusal(input: unknown): ClusterError | undefined {
-    if (this.idempotencyKey !== undefined && this.#shared.keeper === undefined) return refuseKey();
+    if (this.idempotencyKey !== undefined && this.#shared.answerStore === undefined) return refuseKey();
     const late = this.#shared.usage?.late;
     if (late?.isShort !== true) return undefined;
     // A program would lose its one-way call without an error.
@@ -517,7 +517,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   /** Inside the interceptors, so that they check a repetition too. */
   #keepAnswer(): ServedMethod['handler'] {
-    const [{ keeper, scope }, method, sent] = [this.#shared, this.#method, this.#given];
+    const [{ answerStore, scope }, method, sent] = [this.#shared, this.#method, this.#given];
     // The handler begins after a wait, and must still find its call.
     scope.watch();
     return (input, context) => {
@@ -526,7 +526,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
         onAbort(limit.signal, (reason) => this.#abortHandler(reason));
         return method.handler(input, context);
       };
-      return keeper?.({ context, method, input: sent, run });
+      return answerStore?.({ context, method, input: sent, run });
     };
   }
 

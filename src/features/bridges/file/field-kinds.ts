@@ -7,7 +7,7 @@ import { converted, either, lateSecret, lazy, list, map, text } from '../../../c
 import { findFileName } from '../../../config/read-leaf.js';
 import { type LateSecret, resolveSecret } from '../../../config/secret-text.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
-import type { SecretKeeper } from './secret-keeper.js';
+import type { SecretRedactor } from './secret-redactor.js';
 
 /** A compiled expression or template. */
 export type OfEvent<Value> = (event: BusEvent) => Value;
@@ -29,7 +29,7 @@ export interface Language {
 /** What the fields of one group are read with. */
 export interface GroupTools {
   readonly language: Language;
-  readonly secrets: SecretKeeper;
+  readonly secrets: SecretRedactor;
 }
 
 /** The tools of each reading, by its options. */

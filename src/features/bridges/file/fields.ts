@@ -29,12 +29,12 @@ import {
   texts,
   toolsByOptions,
 } from './field-kinds.js';
-import type { SecretKeeper } from './secret-keeper.js';
+import type { SecretRedactor } from './secret-redactor.js';
 
 /** What all groups of a file share. */
 export interface FieldTools {
   readonly language: (captures: readonly string[]) => Language;
-  readonly secrets: SecretKeeper;
+  readonly secrets: SecretRedactor;
 }
 
 /** The tools of a file, and how its values are read. */

@@ -8,7 +8,7 @@ import { deliveryFields } from '../options.js';
 import { Fields, type FieldTools } from './fields.js';
 import { type Forward, readForward, readSubscription, type Route } from './read-routes.js';
 import { readServers, type ServerEntry } from './read-servers.js';
-import type { SecretKeeper } from './secret-keeper.js';
+import type { SecretRedactor } from './secret-redactor.js';
 import type { ReadOptions } from '../../../config/field.js';
 
 /** How a connector is found and loaded. */
@@ -45,7 +45,7 @@ export interface BridgeFile extends BridgeRules {
   readonly forwards: readonly Forward[];
   readonly subscriptions: readonly Route[];
   readonly connector: BridgeConnector;
-  readonly secrets: SecretKeeper;
+  readonly secrets: SecretRedactor;
   /** Only the bridge of a feature has one. */
   readonly endState?: EndState;
 }

@@ -3,7 +3,7 @@ import type { BridgeServer, BridgeTls } from '../api/bridge.js';
 import { type loginFields, serverFields } from '../options.js';
 import type { ReadText } from './field-kinds.js';
 import type { Fields } from './fields.js';
-import type { SecretKeeper } from './secret-keeper.js';
+import type { SecretRedactor } from './secret-redactor.js';
 import { mark, type ServerAddress } from './server-address.js';
 
 /** A server of a bridge file. Its `url` has `${NAME}` for each variable. */
@@ -21,7 +21,7 @@ type Login = Resolved<typeof loginFields>;
 const serversMax = 32;
 
 /** The servers in their order of preference. Each has the login at the top of the file, unless it has its own. */
-export function readServers(top: Fields, secrets: SecretKeeper): readonly [ServerEntry, ...ServerEntry[]] {
+export function readServers(top: Fields, secrets: SecretRedactor): readonly [ServerEntry, ...ServerEntry[]] {
   const {
     server = [],
     backupServer = [],
@@ -47,7 +47,7 @@ function toServer(
   address: ServerAddress,
   own: Login,
   common: Login,
-  secrets: SecretKeeper,
+  secrets: SecretRedactor,
 ): Omit<ServerEntry, 'place'> {
   const { scheme } = address;
   const url = address.url.replaceAll(new RegExp(`${mark}(\\w+)${mark}`, 'g'), '$${$1}');
@@ -77,7 +77,7 @@ function toServer(
 }
 
 /** Returns what reads a part of an address. The values of its variables are then hidden in all reports. */
-function fillVariables(text: string, secrets: SecretKeeper): ReadText {
+function fillVariables(text: string, secrets: SecretRedactor): ReadText {
   const pieces = text.split(mark);
   const fill = async (piece: string, at: number): Promise<string> => {
     if (at % 2 === 0) return piece;

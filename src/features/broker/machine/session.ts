@@ -37,7 +37,7 @@ export interface SessionLink {
 }
 
 /** Learns what changes in a session, so that it can be stored. */
-export interface SessionKeeper {
+export interface SessionObserver {
   /** Replication is on, so publishers wait for the heap as long as it takes. */
   readonly isStrict?: boolean;
   /** A delivery is new, was sent, or was released. */
@@ -101,7 +101,7 @@ export class Session {
   /** How long the session is kept without a connection; `Infinity` for ever. */
   expiryMs = 0;
   readonly subscriptions: Map<string, Subscription> = new Map();
-  readonly #keeper: SessionKeeper;
+  readonly #observer: SessionObserver;
   readonly #limits: SessionLimits;
   readonly #holding: Holding | undefined;
   /** Sent and not yet acknowledged, in the order in which they were sent. */
@@ -119,10 +119,10 @@ export class Session {
   #unacknowledged = 0;
   #link: SessionLink | undefined;
 
-  constructor(clientId: string, keeper: SessionKeeper, limits: SessionLimits, holding?: Holding) {
+  constructor(clientId: string, observer: SessionObserver, limits: SessionLimits, holding?: Holding) {
     this.#holding = holding;
     this.clientId = clientId;
-    this.#keeper = keeper;
+    this.#observer = observer;
     this.#limits = limits;
   }
 
@@ -167,11 +167,11 @@ export class Session {
     // A slot gives a message at QoS 0 only to queue it. The node of the connection then acknowledges it for the client.
     if (delivery.qos === 0 && delivery.stored === undefined) {
       if (delivery.message.retain && this.#held?.hold(delivery) === true) return;
-      if (link === undefined) this.#keeper.onDropped(this, delivery, 'not-connected');
-      else if (link.isFull) this.#keeper.onDropped(this, delivery, 'not-reading');
-      else if (!link.publish(delivery, false)) this.#keeper.onDropped(this, delivery, 'too-large');
+      if (link === undefined) this.#observer.onDropped(this, delivery, 'not-connected');
+      else if (link.isFull) this.#observer.onDropped(this, delivery, 'not-reading');
+      else if (!link.publish(delivery, false)) this.#observer.onDropped(this, delivery, 'too-large');
     } else if (link !== undefined && this.#maySend(link) && this.queuedCount === 0 && this.#again.length === 0) {
-      if (delivery.message.isExpired(now)) this.#keeper.onDropped(this, delivery, 'expired');
+      if (delivery.message.isExpired(now)) this.#observer.onDropped(this, delivery, 'expired');
       else this.#send(delivery, link);
     } else this.#enqueue(delivery);
   }
@@ -212,7 +212,7 @@ export class Session {
     }
     if (!delivery.isReleased) {
       delivery.isReleased = true;
-      this.#keeper.onDelivery(this, delivery);
+      this.#observer.onDelivery(this, delivery);
     }
     this.#link?.release(packetId);
     return true;
@@ -241,14 +241,14 @@ export class Session {
   openIncoming(packetId: number): void {
     if (!this.hasIncoming(packetId)) this.#countIncoming(1);
     (this.#incoming ??= new Set()).add(packetId);
-    this.#keeper.onIncoming(this, packetId, true);
+    this.#observer.onIncoming(this, packetId, true);
   }
 
   /** PUBREL, or a refused message. Returns false for an unknown packet identifier. */
   closeIncoming(packetId: number): boolean {
     if (this.#incoming?.delete(packetId) !== true) return false;
     this.#countIncoming(-1);
-    this.#keeper.onIncoming(this, packetId, false);
+    this.#observer.onIncoming(this, packetId, false);
     return true;
   }
 
@@ -265,7 +265,7 @@ export class Session {
       return true;
     };
     for (const delivery of this.#sent.values()) if (take(delivery)) this.#forget(delivery);
-    for (const delivery of this.#takeWaiting(take)) this.#keeper.onEnded(this, delivery);
+    for (const delivery of this.#takeWaiting(take)) this.#observer.onEnded(this, delivery);
     return taken;
   }
 
@@ -339,10 +339,10 @@ export class Session {
     this.#sent.set(delivery.packetId, delivery);
     this.#countProperties(delivery, 1);
     this.#count(delivery);
-    this.#keeper.onDelivery(this, delivery);
+    this.#observer.onDelivery(this, delivery);
     if (link.publish(delivery, false)) return;
     this.#forget(delivery);
-    this.#keeper.onDropped(this, delivery, 'too-large');
+    this.#observer.onDropped(this, delivery, 'too-large');
   }
 
   #sendAgain(link: SessionLink): void {
@@ -357,7 +357,7 @@ export class Session {
     this.#count(delivery);
     if (link.publish(delivery, true)) return;
     this.#forget(delivery);
-    this.#keeper.onDropped(this, delivery, 'too-large');
+    this.#observer.onDropped(this, delivery, 'too-large');
   }
 
   #count(delivery: Delivery): void {
@@ -367,7 +367,7 @@ export class Session {
 
   #finish(delivery: Delivery, code: number): void {
     this.#forget(delivery);
-    if (code >= 0x80) this.#keeper.onDropped(this, delivery, 'refused');
+    if (code >= 0x80) this.#observer.onDropped(this, delivery, 'refused');
   }
 
   #forget(delivery: Delivery): void {
@@ -375,7 +375,7 @@ export class Session {
     this.#countProperties(delivery, -1);
     if (delivery.isCounted && this.#link !== undefined) this.#unacknowledged -= 1;
     delivery.isCounted = false;
-    this.#keeper.onEnded(this, delivery);
+    this.#observer.onEnded(this, delivery);
   }
 
   /** The next packet identifier that no sent message has. `receiveMax` and the limit of stored ones keep some free. */
@@ -394,7 +394,7 @@ export class Session {
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
       const oldest = this.#mayReplaceOldest(delivery) ? this.#shift() : undefined;
       if (oldest === undefined) {
-        this.#keeper.onDropped(this, delivery, 'queue-full');
+        this.#observer.onDropped(this, delivery, 'queue-full');
         return;
       }
       freedBytes += oldest.message.keptBytes;
@@ -405,23 +405,23 @@ export class Session {
     const refusal = grows ? this.#findRefusal(delivery) : undefined;
     if (refusal !== undefined) {
       this.#holding?.usage.reportLoss(refusal.why);
-      this.#keeper.onDropped(this, delivery, 'queue-full');
+      this.#observer.onDropped(this, delivery, 'queue-full');
       return;
     }
     this.#queue.push(delivery);
     this.#countQueued(delivery, 1);
     // Messages at QoS 0 do not pass a stored session, and a shared message may go to another member.
     if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
-      this.#held ??= new HeldChanges((replaced) => this.#keeper.onDropped(this, replaced, 'not-reading'));
+      this.#held ??= new HeldChanges((replaced) => this.#observer.onDropped(this, replaced, 'not-reading'));
       this.#held.onQueued(delivery);
     }
-    this.#keeper.onDelivery(this, delivery);
+    this.#observer.onDelivery(this, delivery);
   }
 
   #findRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', keptBytes);
-    if (qos > 0 && this.#keeper.isStrict === true) {
+    if (qos > 0 && this.#observer.isStrict === true) {
       return holding?.usage.findStrictRefusal(holding.payer, keptBytes);
     }
     return holding?.usage.findLastRefusal(holding.payer, keptBytes, isLossless(this.#limits));
@@ -463,8 +463,8 @@ export class Session {
   }
 
   #drop(delivery: Delivery, why: DropReason): void {
-    this.#keeper.onEnded(this, delivery);
-    this.#keeper.onDropped(this, delivery, why);
+    this.#observer.onEnded(this, delivery);
+    this.#observer.onDropped(this, delivery, why);
     this.#sendHeld(delivery);
   }
 
@@ -472,7 +472,7 @@ export class Session {
   #sendHeld(queued: Delivery): void {
     const held = this.#held?.release(queued);
     if (held === undefined || this.#link?.publish(held, false) === true) return;
-    this.#keeper.onDropped(this, held, this.#link === undefined ? 'not-connected' : 'too-large');
+    this.#observer.onDropped(this, held, this.#link === undefined ? 'not-connected' : 'too-large');
   }
 }
 

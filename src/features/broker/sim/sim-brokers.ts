@@ -14,7 +14,7 @@ import { concernsOf } from '../../../host/concerns.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
-import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
 import { read } from '../../../config/read.js';
 import { brokerMetrics } from '../broker-metrics.js';
@@ -116,7 +116,7 @@ export class SimBrokers {
       concerns: concernsOf(node),
       otherNodes: otherNodesOf(node),
       copies: copiesOf(node),
-      keeper: keeperOf(node),
+      durablePublisher: durablePublisherOf(node),
       gate,
       devices: await this.openDevices?.(node),
       isAlone,

@@ -15,7 +15,7 @@ import { productsOf } from './node-products.js';
 import { checkRunning } from '../../../host/running-node.js';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.js';
 import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
-import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import type { Given } from '../../../config/field.js';
 import { code, fields, having } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
@@ -179,7 +179,7 @@ export async function openGateway(
   const gateway = new Gateway(
     {
       bus,
-      keeper: keeperOf(node),
+      durablePublisher: durablePublisherOf(node),
       component,
       protocol,
       sessions,

@@ -5,7 +5,7 @@ import { topicSegment } from '../../../core/topic.js';
 import { perNode } from '../../../host/host-of.js';
 import { traceTopicHeader } from '../../../io/metrics/tracing.js';
 import type { Sinks } from '../../../state/sinks/api.js';
-import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 
 /** A command or a change of an alarm, for the history. */
 export interface HistoryNote {
@@ -24,7 +24,7 @@ export interface HistoryNote {
 /** What notes need of their node. */
 export interface NotesDeps {
   readonly bus: () => BusApi;
-  readonly keeper: Sinks | undefined;
+  readonly durablePublisher: Sinks | undefined;
   readonly log: Pick<LimitedLog, 'warn'>;
   /** True if other nodes may have a history that this one does not know. */
   readonly isOnElsewhere: () => boolean;
@@ -64,18 +64,18 @@ export class HistoryNotes {
 
   /** Call it only if the product `isRecorded`. Resolves with false if the note should come again. Logs a failure, and never rejects. */
   async add({ kind, product, device, id, ...value }: HistoryNote): Promise<boolean> {
-    const { bus, keeper, log } = this.#deps;
+    const { bus, durablePublisher, log } = this.#deps;
     const below = device === undefined ? '' : `/${topicSegment(toOwnName(product))}/${topicSegment(device)}`;
     const topic = `${busRootOf(findTenant(product))}/scalebus/history${below}/${kind}`;
     const warn = (error: unknown): void => log.warn('the history lacks a command or an alarm', { topic, error });
     try {
-      if (keeper === undefined) {
+      if (durablePublisher === undefined) {
         bus().publish(topic, value, { headers });
         return true;
       }
       const outcome = await (id === undefined
-        ? keeper.keep(topic, value, { headers })
-        : keeper.keepOutput(topic, value, { headers, id }).outcome);
+        ? durablePublisher.keep(topic, value, { headers })
+        : durablePublisher.keepOutput(topic, value, { headers, id }).outcome);
       if (outcome.kind !== 'kept') warn(outcome.error);
       return outcome.kind !== 'retry';
     } catch (error) {
@@ -90,7 +90,7 @@ export const historyNotesOf = perNode('notes for the history', (host) => {
   const { logger, clock } = host.environment;
   return new HistoryNotes({
     bus: () => host.bus,
-    keeper: keeperOf(host),
+    durablePublisher: durablePublisherOf(host),
     log: new LimitedLog(logger, clock),
     // A node without a data folder cannot have the option `history`.
     isOnElsewhere: () => host.storage === undefined && host.clusterParts.rpc.instances('scalebus.history').length > 0,

@@ -29,7 +29,7 @@ export interface VisitPeers {
 }
 
 /** A node that has kept a device against a visitor. */
-interface Keeper {
+interface Incumbent {
   readonly node: string;
   /** Until when further messages need not ask again. */
   readonly until: number;
@@ -41,7 +41,7 @@ export class DeviceVisits {
   readonly #owners: Owners;
   readonly #held: HeldDevices;
   readonly #peers: VisitPeers;
-  readonly #keepers = new BoundedMap<string, Keeper>(100_000);
+  readonly #incumbents = new BoundedMap<string, Incumbent>(100_000);
 
   constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, peers: VisitPeers) {
     this.#context = context;
@@ -54,9 +54,11 @@ export class DeviceVisits {
   find(visit: Visit): Whereabouts | Promise<Whereabouts> {
     const { members, clock } = this.#context;
     if (members.size <= 1 || this.#held.find(visit.name) !== undefined) return 'here';
-    const keeper = this.#keepers.get(keyOf(visit));
-    if (keeper === undefined || !members.has(keeper.node)) return this.#search(visit);
-    return visit.reply === undefined && clock.now() < keeper.until ? 'elsewhere' : this.#askAgain(keeper.node, visit);
+    const incumbent = this.#incumbents.get(keyOf(visit));
+    if (incumbent === undefined || !members.has(incumbent.node)) return this.#search(visit);
+    return visit.reply === undefined && clock.now() < incumbent.until
+      ? 'elsewhere'
+      : this.#askAgain(incumbent.node, visit);
   }
 
   /** The other side of `find`: says whether this node keeps the device. */
@@ -77,7 +79,7 @@ export class DeviceVisits {
       return false;
     });
     if (!(await endsInTime(this.#context.clock, answerMs, keeps)) || (await keeps)) return this.#remember(node, visit);
-    this.#keepers.delete(keyOf(visit));
+    this.#incumbents.delete(keyOf(visit));
     return this.#search(visit);
   }
 
@@ -106,7 +108,7 @@ export class DeviceVisits {
   }
 
   #remember(node: string, visit: Visit): 'elsewhere' {
-    if (visit.isMessage) this.#keepers.set(keyOf(visit), { node, until: after(this.#context.clock.now(), knownMs) });
+    if (visit.isMessage) this.#incumbents.set(keyOf(visit), { node, until: after(this.#context.clock.now(), knownMs) });
     return 'elsewhere';
   }
 

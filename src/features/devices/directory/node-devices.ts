@@ -75,7 +75,7 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
   readonly history: HistorySources;
   /** Only with replication. */
-  readonly keeper: Sinks | undefined;
+  readonly durablePublisher: Sinks | undefined;
   /** Only with a data folder. */
   readonly store: StateStore | undefined;
   /** The `registeredDevicesMax` of a tenant. */
@@ -137,12 +137,12 @@ export class NodeDevices implements Devices {
     this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
     this.#owner.onOrphan = (name, claim) => this.host.held.adopt(name, claim);
     const { outbox } = this.host.held;
-    const { node, keeper, store, wire } = deps;
-    if (keeper !== undefined) {
+    const { node, durablePublisher, store, wire } = deps;
+    if (durablePublisher !== undefined) {
       const held = new HeldValues(context, this.#owner, store && new SavedValues(context, store, wire));
       outbox.backups = new ValueBackups(
         context,
-        { rpc: node.rpc, keeper, degraded: degradedNodesOf(node) },
+        { rpc: node.rpc, durablePublisher, degraded: degradedNodesOf(node) },
         held,
         outbox,
       );

@@ -7,7 +7,7 @@ import { LimitedLog } from '../../../core/limited-log.js';
 import type { LogFields, Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
-import type { Keeper } from '../../../state/sinks/api.js';
+import type { DurablePublisher } from '../../../state/sinks/api.js';
 import type {
   DeviceClient,
   DeviceMessage,
@@ -57,7 +57,7 @@ interface Sender {
 export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'acknowledgements'> {
   readonly bus: BusApi;
   /** A node has one with replication. An acknowledgement then means that all sinks have the message. */
-  readonly keeper?: Keeper | undefined;
+  readonly durablePublisher?: DurablePublisher | undefined;
   readonly component: NetworkComponent;
   readonly protocol: DeviceProtocol;
   /** Gateways of one node can share this table: then a device has one session, whatever transport it uses. */
@@ -336,7 +336,7 @@ export class DeviceGateway implements Startable {
     const text = isPlain ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
     this.#warn(client, text, { topic, reason: why });
     // Some transports acknowledge `overloaded`, or tell the device to give up.
-    return outcome === 'overloaded' && this.#deps.keeper !== undefined ? 'retry' : outcome;
+    return outcome === 'overloaded' && this.#deps.durablePublisher !== undefined ? 'retry' : outcome;
   }
 
   /** Without a device, the line is for the only one that the client carries. */

@@ -2,7 +2,7 @@ import { eventTopic, reportTopic } from '../api/device-topic.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
-import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
+import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.js';
 import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { KeptReport } from '../api.js';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../../../core/report-order.js';
@@ -27,7 +27,7 @@ type Sender = Pick<DeviceSession, 'device' | 'client'>;
 /** What publishing needs. */
 export interface PublisherDeps extends ArrivalDeps {
   readonly bus: BusApi;
-  readonly keeper?: Keeper | undefined;
+  readonly durablePublisher?: DurablePublisher | undefined;
   readonly hold?: MessageHold | undefined;
   readonly counters: GatewayCounters;
   readonly products?: Products | undefined;
@@ -139,7 +139,7 @@ export class DevicePublisher {
     { decoded, timeMs, order }: TimedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
-    const { keeper } = this.#deps;
+    const { durablePublisher } = this.#deps;
     const { id } = session.device;
     const product = session.client.tenant === undefined ? session.device.product : toOwnName(session.device.product);
     const key = known?.orderKey ?? orderKeyOf(session.device);
@@ -154,9 +154,9 @@ export class DevicePublisher {
     const given = toEventHeaders(message);
     const headers = order === undefined ? given : withHeader(given, orderToHeader(order, timeMs));
     const options = { key, headers };
-    if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
+    if (message.qos > 0 && durablePublisher?.isNeeded(topic) === true) {
       const keepOptions = { id: findReportId(message, decoded), key, headers, ...this.#keepOptions };
-      return this.#onKept(session, topic, keeper.keep(topic, withOwnBytes(value), keepOptions));
+      return this.#onKept(session, topic, durablePublisher.keep(topic, withOwnBytes(value), keepOptions));
     }
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {

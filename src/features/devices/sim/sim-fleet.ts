@@ -18,7 +18,7 @@ import type {
   NetworkComponent,
   TransportMessage,
 } from '../api/device.js';
-import { keeperOf } from '../../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 
 /** The JSON protocol, in which the property `ts` of a report is its time. */
@@ -68,7 +68,7 @@ export class SimFleet {
     };
     const gateway = new DeviceGateway({
       bus: node.bus,
-      keeper: keeperOf(node),
+      durablePublisher: durablePublisherOf(node),
       clock,
       random,
       logger,

@@ -9,7 +9,7 @@ import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
 import { Failures } from './failures.js';
 import { flushData, flushNames, type FlushParts } from './flush.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 import type { Ledger, Work } from './ledger.js';
 import { DeviceList } from './machine/device-list.js';
 import { FreshData } from './fresh-data.js';
@@ -40,12 +40,12 @@ const sliceMs = 4;
 /** The state for which a job was planned. */
 type Planned = Pick<JobParts, 'view' | 'keepMs' | 'nowMs'>;
 
-/** Has the data of a keeper, and moves it from memory into tables and from small tables into large ones. */
+/** Has the data of a leader, and moves it from memory into tables and from small tables into large ones. */
 export class Compactor {
   readonly devices: DeviceList = new DeviceList();
   /** Told when a work has ended. */
   readonly changes: Listeners<void> = new Listeners();
-  readonly #parts: KeeperParts;
+  readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #pages: PageStore;
   readonly #room: Room;
@@ -77,14 +77,14 @@ export class Compactor {
   urgency = 0;
   /** Such a caller was refused for lack of room. Its work stays due until it is done for the inbox before this sequence. */
   owedUntil: number | undefined;
-  /** What the inbox had when this keeper began has been read. */
+  /** What the inbox had when this leader began has been read. */
   hasReadInbox = false;
-  /** The erasures that this keeper has ended. */
+  /** The erasures that this leader has ended. */
   erasures = 0;
-  /** Counts the losses that were found since the keeper began. */
+  /** Counts the losses that were found since the leader began. */
   losses = 0;
 
-  constructor(parts: KeeperParts, ledger: Ledger, end: CancelToken, onReplaced: (error: unknown) => void) {
+  constructor(parts: LeaderParts, ledger: Ledger, end: CancelToken, onReplaced: (error: unknown) => void) {
     this.#parts = parts;
     this.#ledger = ledger;
     this.#end = end;
@@ -309,7 +309,7 @@ export class Compactor {
     }
   }
 
-  /** It is a flush that reads nothing of the inbox, so keepers of all releases understand it. */
+  /** It is a flush that reads nothing of the inbox, so leaders of all releases understand it. */
   async #commitRewrite(rewrite: Rewrite, tables: readonly Table[], work: Work): Promise<void> {
     const { source, target } = rewrite;
     const { inboxNext, recordedMs, rank } = this.#ledger.manifest;
@@ -359,7 +359,7 @@ export class Compactor {
       failures.clear();
     } catch (error) {
       const code = readField(error, 'code');
-      // Another keeper has committed, or a stream was removed.
+      // Another leader has committed, or a stream was removed.
       if (code === 'conflict' || code === 'not-found') this.#onReplaced(error);
       else if (!this.#end.cancelled) failures.add(error);
     }
@@ -469,7 +469,7 @@ export class Compactor {
 
   #pause(): Promise<void> {
     if (this.#end.cancelled) {
-      throw new ClusterError('unavailable', 'this node is not the keeper of the history any more');
+      throw new ClusterError('unavailable', 'this node is not the leader of the history any more');
     }
     return this.#yield();
   }

@@ -1,16 +1,16 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import { Failures } from './failures.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 import type { DeviceList } from './machine/device-list.js';
 import { firstKeptDay } from './machine/plan-job.js';
 import { wholeRun } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 
 /** What a search needs. */
-export interface SearchParts extends KeeperParts {
+export interface SearchParts extends LeaderParts {
   readonly devices: DeviceList;
   readonly view: () => StoreView;
-  /** Throws when the keeper has ended. */
+  /** Throws when the leader has ended. */
   readonly pause: () => Promise<void>;
   readonly end: CancelToken;
 }

@@ -4,13 +4,13 @@ import type { StreamSource } from '../../../state/streams/api.js';
 import type { HistoryDefinition } from '../history-definition.js';
 import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 import { dayOf } from './machine/manifest.js';
 import { firstKeptDay } from './machine/plan-job.js';
 import { findStoreSizes, type StoreSizes } from './store-sizes.js';
 
 /** What an embedded history records and keeps. It MUST be the same on all nodes. */
-export interface EmbeddedSettings extends Pick<KeeperParts, 'keepMs' | 'keepSummariesMs' | 'take'> {
+export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'take'> {
   readonly name: string;
   /** The patterns that the inbox records. */
   readonly topics: readonly string[];

@@ -18,34 +18,34 @@ import type {
 } from '../history-store.js';
 import { toDeviceRecords } from '../intake/written-points.js';
 import { type HistoryStreams, ownTopics } from './history-streams.js';
-import type { keeperContract } from './keeper-contract.js';
-import type { KeeperSeat } from './keeper-seat.js';
-import { isLessComplete, type Keeper } from './keeper.js';
+import type { leaderContract } from './leader-contract.js';
+import type { LeaderSeat } from './leader-seat.js';
+import { isLessComplete, type HistoryLeader } from './history-leader.js';
 import type { Rewrite } from './rewrite-device.js';
 
 /** What the store of a node is built on. */
 export interface EmbeddedParts {
   readonly self: string;
   readonly streams: HistoryStreams;
-  readonly seat: KeeperSeat;
-  readonly client: ServiceClient<typeof keeperContract.methods>;
-  /** The node that should be the keeper now. */
-  readonly findKeeper: () => string;
+  readonly seat: LeaderSeat;
+  readonly client: ServiceClient<typeof leaderContract.methods>;
+  /** The node that should be the leader now. */
+  readonly findLeader: () => string;
   readonly hasOlderNode: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The same question for the keeper of this node, and for that of another one. */
+/** The same question for the leader of this node, and for that of another one. */
 interface Question<Item> {
-  readonly here: (keeper: Keeper) => AsyncIterable<Item>;
+  readonly here: (leader: HistoryLeader) => AsyncIterable<Item>;
   readonly there: (options: CallOptions) => AsyncIterable<Item>;
 }
 
-/** How long a question waits for a new keeper, from its first failure on. */
+/** How long a question waits for a new leader, from its first failure on. */
 const takeOverMs = 15_000;
 const retryMs = 100;
-/** Batches that the keeper may send ahead. */
+/** Batches that the leader may send ahead. */
 const credit = 2;
 const passingCodes: ReadonlySet<unknown> = new Set([
   'unavailable',
@@ -54,13 +54,13 @@ const passingCodes: ReadonlySet<unknown> = new Set([
   'not-executed',
   'link-lost',
 ]);
-/** About the bytes of one record of `write`. The keeper takes it in one step. */
+/** About the bytes of one record of `write`. The leader takes it in one step. */
 const writeBytesMax = 128 * 1024;
 const writesAtOnce = 8;
-/** How long a write waits for the keeper's word on its devices. */
+/** How long a write waits for the leader's word on its devices. */
 const expectMs = 2000;
 
-/** An embedded history as every node has it: it writes to the inbox, and asks the keeper. */
+/** An embedded history as every node has it: it writes to the inbox, and asks the leader. */
 export class EmbeddedStore implements HistoryStore {
   readonly #parts: EmbeddedParts;
 
@@ -75,16 +75,16 @@ export class EmbeddedStore implements HistoryStore {
     const range = { fromMs, toMs };
     return this.#call(
       cancel,
-      (keeper) => keeper.catchUp(range, cancel),
+      (leader) => leader.catchUp(range, cancel),
       (options) => this.#parts.client.catchUp(range, { ...options, timeoutMs: takeOverMs }),
     );
   }
 
-  /** Does now what the keeper would do within the next hours. */
+  /** Does now what the leader would do within the next hours. */
   compact(cancel: CancelToken): Promise<void> {
     return this.#call(
       cancel,
-      (keeper) => keeper.compact(cancel),
+      (leader) => leader.compact(cancel),
       (options) => this.#parts.client.compact(undefined, options),
     );
   }
@@ -95,7 +95,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly string[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.listDevices(product, cancel, promised),
+      here: (leader) => leader.listDevices(product, cancel, promised),
       there: (options) => this.#parts.client.listDevices({ product, promised }, { ...options, credit }),
     });
   }
@@ -106,7 +106,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.ask(cancel, promised, (reader) => reader.summarize(query)),
+      here: (leader) => leader.ask(cancel, promised, (reader) => reader.summarize(query)),
       there: (options) => this.#parts.client.summarize({ ...query, promised }, { ...options, credit }),
     });
   }
@@ -117,7 +117,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.ask(cancel, promised, (reader) => reader.readPoints(selection)),
+      here: (leader) => leader.ask(cancel, promised, (reader) => reader.readPoints(selection)),
       there: (options) => this.#parts.client.readPoints({ ...selection, promised }, { ...options, credit }),
     });
   }
@@ -128,7 +128,7 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryEntry[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.ask(cancel, promised, (reader) => reader.readEntries(query)),
+      here: (leader) => leader.ask(cancel, promised, (reader) => reader.readEntries(query)),
       there: (options) => this.#parts.client.readEntries({ ...query, promised }, { ...options, credit }),
     });
   }
@@ -159,16 +159,16 @@ export class EmbeddedStore implements HistoryStore {
     }
     await this.#call(
       cancel,
-      (keeper) => keeper.rewrite(rewrite, cancel),
+      (leader) => leader.rewrite(rewrite, cancel),
       (options) => client.rewrite(rewrite, options),
     );
   }
 
-  /** The keeper must store all that the inbox has acknowledged, so a refusal comes before. The inbox also takes writes while the keeper is away. */
+  /** The leader must store all that the inbox has acknowledged, so a refusal comes before. The inbox also takes writes while the leader is away. */
   async #expectDevices(names: readonly string[]): Promise<string | undefined> {
-    const { self, seat, client, findKeeper, streams, logger } = this.#parts;
-    const node = findKeeper();
-    if (node === self) return seat.keeper?.expectDevices(names);
+    const { self, seat, client, findLeader, streams, logger } = this.#parts;
+    const node = findLeader();
+    if (node === self) return seat.leader?.expectDevices(names);
     try {
       return await client.expectDevices(names, { node, instanceId: streams.history, timeoutMs: expectMs });
     } catch (error) {
@@ -205,27 +205,27 @@ export class EmbeddedStore implements HistoryStore {
 
   async #call<Answer>(
     cancel: CancelToken,
-    here: (keeper: Keeper) => Promise<Answer>,
+    here: (leader: HistoryLeader) => Promise<Answer>,
     there: (options: CallOptions) => Promise<Answer>,
   ): Promise<Answer> {
     const question = {
-      here: (keeper: Keeper) => once(here(keeper)),
+      here: (leader: HistoryLeader) => once(here(leader)),
       there: (options: CallOptions) => once(there(options)),
     };
     for await (const answer of this.#ask(cancel, question)) return answer;
-    throw new ClusterError('internal', 'the keeper of a history gave no answer');
+    throw new ClusterError('internal', 'the leader of a history gave no answer');
   }
 
-  /** Asks again while the keeper moves, unless a part of the answer has come. */
+  /** Asks again while the leader moves, unless a part of the answer has come. */
   async *#ask<Item>(cancel: CancelToken, { here, there }: Question<Item>): AsyncGenerator<Item, void> {
-    const { self, seat, findKeeper, clock, streams } = this.#parts;
+    const { self, seat, findLeader, clock, streams } = this.#parts;
     let untilMs: number | undefined;
     const abort = new AbortController();
     const unlisten = cancel.listen((reason) => abort.abort(reason));
     try {
       for (let hasBegun = false; ;) {
         try {
-          const node = findKeeper();
+          const node = findLeader();
           const options = { node, instanceId: streams.history, signal: abort.signal, timeoutMs: Infinity };
           for await (const item of node === self ? here(await seat.find()) : there(options)) {
             hasBegun = true;

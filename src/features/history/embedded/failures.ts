@@ -1,7 +1,7 @@
 import { errorText, readField } from '../../../core/errors.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
 import { historyParts } from './history-streams.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
 /** A work that lacks room is refused before it writes, so a try costs little. */
@@ -13,7 +13,7 @@ const quietFailures = 3;
 
 /** The failures in a row of one kind of work. They delay the next try, and become a concern. */
 export class Failures {
-  readonly #parts: KeeperParts;
+  readonly #parts: LeaderParts;
   readonly #work: string;
   /** All failures for lack of room so far. */
   shortages = 0;
@@ -25,7 +25,7 @@ export class Failures {
   #last: unknown;
   #clearConcern: (() => void) | undefined;
 
-  constructor(parts: KeeperParts, work: 'compaction' | 'merging and erasure' | 'search for the devices') {
+  constructor(parts: LeaderParts, work: 'compaction' | 'merging and erasure' | 'search for the devices') {
     this.#parts = parts;
     this.#work = work;
   }

@@ -11,7 +11,7 @@ export interface FreshDay {
   readonly entries: Map<string, HistoryEntry[]>;
 }
 
-/** A new keeper reads all of it again, so a small fleet flushes long before its memory is full. */
+/** A new leader reads all of it again, so a small fleet flushes long before its memory is full. */
 const readingsLeast = 1_000_000;
 /** A large fleet needs some readings in each block, or names and headers would be most of a page. */
 const readingsPerBlock = 48;

@@ -70,7 +70,7 @@ export class HistoryStreams {
     return [...new Set(places.flatMap(({ home: leader, copies = [] }) => copies.concat(leader)))];
   }
 
-  /** The keeper does that, so the streams live where they are read. */
+  /** The leader does that, so the streams live where they are read. */
   async defineMissing(): Promise<void> {
     for (const part of this.findMissing()) {
       await this.streams.join(this.nameOf(part), part === 'inbox' ? this.#inbox : usual);

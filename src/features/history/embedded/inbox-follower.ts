@@ -12,7 +12,7 @@ import { OwnTimes } from '../intake/own-times.js';
 import { isPoint } from '../intake/written-points.js';
 import type { Compactor } from './compactor.js';
 import { ownTopics } from './history-streams.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 import type { Ledger } from './ledger.js';
 import { dayOf } from './machine/manifest.js';
 
@@ -23,7 +23,7 @@ const fullWaitMs = 10_000;
 export class InboxFollower {
   /** Told when `position` has grown. */
   readonly moves: Listeners<void> = new Listeners();
-  readonly #parts: KeeperParts;
+  readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #compactor: Compactor;
   readonly #end: CancelToken;
@@ -33,7 +33,7 @@ export class InboxFollower {
   #position: number;
   #recordedMs: number;
 
-  constructor(parts: KeeperParts, ledger: Ledger, compactor: Compactor, end: CancelToken) {
+  constructor(parts: LeaderParts, ledger: Ledger, compactor: Compactor, end: CancelToken) {
     this.#parts = parts;
     this.#ledger = ledger;
     this.#compactor = compactor;
@@ -67,7 +67,7 @@ export class InboxFollower {
     this.#compactor.freeze({ inboxNext: this.#position, recordedMs: this.#recordedMs, lastTimes: this.#times.save() });
   }
 
-  /** Reads until the keeper ends. Rejects if the inbox is another one now, or if another keeper has deleted records of it. */
+  /** Reads until the leader ends. Rejects if the inbox is another one now, or if another leader has deleted records of it. */
   async run(): Promise<void> {
     const { clock, logger, streams } = this.#parts;
     while (!this.#end.cancelled) {
@@ -94,7 +94,7 @@ export class InboxFollower {
       for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
         for (const batch of [...batchesToPieces(chunk.batches)].flat()) {
           if (batch.kind === 'gap' && (await this.#ledger.isReplaced())) {
-            throw new ClusterError('conflict', 'another keeper has compacted the inbox');
+            throw new ClusterError('conflict', 'another leader has compacted the inbox');
           }
           if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeRoom();
           await streams.streams.readingRoom?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
@@ -154,7 +154,7 @@ export class InboxFollower {
     }
   };
 
-  /** The next keeper would read the same record, so an error must not end this one. */
+  /** The next leader would read the same record, so an error must not end this one. */
   #takeOrReport(event: StreamEvent): Taken {
     try {
       return this.#parts.take(event, this.#times);

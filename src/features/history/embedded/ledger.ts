@@ -27,7 +27,7 @@ export interface Work {
 const trimDelayMs = 60_000;
 
 /**
- * The commits of a history. Each is appended with `expect`, so of two keepers only one goes on. A keeper deletes only what
+ * The commits of a history. Each is appended with `expect`, so of two leaders only one goes on. A leader deletes only what
  * a commit of its own has made unnecessary, and only records that were there before that commit.
  */
 export class Ledger {
@@ -62,7 +62,7 @@ export class Ledger {
     const commits: Manifest[] = [];
     let sequence = 0;
     const stream = await streams.open('commits');
-    // A damaged commit must not look like one that another keeper has made since.
+    // A damaged commit must not look like one that another leader has made since.
     const onGap = ({ to }: StreamGap): void => void (sequence = to - 1);
     for await (const event of stream.read({ untilNow: true, onGap })) {
       const manifest = readManifest(event.value);
@@ -107,7 +107,7 @@ export class Ledger {
     return this.#trims.length > 0;
   }
 
-  /** True if another keeper has committed since. */
+  /** True if another leader has committed since. */
   async isReplaced(): Promise<boolean> {
     return this.#inTurn(async () => (await this.#streams.ends('commits')).next > this.#sequence + 1);
   }
@@ -144,7 +144,7 @@ export class Ledger {
     return { ...this.#next };
   }
 
-  /** `onStored` runs in the step in which `manifest` changes. Rejects with `conflict` if another keeper was faster, or if a commit that seemed to fail was stored. */
+  /** `onStored` runs in the step in which `manifest` changes. Rejects with `conflict` if another leader was faster, or if a commit that seemed to fail was stored. */
   commit(work: Work, change: ManifestChange, onStored?: () => void): Promise<void> {
     return this.#inTurn(async () => {
       await Promise.all(shelves.map((shelf) => this.#checkId(shelf)));

@@ -4,7 +4,7 @@ import { within } from '../../../core/time/waiting.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { DiskRoom } from '../../../io/storage/disk-watch.js';
 import type { HistoryStreams } from './history-streams.js';
-import type { keeperContract } from './keeper-contract.js';
+import type { leaderContract } from './leader-contract.js';
 import type { NodeRoom } from './machine/disk-rooms.js';
 
 const answerMs = 2000;
@@ -13,7 +13,7 @@ const answerMs = 2000;
 export async function readRooms(
   host: FeatureHost,
   streams: HistoryStreams,
-  client: ServiceClient<typeof keeperContract.methods>,
+  client: ServiceClient<typeof leaderContract.methods>,
 ): Promise<readonly NodeRoom[]> {
   const { clock, logger } = host.environment;
   const { history } = streams;

@@ -2,7 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { Pending } from '../../../core/pending.js';
 import { createSerializer } from '../../../core/time/serializer.js';
 import { sleep } from '../../../core/time/waiting.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-rooms.js';
 
 /** The room of one job. */
@@ -19,11 +19,11 @@ const betweenLooksBytes = 8 * 1024 * 1024;
 const deletionWaitsMs = [50, 250, 700];
 
 /**
- * Keeps the work of a keeper out of the room that recording needs. A stream cannot delete its newest records, so the pages of a work that
+ * Keeps the work of a leader out of the room that recording needs. A stream cannot delete its newest records, so the pages of a work that
  * fails halfway stay for long. That is why each one asks before it begins.
  */
 export class Room {
-  readonly #parts: Pick<KeeperParts, 'clock' | 'readRooms'>;
+  readonly #parts: Pick<LeaderParts, 'clock' | 'readRooms'>;
   readonly #trim: () => Promise<boolean>;
   readonly #inTurn = createSerializer();
   /** What running jobs will still write, and their ends. */
@@ -32,7 +32,7 @@ export class Room {
   spareBytes = 0;
 
   /** `trim` deletes all replaced pages now, and says whether there may have been some. */
-  constructor(parts: Pick<KeeperParts, 'clock' | 'readRooms'>, trim: () => Promise<boolean>) {
+  constructor(parts: Pick<LeaderParts, 'clock' | 'readRooms'>, trim: () => Promise<boolean>) {
     this.#parts = parts;
     this.#trim = trim;
   }

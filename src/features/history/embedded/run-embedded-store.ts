@@ -5,8 +5,8 @@ import { streams as streamsFeature } from '../../../state/streams/feature.js';
 import type { EmbeddedSettings } from './embedded-settings.js';
 import { EmbeddedStore } from './embedded-store.js';
 import { HistoryStreams } from './history-streams.js';
-import { keeperContract, keeperHandlers } from './keeper-contract.js';
-import { KeeperSeat } from './keeper-seat.js';
+import { leaderContract, leaderHandlers } from './leader-contract.js';
+import { LeaderSeat } from './leader-seat.js';
 import { readRooms } from './read-rooms.js';
 import { createStoreMetrics } from './store-metrics.js';
 import { findStoreSizes, fitToInbox } from './store-sizes.js';
@@ -34,9 +34,9 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   const streams = new HistoryStreams(running.streams, name);
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
-  const client = rpc.client(keeperContract);
+  const client = rpc.client(leaderContract);
   const older = watchOlderNodes(host, name);
-  const seat = new KeeperSeat({
+  const seat = new LeaderSeat({
     streams,
     keepMs,
     keepSummariesMs,
@@ -50,21 +50,21 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
     metrics: createStoreMetrics(metrics, name),
   });
   const registration = rpc.register(
-    keeperContract,
-    keeperHandlers(seat, async () => host.storage?.readRoom?.()),
+    leaderContract,
+    leaderHandlers(seat, async () => host.storage?.readRoom?.()),
     { id: name },
   );
   // The leader may have an earlier release, or lack the option. Then all nodes choose the same other one.
-  const findKeeper = (): string => {
-    const nodes = rpc.instances(keeperContract).flatMap(({ node, id }) => (id === name ? [node] : []));
+  const findLeader = (): string => {
+    const nodes = rpc.instances(leaderContract).flatMap(({ node, id }) => (id === name ? [node] : []));
     const leader = running.directory.find(streams.nameOf('inbox'))?.home;
     return nodes.find((node) => node === leader) ?? nodes.toSorted()[0] ?? host.name;
   };
   let isStopped = false;
-  const choose = (): void => seat.choose(!isStopped && findKeeper() === host.name);
+  const choose = (): void => seat.choose(!isStopped && findLeader() === host.name);
   const chooseOutside = (): void => void outsideCalls(async () => choose());
   const unlisten = running.streams.listen(chooseOutside);
-  const watching = rpc.instances$(keeperContract).subscribe(chooseOutside);
+  const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
   choose();
   const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
   return {
@@ -73,7 +73,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
       streams,
       seat,
       client,
-      findKeeper,
+      findLeader,
       hasOlderNode: older.isRunning,
       clock,
       logger,

@@ -1,7 +1,7 @@
 import type { Counter, Gauge, Metrics } from '../../../io/metrics/api.js';
 import { historyMetrics } from '../history-metrics.js';
 
-/** What the keeper of a history counts. The gauges are 0 on other nodes. */
+/** What the leader of a history counts. The gauges are 0 on other nodes. */
 export interface StoreMetrics {
   readonly readings: Counter;
   readonly tooLate: Counter;

@@ -1,6 +1,6 @@
 /** The sizes of an embedded store. Tests make them small, so that little data takes every path. */
 export interface StoreSizes {
-  /** The heap of what is not flushed. A keeper has up to twice as much, while it flushes. */
+  /** The heap of what is not flushed. A leader has up to twice as much, while it flushes. */
   readonly freshBytes: number;
   readonly cacheBytes: number;
   /** The heap of the list of devices, above which `write` refuses new ones. */
@@ -21,7 +21,7 @@ export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreS
   return { freshBytes, cacheBytes, namesBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
 }
 
-/** A keeper flushes when it has read this many times `freshBytes` of the inbox, however little of it was worth keeping. */
+/** A leader flushes when it has read this many times `freshBytes` of the inbox, however little of it was worth keeping. */
 export const inboxPerFreshByte = 4;
 
 /** Only a flush makes room in the inbox, so it must come long before the inbox is full: at a quarter. */

@@ -1,5 +1,5 @@
 import type { FeatureHost } from '../../../host/feature.js';
-import { keeperContract } from './keeper-contract.js';
+import { leaderContract } from './leader-contract.js';
 import { dayMs } from './machine/manifest.js';
 
 /** The nodes of release 98126cf8 that have a history. */
@@ -15,7 +15,7 @@ export function watchOlderNodes(host: FeatureHost, history: string): OlderNodes 
   const { clock } = host.environment;
   /** For each such node: until when it is expected. */
   const untilMs = new Map<string, number>();
-  const watching = host.clusterParts.rpc.instances$(keeperContract).subscribe(({ kind, instance }) => {
+  const watching = host.clusterParts.rpc.instances$(leaderContract).subscribe(({ kind, instance }) => {
     const { id, node, service } = instance;
     if (id !== history) return;
     if ('rewrite' in service.methods) untilMs.delete(node);

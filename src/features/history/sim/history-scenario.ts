@@ -12,12 +12,12 @@ import { dayMs } from '../embedded/machine/manifest.js';
 import { findHistoryFaults, type SeenHistory } from './history-checker.js';
 import { neverCancelled, runSimHistory, SimHistoryCounts } from './sim-history.js';
 
-/** Late and repeated readings, while the keeper of an embedded history fails in the middle of its work. */
+/** Late and repeated readings, while the leader of an embedded history fails in the middle of its work. */
 export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
   summary:
-    'an embedded history on one node or with copies, while its keeper is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its room during compaction: each acknowledged reading counts once',
+    'an embedded history on one node or with copies, while its leader is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its room during compaction: each acknowledged reading counts once',
   run: (seed) => new HistoryRun(seed).run(),
 };
 
@@ -56,17 +56,17 @@ class HistoryRun {
     every(cluster.network.machine('clients').clock, 250, () => this.#send());
     for (let step = 0; step < steps && this.#run.faults.length === 0; step += 1) {
       await this.#run.attempt('a removal', this.#writeAndRemove(`old/${step}`));
-      const keeper = await this.#findWorkingKeeper();
-      const repairClock = random.below(2) === 0 ? this.#run.jumpClock(keeper) : undefined;
-      await this.#disturb(pickRandom(random, this.#names.length === 1 ? aloneFaults : clusterFaults), keeper);
+      const leader = await this.#findWorkingLeader();
+      const repairClock = random.below(2) === 0 ? this.#run.jumpClock(leader) : undefined;
+      await this.#disturb(pickRandom(random, this.#names.length === 1 ? aloneFaults : clusterFaults), leader);
       repairClock?.();
       await this.#judge(false);
     }
     if (this.#names.length > 1) {
       this.#run.count('lostNodes');
-      const keeper = await this.#findWorkingKeeper();
-      cluster.kill(keeper, 'silent');
-      this.#stores.delete(keeper);
+      const leader = await this.#findWorkingLeader();
+      cluster.kill(leader, 'silent');
+      this.#stores.delete(leader);
       await cluster.pass(8000);
     }
     this.#isSending = false;
@@ -130,7 +130,7 @@ class HistoryRun {
   }
 
   /** Returns a node in the moment after it has begun to write a page. */
-  async #findWorkingKeeper(): Promise<string> {
+  async #findWorkingLeader(): Promise<string> {
     const { cluster, random } = this.#run;
     await cluster.pass(1000 + random.below(3000));
     if (random.below(2) === 0) {
@@ -142,7 +142,7 @@ class HistoryRun {
     const goals = new Map(cluster.running.map((name) => [name, writtenOf(name) + random.below(4000)]));
     const find = (): string | undefined => cluster.running.find((name) => writtenOf(name) > (goals.get(name) ?? 0));
     if (!(await cluster.simulator.runUntil(() => find() !== undefined, 120_000))) {
-      this.#run.faults.push('no keeper writes pages');
+      this.#run.faults.push('no leader writes pages');
     }
     await cluster.pass(random.below(50) / 10);
     return find() ?? 'a';
@@ -183,7 +183,7 @@ class HistoryRun {
     this.#run.faults.push(...findHistoryFaults({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
   }
 
-  /** Soon after a fault, the keeper may still move or be behind. The answer must say so then. */
+  /** Soon after a fault, the leader may still move or be behind. The answer must say so then. */
   async #ask(isQuiet: boolean): Promise<SeenHistory | undefined> {
     const store = this.#anyStore();
     const askedMs = this.#run.cluster.simulator.wallMs();

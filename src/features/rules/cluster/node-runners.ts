@@ -16,7 +16,7 @@ import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { concernsOf } from '../../../host/concerns.js';
 import { perNode } from '../../../host/host-of.js';
-import { keeperOf, nodeSinksOf } from '../../../state/sinks/api/keeper-of.js';
+import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import { toClusterName } from '../../../core/tenant-names.js';
 import { logRuleFailure } from '../../devices/api/device-facts.js';
 import { findRemovals } from '../../devices/api/find-removals.js';
@@ -80,7 +80,7 @@ export async function startRunner(
     logger: parts.logger,
     services: actionServicesOf(node),
     sinks: nodeSinksOf(node),
-    isPlain: keeperOf(node) === undefined,
+    isPlain: durablePublisherOf(node) === undefined,
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),

@@ -6,7 +6,7 @@ import type { Log } from '../log.js';
 import { readWindow } from '../read-window.js';
 import type { StateStore } from '../state-store.js';
 
-/** What the keeper of the mark works with. */
+/** What the writer of the mark works with. */
 export interface LengthMarkParts {
   readonly files: Files;
   readonly clock: Clock;

@@ -35,7 +35,7 @@ import { guardBackend } from './guarded-backend.js';
 import { LentLocks } from './lent-locks.js';
 import { Locks } from './locks.js';
 import { type OwnFacts, ServiceDirectory } from './service-directory.js';
-import { SessionKeeper } from './session-keeper.js';
+import { SessionManager } from './session-manager.js';
 import { watchPath } from './watch-path.js';
 
 /** What a `RegistryClient` needs beside its back end. */
@@ -60,7 +60,7 @@ export class RegistryClient implements Registry {
   readonly #stopped = new AbortController();
   readonly #state = new BehaviorSubject<RegistryState>('connecting');
   readonly #ephemeral: EphemeralKeys;
-  readonly #sessions: SessionKeeper;
+  readonly #sessions: SessionManager;
   readonly #locks: Locks;
   readonly #directory: ServiceDirectory;
   #closing: Promise<void> | undefined;
@@ -71,7 +71,7 @@ export class RegistryClient implements Registry {
     this.#context = context;
     this.#nodeName = options.nodeName;
     this.#ephemeral = new EphemeralKeys(context);
-    this.#sessions = new SessionKeeper(context, {
+    this.#sessions = new SessionManager(context, {
       sessionMs,
       heartbeatMs,
       restore: (session) => this.#ephemeral.restore(session),

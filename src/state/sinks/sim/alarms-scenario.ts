@@ -10,7 +10,7 @@ import { jumpClock } from '../../../testing/chaos-run.js';
 import { beginGrayFailure, grayFailures } from '../../../testing/gray-failures.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
-import { keeperOf } from '../api/keeper-of.js';
+import { durablePublisherOf } from '../api/durable-publisher-of.js';
 import { findAlarmFaults } from './alarms-checker.js';
 import { boilerRule, SimBoilers } from './sim-boilers.js';
 
@@ -109,11 +109,11 @@ class AlarmsRun {
   async #sendSome(device: Device): Promise<void> {
     const random = this.#random;
     const node = pickRandom(random, [...this.#ready]);
-    const keeper = must(keeperOf(this.#rules.cluster.node(node)), 'the keeper');
+    const durablePublisher = must(durablePublisherOf(this.#rules.cluster.node(node)), 'the durable publisher');
     const outcomes: Promise<unknown>[] = [];
     let keptCount = 0;
     const send = ({ isHot, id }: Report): void => {
-      const kept = keeper.keep(`/in/${device.name}`, isHot, { id });
+      const kept = durablePublisher.keep(`/in/${device.name}`, isHot, { id });
       outcomes.push(kept.then(({ kind }) => (keptCount += Number(kind === 'kept'))));
     };
     const old = device.reports.slice(-8).find(({ id }) => id !== undefined);

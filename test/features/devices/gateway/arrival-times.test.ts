@@ -28,7 +28,7 @@ async function startGateway(isOn = true) {
   let items: readonly DecodedItem[] = [];
   const gateway = new DeviceGateway({
     bus,
-    keeper: {
+    durablePublisher: {
       isNeeded: () => true,
       keep: async (_topic, value, options) => {
         kept.push({ afterMs: Number(readField(value, 'timeMs')) - startMs, id: options?.id });

@@ -40,7 +40,7 @@ async function startGateway(items: readonly DecodedItem[]): Promise<Setup> {
   const gateway = new DeviceGateway({
     acknowledgements: gatewayMetrics.acknowledgementDuration.in(metrics, { transport: 'fake' }),
     bus,
-    keeper: {
+    durablePublisher: {
       isNeeded: () => true,
       keep: (_topic, value) =>
         new Promise((resolve) => {

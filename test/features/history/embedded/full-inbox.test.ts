@@ -33,7 +33,7 @@ function listConcerns({ node }: LoneHistory): string[] {
 }
 
 describe('the inbox of a history', () => {
-  it('refuses at its limit while the keeper is away, does not grow, and loses nothing that it has confirmed', async () => {
+  it('refuses at its limit while the leader is away, does not grow, and loses nothing that it has confirmed', async () => {
     const history = await new LoneHistory(settings).start();
     await history.cluster.settle(history.running.stop('replaced'));
     const confirmed = await report(history, 0, 60);
@@ -55,7 +55,7 @@ describe('the inbox of a history', () => {
     assert.deepEqual(listConcerns(history), []);
   });
 
-  it('is emptied before it is full, however much memory the keeper has @slow', async () => {
+  it('is emptied before it is full, however much memory the leader has @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 5) {
       assert.equal((await report(history, n, n + 5)).length, 5);
@@ -65,7 +65,7 @@ describe('the inbox of a history', () => {
     assert.equal((await listStored(history)).length, 100);
   });
 
-  it('takes several times its size within seconds if the keeper keeps pace @slow', async () => {
+  it('takes several times its size within seconds if the leader keeps pace @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 1) {
       await history.write({ device: 'pump/1', timeMs: history.todayMs + n, properties: { n, text } });
@@ -76,7 +76,7 @@ describe('the inbox of a history', () => {
 
   it('keeps completeUntilMs at the first missed report while it is full', async () => {
     const key = 'the secret key of the hall';
-    // An edge keeps its inbox until the hub has it, although the keeper has read all.
+    // An edge keeps its inbox until the hub has it, although the leader has read all.
     const history = await new LoneHistory(settings).start({ seeds: [], edge: { hub: ['hub:7700'], key } });
     const { cluster, store } = history;
     assert.ok((await report(history, 0, 50)).length < 50);

@@ -14,7 +14,7 @@ async function loadLedger(history: LoneHistory): Promise<Ledger> {
 }
 
 describe('the commits of a history', () => {
-  it('let only one of two keepers go on, and the other one begins again from that commit', async () => {
+  it('let only one of two leaders go on, and the other one begins again from that commit', async () => {
     const history = await new LoneHistory().start();
     const { cluster, todayMs } = history;
     const [winner, loser] = [await loadLedger(history), await loadLedger(history)];

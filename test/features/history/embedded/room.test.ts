@@ -7,7 +7,7 @@ function createRoom(disk: { spareBytes: number }): Room {
   return new Room({ clock: new Simulator({ seed: 1 }), readRooms }, async () => false);
 }
 
-describe('the room of a keeper', () => {
+describe('the room of a leader', () => {
   it('is given to jobs in turn if it is too small for both', async () => {
     const room = createRoom({ spareBytes: 100 });
     const [first, small] = [await room.claim(60), await room.claim(30)];

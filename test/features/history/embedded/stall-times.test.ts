@@ -34,7 +34,7 @@ class Site {
     };
   }
 
-  async findKeeper(): Promise<string> {
+  async findLeader(): Promise<string> {
     const inbox = await this.cluster.settle(this.cluster.node('a').streams.open('history.default.inbox'));
     return (await this.cluster.settle(inbox.info())).home;
   }
@@ -132,18 +132,18 @@ describe('reports, writes, questions and compactions of a history with three cop
   });
 
   for (const [harm, whom] of [
-    ['stop', 'the keeper'],
-    ['wipe', 'the keeper'],
-    ['cut', 'the keeper'],
+    ['stop', 'the leader'],
+    ['wipe', 'the leader'],
+    ['cut', 'the leader'],
     ['pause', 'another node'],
   ] as const) {
     it(`go on within ${goalsMs[harm]} ms after a ${harm} of ${whom}, and everywhere soon after the healing`, async () => {
       const { cluster } = site;
       // The node of the last fault gets its copies back.
       await cluster.pass(2000);
-      const keeper = await site.findKeeper();
+      const leader = await site.findLeader();
       const victim = must(
-        names.find((name) => (name === keeper) === (whom === 'the keeper')),
+        names.find((name) => (name === leader) === (whom === 'the leader')),
         'a victim',
       );
       const healthy = names.filter((name) => name !== victim);
@@ -159,17 +159,17 @@ describe('reports, writes, questions and compactions of a history with three cop
     });
   }
 
-  it('work soon after the keeper was alone for minutes, and has failed to compact all that time', async () => {
+  it('work soon after the leader was alone for minutes, and has failed to compact all that time', async () => {
     const { cluster } = site;
     await cluster.pass(2000);
-    const keeper = await site.findKeeper();
-    const { history, streams } = cluster.node(keeper);
+    const leader = await site.findLeader();
+    const { history, streams } = cluster.node(leader);
     await cluster.settle(history.write([{ device: 'p/1', timeMs: cluster.simulator.wallMs(), properties: { n: 1 } }]));
     const young = await cluster.settle(streams.open('history.default.young'));
     const compacting = history.compact();
     // The flush has begun when its first page is there.
     await cluster.settle(young.read({ from: 'new' })[Symbol.asyncIterator]().next());
-    for (const name of names) if (name !== keeper) cluster.kill(name, 'reset');
+    for (const name of names) if (name !== leader) cluster.kill(name, 'reset');
     await cluster.pass(150_000);
     await site.heal();
     await cluster.settle(compacting);

@@ -169,7 +169,7 @@ describe('an embedded history on a tight disk', () => {
     await history.run();
     await cluster.pass(1000);
     assert.ok(history.counts.of('failures_total') > 0);
-    // The keeper before the start has called this answer complete.
+    // The leader before the start has called this answer complete.
     const selection = { devices: ['pump/1'], ...allTimes, properties: undefined };
     const answer = collect(history.store.readPoints(selection, neverCancelled));
     await cluster.pass(1000);

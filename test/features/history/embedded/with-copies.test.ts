@@ -8,13 +8,13 @@ const nodes = ['a', 'b', 'c'];
 const rounds = 60;
 
 describe('an embedded history with replication', () => {
-  it('has each acknowledged MQTT report once, after its keeper is lost amid them @slow', async () => {
+  it('has each acknowledged MQTT report once, after its leader is lost amid them @slow', async () => {
     const site = await TenantSite.start({ copies: 2 }, nodes.slice(1));
     const { plant } = site;
     assert.equal((await site.apply('root', '{ kind: history, name: all }')).status, 200);
     await plant.pass(8000);
     const inbox = await plant.settle(site.node.streams.open('history.all.inbox'));
-    const keeper = must((await plant.settle(inbox.info())).home, 'a leader of the inbox');
+    const leader = must((await plant.settle(inbox.info())).home, 'a leader of the inbox');
     const devices = [];
     for (const node of nodes) devices.push({ node, client: await site.connect('root', node, {}, `${node}:1883`) });
     const timeMs = plant.simulator.wallMs();
@@ -26,7 +26,7 @@ describe('an embedded history with replication', () => {
       }
       // At the loss some reports are on their way. Those that wait behind them arrive in one millisecond.
       await plant.pass(n <= rounds / 2 ? 2 : 1000);
-      if (n === rounds / 2) plant.kill(keeper, 'silent');
+      if (n === rounds / 2) plant.kill(leader, 'silent');
     }
     const { history } = plant.node(must(plant.running[0], 'another node'));
     const { items, notes = [] } = await site.loading(history.points({ from: timeMs, to: timeMs + 3_600_000 }));
@@ -36,7 +36,7 @@ describe('an embedded history with replication', () => {
       );
       const own = items.filter(({ device }) => device === `boiler/${node}`);
       const stored = own.map(({ properties }) => Number(properties['n']));
-      assert.ok(acknowledged.length > (node === keeper ? 0 : rounds / 2), `${node} got ${acknowledged.length}`);
+      assert.ok(acknowledged.length > (node === leader ? 0 : rounds / 2), `${node} got ${acknowledged.length}`);
       assert.deepEqual(
         stored.filter((n) => acknowledged.includes(n)),
         acknowledged,

@@ -64,7 +64,7 @@ describe('events of one millisecond that bring no time', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('are all in an embedded history, also if its keeper is killed after a flush amid them', async () => {
+  it('are all in an embedded history, also if its leader is killed after a flush amid them', async () => {
     const history = await new LoneHistory().start();
     const inbox = await history.cluster.settle(history.node.streams.open('history.test.inbox'));
     const numbers = Array.from({ length: 2000 }, (_, n) => n);

@@ -190,12 +190,12 @@ for (const [title, options, others] of [
 describe('a node without a data folder @slow', () => {
   it('tells its commands to the history that other nodes have as an option', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
-    const keeper = await cluster.settle(cluster.start('a', { data: '/data', history: true }));
+    const durablePublisher = await cluster.settle(cluster.start('a', { data: '/data', history: true }));
     const other = await cluster.settle(cluster.start('b'));
     assert.ok(await cluster.simulator.runUntil(() => other.rpc.instances('scalebus.history').length > 0, 30_000));
     await assert.rejects(cluster.settle(other.devices.command('boiler/b1', 'fan')), /offline/);
     await cluster.simulator.runUntil(() => false, 1000);
-    const { items } = await cluster.settle(keeper.history.entries({ kinds: ['command'] }));
+    const { items } = await cluster.settle(durablePublisher.history.entries({ kinds: ['command'] }));
     assert.deepEqual(
       items.map(({ device, value }) => [device, readField(value, 'node')]),
       [['boiler/b1', 'b']],

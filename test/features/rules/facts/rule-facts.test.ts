@@ -10,7 +10,7 @@ import { DeviceCache } from '../../../../src/features/rules/facts/device-cache.j
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
-import { keeperOf } from '../../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 import { settleLoading } from '../../../settle-loading.js';
 import { addProduct } from '../../devices/wanted/wanted-fixture.js';
@@ -290,8 +290,8 @@ describe('a rule that reads its device in a cluster', () => {
       const { cluster, got, fill } = await start(`${echo}\n${fields}`, withCopies(names));
       await fill();
       cluster.kill('c', 'silent');
-      const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
-      const sent = range(5).flatMap((n) => ids.map((id) => keeper.keep(topicOf(id), { n }, { key: id })));
+      const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
+      const sent = range(5).flatMap((n) => ids.map((id) => durablePublisher.keep(topicOf(id), { n }, { key: id })));
       const outcomes = await cluster.settle(Promise.all(sent));
       await cluster.pass(2000);
       assert.deepEqual([...new Set(outcomes.map(({ kind }) => kind))], ['kept']);
@@ -321,12 +321,12 @@ describe('a rule that reads its device in a cluster', () => {
   it('stores no report without a change, and judges the same report again after a new setting @slow', async () => {
     const { cluster, got, put, fill } = await start(overLimit, withCopies(names));
     await fill();
-    const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+    const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
     const countSyncs = (): number => names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0);
     const report = async (): Promise<readonly [unknown[], boolean]> => {
       await cluster.pass(1000);
       const before = countSyncs();
-      await cluster.settle(keeper.keep(topicOf('d1'), { n: 85 }, { key: 'd1' }));
+      await cluster.settle(durablePublisher.keep(topicOf('d1'), { n: 85 }, { key: 'd1' }));
       await cluster.pass(1000);
       return [got.splice(0), countSyncs() > before];
     };
@@ -357,10 +357,10 @@ describe('a rule that reads its device in a cluster', () => {
       );
       await fill();
       await rules.calm();
-      const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
+      const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
       const others = ids.filter((id) => rules.ownerOf(id) !== 'a');
       for (const n of [0, 95]) {
-        await cluster.settle(Promise.all(others.map((id) => keeper.keep(topicOf(id), { n }, { key: id }))));
+        await cluster.settle(Promise.all(others.map((id) => durablePublisher.keep(topicOf(id), { n }, { key: id }))));
         await cluster.pass(2000);
       }
       assert.ok(others.length > 0);
@@ -375,8 +375,8 @@ describe('a rule that reads its device in a cluster', () => {
     await fill();
     await rules.calm();
     const id = ids.find((one) => rules.ownerOf(one) === 'b') ?? assert.fail();
-    const keeper = keeperOf(cluster.node('a')) ?? assert.fail();
-    const sendCool = () => cluster.settle(keeper.keep(topicOf(id), { n: 0 }, { key: id }));
+    const durablePublisher = durablePublisherOf(cluster.node('a')) ?? assert.fail();
+    const sendCool = () => cluster.settle(durablePublisher.keep(topicOf(id), { n: 0 }, { key: id }));
     await sendCool();
     await put(id, { settings: { limit: 70 } });
     await cluster.pass(2000);
@@ -423,10 +423,12 @@ describe('a rule that reads its device in a cluster', () => {
     );
     await fill();
     const node = cluster.node('a');
-    const keeper = keeperOf(node) ?? assert.fail();
+    const durablePublisher = durablePublisherOf(node) ?? assert.fail();
     for (const id of ids.slice(0, 6)) for (const n of range(3)) node.bus.publish(topicOf(id), { n });
     await cluster.settle(
-      Promise.all(ids.slice(6).flatMap((id) => range(3).map((n) => keeper.keep(topicOf(id), { n }, { key: id })))),
+      Promise.all(
+        ids.slice(6).flatMap((id) => range(3).map((n) => durablePublisher.keep(topicOf(id), { n }, { key: id }))),
+      ),
     );
     await cluster.pass(2000);
     assert.deepEqual(got.map(String).toSorted(), ids.flatMap((id) => range(3).map((n) => `${id},${n},90`)).toSorted());

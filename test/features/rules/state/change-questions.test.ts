@@ -4,7 +4,7 @@ import { readField } from '../../../../src/core/errors.js';
 import type { RuleMessage, RuleSteps } from '../../../../src/features/rules/api.js';
 import type { RuleHost } from '../../../../src/features/rules/state/rule-host.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
-import { keeperOf } from '../../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -31,7 +31,7 @@ async function start(text: string, steps: RuleSteps = {}, host: Partial<RuleHost
   /** True if the report is acknowledged within this time. */
   const report = async (node: string, value: unknown, waitMs = 50): Promise<boolean> => {
     let isKept = false;
-    const outcome = must(keeperOf(cluster.node(node)), 'the keeper').keep(`/in/${device}`, value);
+    const outcome = must(durablePublisherOf(cluster.node(node)), 'the durable publisher').keep(`/in/${device}`, value);
     void outcome.then(({ kind }) => (isKept = kind === 'kept'));
     await cluster.pass(waitMs);
     return isKept;
@@ -77,7 +77,7 @@ describe('a report that changes nothing in a rule', function () {
     const keys = Array.from({ length: 50 }, (_, index) => `d${index}`).filter((key) => rules.ownerOf(key) === 'b');
     const [used = '', unused = '', next = ''] = keys;
     for (const key of [used, unused, used, next]) {
-      await cluster.settle(must(keeperOf(cluster.node('a')), 'the keeper').keep(`/in/${key}`, 1));
+      await cluster.settle(must(durablePublisherOf(cluster.node('a')), 'the durable publisher').keep(`/in/${key}`, 1));
       await cluster.pass(1000);
     }
     const found = await cluster.settle(
@@ -153,9 +153,9 @@ describe('a report that changes nothing in a rule', function () {
     const { rules, cluster } = await start(alarm);
     await cluster.settle(rules.runner('a').stop('removed'));
     await cluster.pass(3000);
-    const keeper = must(keeperOf(cluster.node('a')), 'the keeper');
+    const durablePublisher = must(durablePublisherOf(cluster.node('a')), 'the durable publisher');
     const devices = Array.from({ length: 20 }, (_, index) => `d${index}`);
-    const reportAll = (value: number) => Promise.all(devices.map((one) => keeper.keep(`/in/${one}`, value)));
+    const reportAll = (value: number) => Promise.all(devices.map((one) => durablePublisher.keep(`/in/${one}`, value)));
     await cluster.settle(reportAll(20));
     cluster.network.machine('b').loop.stall(7000, 'timer');
     const cool = reportAll(20);
@@ -276,7 +276,12 @@ describe('a report that leaves an alarm active', function () {
       const text = 'name: r\nfrom: /device/boiler/{device}/report\neach: device\nalarm: { raise: value > 80 }';
       const { rules, cluster, device } = await start(text, {}, { findRemovals: async () => [removedMs] });
       const report = () =>
-        cluster.settle(must(keeperOf(cluster.node('a')), 'the keeper').keep(`/device/boiler/${device}/report`, 90));
+        cluster.settle(
+          must(durablePublisherOf(cluster.node('a')), 'the durable publisher').keep(
+            `/device/boiler/${device}/report`,
+            90,
+          ),
+        );
       await report();
       await cluster.pass(25_000);
       await report();

@@ -3,7 +3,7 @@ import { must } from '../../../../src/core/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import type { KeepOutcome } from '../../../../src/state/sinks/api.js';
-import { keeperOf } from '../../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -97,6 +97,6 @@ describe('a rule without state with replication', function () {
   }
 
   function keep(name: string, value: unknown): Promise<KeepOutcome> {
-    return cluster.settle(must(keeperOf(cluster.node(name)), 'a keeper').keep('/in/x', value));
+    return cluster.settle(must(durablePublisherOf(cluster.node(name)), 'a durable publisher').keep('/in/x', value));
   }
 });

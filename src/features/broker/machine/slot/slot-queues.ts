@@ -1,7 +1,7 @@
 import type { Sliced } from '../../../../core/time/slices.js';
 import { Delivery, type StoredMessage } from '../delivery.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { DropReason, Session, SessionKeeper } from '../session.js';
+import type { DropReason, Session, SessionObserver } from '../session.js';
 import { encode } from './layout.js';
 import {
   type ClientRecord,
@@ -42,7 +42,7 @@ export function isOtherAccount(left: string | undefined, right: string | undefin
 }
 
 /** Keeps the messages of the sessions in a slot as records: one for each message, and a small one for each session that waits for it. */
-export class SlotQueues implements SessionKeeper {
+export class SlotQueues implements SessionObserver {
   readonly #journal: SlotJournal;
   readonly #clients: ReadonlyMap<string, SlotClient>;
   /** How many sessions wait for each message. */

@@ -18,7 +18,7 @@ export interface UnstoredNews {
 /** The ways to the other nodes. */
 export interface BackupWays {
   readonly rpc: RpcManager;
-  readonly keeper: Pick<Sinks, 'withReports'>;
+  readonly durablePublisher: Pick<Sinks, 'withReports'>;
   readonly degraded: Pick<DegradedNodes, 'list'>;
 }
 
@@ -49,7 +49,7 @@ export class ValueBackups {
   readonly held: HeldValues;
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
-  readonly #keeper: BackupWays['keeper'];
+  readonly #durablePublisher: BackupWays['durablePublisher'];
   readonly #degraded: BackupWays['degraded'];
   readonly #client;
   readonly #unstored: UnstoredNews;
@@ -70,10 +70,10 @@ export class ValueBackups {
   #isStopped = false;
 
   constructor(context: DirectoryContext, ways: BackupWays, held: HeldValues, unstored: UnstoredNews) {
-    const { rpc, keeper, degraded } = ways;
+    const { rpc, durablePublisher, degraded } = ways;
     this.#context = context;
     this.#rpc = rpc;
-    this.#keeper = keeper;
+    this.#durablePublisher = durablePublisher;
     this.#degraded = degraded;
     this.#client = rpc.client(backupContract);
     this.held = held;
@@ -127,7 +127,7 @@ export class ValueBackups {
   #plan(): Promise<boolean> {
     if (this.#next === undefined) {
       this.#next = new Pending();
-      this.#keeper.withReports(this.#onDue);
+      this.#durablePublisher.withReports(this.#onDue);
     }
     return this.#next.promise;
   }

@@ -73,7 +73,7 @@ export interface HistoryGap {
   readonly reason: 'not-recorded' | 'unacknowledged' | 'lost' | 'names-lost' | 'too-late';
 }
 
-/** The value of a commit: all that a keeper needs to go on. */
+/** The value of a commit: all that a leader needs to go on. */
 export interface Manifest {
   readonly format: 1;
   /** The ids of the streams. One that was removed and defined again has another. */
@@ -207,7 +207,7 @@ export function isGapOfNames({ reason }: HistoryGap): boolean {
   return reason === 'names-lost';
 }
 
-/** How a keeper finds a stream. */
+/** How a leader finds a stream. */
 export interface StreamEnds {
   readonly id: string | undefined;
   readonly first: number;
@@ -243,7 +243,7 @@ export function readManifest(value: unknown): Manifest {
   return manifest;
 }
 
-/** Only keepers write commits, and the log has checksums. */
+/** Only leaders write commits, and the log has checksums. */
 function isManifest(value: unknown): value is Manifest & { readonly filler?: Uint8Array } {
   return readField(value, 'format') === 1 && Array.isArray(readField(value, 'tables'));
 }

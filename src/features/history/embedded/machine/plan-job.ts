@@ -1,4 +1,4 @@
-/** Decides what a keeper merges, settles, moves and deletes next. */
+/** Decides what a leader merges, settles, moves and deletes next. */
 import { dayOf, type Manifest, noDay, type Shelf, shelves, type Table, tablesToRuns } from './manifest.js';
 
 /** How long a history keeps what it has. Both may be `Infinity`. */

@@ -45,7 +45,7 @@ function plan(tables: readonly Table[], state: Partial<PlanState> = {}, more: Pa
   return planJob({ manifest, running: [], isUrgent: false, slackBytes: 1e6, ...times, ...keeping, ...state });
 }
 
-describe('the next job of a keeper', () => {
+describe('the next job of a leader', () => {
   it('writes a reading of 1,300 flushes in a day four times, and leaves few runs to read', () => {
     let manifest = emptyManifest;
     let [writtenBytes, runsMax] = [0, 0];

@@ -3,35 +3,35 @@ import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
 import { waitFor, waitUntil } from '../../../core/time/waiting.js';
-import type { KeeperParts } from './keeper-parts.js';
-import { Keeper } from './keeper.js';
+import type { LeaderParts } from './leader-parts.js';
+import { HistoryLeader } from './history-leader.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 5000 };
 /** The first tries usually wait for the new leader of a stream. */
 const quietTries = 8;
 const loadWaitMs = 2000;
 
-/** Runs a keeper on this node while it is chosen, and a new one after each that fails. */
-export class KeeperSeat {
-  readonly #parts: KeeperParts;
+/** Runs the leader of a history on this node while it is chosen, and a new one after each that fails. */
+export class LeaderSeat {
+  readonly #parts: LeaderParts;
   readonly #changes = new Listeners<void>();
   #term: CancelSource | undefined;
   #running: Promise<void> = Promise.resolve();
-  #keeper: Keeper | undefined;
+  #leader: HistoryLeader | undefined;
   #trouble: string | undefined;
 
-  constructor(parts: KeeperParts) {
+  constructor(parts: LeaderParts) {
     this.#parts = parts;
   }
 
-  /** Why the keeper of this node does not run. */
+  /** Why the leader of this node does not run. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
 
-  /** The keeper that runs here now. */
-  get keeper(): Keeper | undefined {
-    return this.#keeper;
+  /** The leader that runs here now. */
+  get leader(): HistoryLeader | undefined {
+    return this.#leader;
   }
 
   choose(isChosen: boolean): void {
@@ -42,19 +42,19 @@ export class KeeperSeat {
     if (term !== undefined) this.#running = this.#running.then(() => this.#serve(term));
   }
 
-  /** Rejects with `unavailable` if no keeper runs here within a moment. */
-  async find(): Promise<Keeper> {
+  /** Rejects with `unavailable` if no leader runs here within a moment. */
+  async find(): Promise<HistoryLeader> {
     const { clock, streams } = this.#parts;
     await waitUntil(
       clock,
       loadWaitMs,
-      () => this.#keeper !== undefined,
+      () => this.#leader !== undefined,
       (wake) => this.#changes.add(wake),
     );
-    if (this.#keeper !== undefined) return this.#keeper;
+    if (this.#leader !== undefined) return this.#leader;
     throw new ClusterError(
       'unavailable',
-      `history ${streams.history} has no keeper now: ${this.#trouble ?? 'it moves'}`,
+      `history ${streams.history} has no leader now: ${this.#trouble ?? 'it moves'}`,
     );
   }
 
@@ -65,21 +65,21 @@ export class KeeperSeat {
       const sinceMs = clock.now();
       let reason: unknown;
       try {
-        this.#keeper = await Keeper.load(this.#parts);
+        this.#leader = await HistoryLeader.load(this.#parts);
         this.#trouble = undefined;
         clear?.();
         this.#changes.tell();
-        reason = await this.#keeper.run(term);
+        reason = await this.#leader.run(term);
         if (clock.now() - sinceMs > backoff.backoffMaxMs) tries = 0;
       } catch (error) {
         reason = error;
       }
-      this.#keeper = undefined;
+      this.#leader = undefined;
       if (this.#term !== term) break;
       this.#trouble = errorText(reason);
       const fields = { history: streams.history, error: reason };
       if (tries === quietTries) logger.warn('a history cannot be opened', fields);
-      else logger.debug('the keeper of a history begins again', fields);
+      else logger.debug('the leader of a history begins again', fields);
       if (tries >= quietTries && readField(reason, 'code') !== 'conflict') {
         const remedy = 'Start the nodes that have its streams. It goes on by itself.';
         clear = concerns.raise({

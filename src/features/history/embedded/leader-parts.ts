@@ -9,13 +9,13 @@ import type { Keeping } from './machine/plan-job.js';
 import type { StoreMetrics } from './store-metrics.js';
 import type { StoreSizes } from './store-sizes.js';
 
-/** What a keeper is built on. */
-export interface KeeperParts extends Keeping {
+/** What a leader is built on. */
+export interface LeaderParts extends Keeping {
   readonly streams: HistoryStreams;
   readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
   /** The disks of the nodes that hold the streams, as far as they answer. */
   readonly readRooms: () => Promise<readonly NodeRoom[]>;
-  /** Says whether a node of an earlier release could become the keeper of this history. */
+  /** Says whether a node of an earlier release could become the leader of this history. */
   readonly expectsOlderNode: () => boolean;
   readonly sizes: StoreSizes;
   readonly clock: Clock;

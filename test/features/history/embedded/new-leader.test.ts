@@ -10,7 +10,7 @@ import { neverCancelled, runSimHistory } from '../../../../src/features/history/
 import { LoneHistory } from './lone-history.js';
 
 const device = 'pump/1';
-const moved = { code: 'unavailable', message: /has moved to another keeper, .* ask again/ };
+const moved = { code: 'unavailable', message: /has moved to another leader, .* ask again/ };
 
 /** Asks a store through the answers that users get. `meanwhile` happens after a question has learned how complete it is. */
 class Asker {
@@ -46,7 +46,7 @@ class Asker {
 
 const byLabel = { labels: { site: 'north' } };
 
-async function replaceKeeper(history: LoneHistory): Promise<void> {
+async function replaceLeader(history: LoneHistory): Promise<void> {
   await history.cluster.settle(history.running.stop('replaced'));
   await history.run();
   await history.cluster.pass(1000);
@@ -64,10 +64,10 @@ async function startWithToday(): Promise<LoneHistory> {
   return history;
 }
 
-describe('a question whose keeper changes after it has said how complete the answer is', () => {
-  it('is answered by a new keeper that has as much', async () => {
+describe('a question whose leader changes after it has said how complete the answer is', () => {
+  it('is answered by a new leader that has as much', async () => {
     const history = await startWithToday();
-    const answer = await new Asker(history).ask('points', byLabel, () => replaceKeeper(history));
+    const answer = await new Asker(history).ask('points', byLabel, () => replaceLeader(history));
     const items = [{ device, timeMs: history.todayMs, properties: { n: 1 } }];
     assert.deepEqual(answer, { items, completeUntilMs: answer.completeUntilMs });
   });
@@ -78,7 +78,7 @@ describe('a question whose keeper changes after it has said how complete the ans
     ['entries', byLabel],
     ['points', { scope: ['site=north'] }],
   ] as const) {
-    it(`fails if the new keeper has lost data, and has a note the next time: ${method} with ${Object.keys(given).join()}`, async () => {
+    it(`fails if the new leader has lost data, and has a note the next time: ${method} with ${Object.keys(given).join()}`, async () => {
       const history = await startWithToday();
       const asker = new Asker(history);
       await assert.rejects(
@@ -100,7 +100,7 @@ describe('a question whose keeper changes after it has said how complete the ans
     );
   });
 
-  it('fails if the new keeper cannot read its inbox to the end, because its disk is full', async () => {
+  it('fails if the new leader cannot read its inbox to the end, because its disk is full', async () => {
     const settings = { sizes: findStoreSizes() };
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 5; n += 1) {
@@ -111,7 +111,7 @@ describe('a question whose keeper changes after it has said how complete the ans
     const moveToLessMemory = (): Promise<void> => {
       settings.sizes = { ...settings.sizes, freshBytes: 8000 };
       disk.faults.totalBytes = disk.names.usedBytes + 5000;
-      return replaceKeeper(history);
+      return replaceLeader(history);
     };
     await assert.rejects(asker.ask('points', byLabel, moveToLessMemory), moved);
     assert.match(must((await asker.ask('points', byLabel)).notes, 'notes').join(), /has not read the last/);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Plant } from '../../../state/resources/plant.js';
 
-describe('an embedded history whose keeper cannot start', () => {
+describe('an embedded history whose leader cannot start', () => {
   it('gives the reason within 20 seconds @slow', async () => {
     const plant = new Plant(1, ['a']);
     for (const name of ['a', 'b']) await plant.add(name, { data: 'data' });
@@ -13,7 +13,7 @@ describe('an embedded history whose keeper cannot start', () => {
     await plant.pass(30_000);
     await assert.rejects(plant.settle(plant.node(leader === 'a' ? 'b' : 'a').history.points({}), 20_000), {
       code: 'deadline-exceeded',
-      message: /history all has no keeper now: .*the leader of stream history\.all\.\w+, is away/,
+      message: /history all has no leader now: .*the leader of stream history\.all\.\w+, is away/,
     });
   });
 });

@@ -5,7 +5,7 @@ import { nodeRunners, type StartedRunner, startRunner } from '../../../src/featu
 import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { KeepOptions } from '../../../src/state/sinks/api.js';
-import { keeperOf } from '../../../src/state/sinks/api/keeper-of.js';
+import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { reportsScenario } from '../../../src/state/sinks/sim/reports-scenario.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
@@ -127,7 +127,7 @@ describe('state/sinks', () => {
     await cluster.settle(started.stop('ended'));
     await cluster.settle(cluster.node('c').streams.remove('s'));
     assert.equal(await keep('b', 1), 'kept');
-    assert.equal(keeperOf(cluster.node('b'))?.isNeeded('/in/x'), false);
+    assert.equal(durablePublisherOf(cluster.node('b'))?.isNeeded('/in/x'), false);
   });
 
   it('goes on with a full queue of a bridge whose server is away, and waits for a stream that refuses @slow', async () => {
@@ -153,8 +153,8 @@ describe('state/sinks', () => {
   it('asks for a report again that has missed a stream which began while its node was cut off @slow', async () => {
     cluster.network.faults.isolate('c');
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
-    const keeper = must(keeperOf(cluster.node('c')), 'a keeper');
-    const outcomes = Promise.all([keeper.keep('/in/x', 1), keeper.keep('/other', 1)]);
+    const durablePublisher = must(durablePublisherOf(cluster.node('c')), 'a durable publisher');
+    const outcomes = Promise.all([durablePublisher.keep('/in/x', 1), durablePublisher.keep('/other', 1)]);
     cluster.network.faults.heal();
     const [missed, other] = await cluster.settle(outcomes);
     assert.match(missed.kind === 'retry' ? missed.error.message : missed.kind, /stream s has begun/);
@@ -173,7 +173,11 @@ describe('state/sinks', () => {
   }
 
   async function keep(name: string, value: unknown, options?: KeepOptions): Promise<string> {
-    return (await cluster.settle(must(keeperOf(cluster.node(name)), 'a keeper').keep('/in/x', value, options))).kind;
+    return (
+      await cluster.settle(
+        must(durablePublisherOf(cluster.node(name)), 'a durable publisher').keep('/in/x', value, options),
+      )
+    ).kind;
   }
 
   function concernOf(name: string, subject: string): string {

@@ -8,8 +8,8 @@ import type { ClientContext } from './client-context.js';
 import { TimedSession } from './timed-session.js';
 import { retryMs } from './waiting.js';
 
-/** Times of the sessions, and what their keeper reports. */
-export interface SessionKeeperOptions {
+/** Times of the sessions, and what their manager reports. */
+export interface SessionManagerOptions {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   /** Runs for each new session before others get it. */
@@ -20,15 +20,15 @@ export interface SessionKeeperOptions {
 }
 
 /** Keeps one session alive, and opens the next one when it is lost. */
-export class SessionKeeper {
+export class SessionManager {
   readonly #context: ClientContext;
-  readonly #options: SessionKeeperOptions;
+  readonly #options: SessionManagerOptions;
   #state: RegistryState = 'connecting';
   /** The newest session, until the registry has confirmed its end. */
   #session: TimedSession | undefined;
   #opening: Promise<TimedSession> | undefined;
 
-  constructor(context: ClientContext, options: SessionKeeperOptions) {
+  constructor(context: ClientContext, options: SessionManagerOptions) {
     this.#context = context;
     this.#options = options;
     void this.#run();

@@ -68,7 +68,7 @@ function damageNow(history: LoneHistory, part: string, text: string): void {
   }
 }
 
-describe('the keeper of an embedded history', () => {
+describe('the leader of an embedded history', () => {
   it('keeps the summaries when the readings are gone, and deletes them later', async () => {
     const history = await new LoneHistory({ keepMs: 2 * dayMs, keepSummariesMs: 10 * dayMs }).start();
     await history.write(at(history.todayMs + 1000, 1), at(history.todayMs + 5000, 4));
@@ -254,7 +254,7 @@ describe('the keeper of an embedded history', () => {
       assert.doesNotMatch(notes, /stored data was lost/);
       await cluster.pass(10_000);
       assert.deepEqual([await history.devices(), await lossesOf(history)], [['pump/1'], []]);
-      // The next keeper has the list from its start.
+      // The next leader has the list from its start.
       await history.restart();
       assert.deepEqual([await history.devices(), await lossesOf(history)], [['pump/1'], []]);
     });

@@ -12,7 +12,7 @@ const fileMsMin = 5000;
 const agedFilesMax = 32;
 
 /** Decides which records of one log are kept: what holds need, and what retention allows. */
-export class LogKeeper {
+export class RetentionManager {
   readonly #log: LogContext;
   readonly #files: SegmentFiles;
   readonly #retention: LogRetention;

@@ -12,8 +12,8 @@ import type { RolloutSettings } from './machine/rollout-head.js';
 import type { RolloutLeader } from './rollout-leader.js';
 import { memberWires, rolloutService } from './wires.js';
 
-/** What the keeper gets from its node. */
-export interface KeeperDeps {
+/** What the tracker gets from its node. */
+export interface TrackerDeps {
   readonly host: FeatureHost;
   readonly count: (event: string) => void;
   /** The leader, if it is on this node and ready. */
@@ -28,11 +28,11 @@ const nodesAsked = 2;
  * Holds back the acknowledgement of progress until it survives this node: another node has noted it, or else the registry has it.
  * Otherwise a device would not send it again, and the next leader would take the device for one that never got its order.
  */
-export class ProgressKeeper {
-  readonly #deps: KeeperDeps;
+export class ProgressTracker {
+  readonly #deps: TrackerDeps;
   readonly #dialects = new Map<string, Set<FirmwareDialect>>();
 
-  constructor(deps: KeeperDeps) {
+  constructor(deps: TrackerDeps) {
     this.#deps = deps;
   }
 

@@ -10,7 +10,7 @@ import type { StoreCompleteness } from '../history-store.js';
 import { compactMs } from '../wires.js';
 import { Compactor } from './compactor.js';
 import { InboxFollower } from './inbox-follower.js';
-import type { KeeperParts } from './keeper-parts.js';
+import type { LeaderParts } from './leader-parts.js';
 import { Ledger } from './ledger.js';
 import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes.js';
 import { dayOf, joinGaps } from './machine/manifest.js';
@@ -31,28 +31,28 @@ const roomPauseMs = 500;
 const questionsMax = 64;
 const namesPerBatch = 5000;
 
-/** True if a keeper has less than was promised when the question began. Only a new question gets an answer then, with new notes. */
+/** True if a leader has less than was promised when the question began. Only a new question gets an answer then, with new notes. */
 export function isLessComplete(error: unknown): boolean {
   return readField(readField(error, 'details'), 'reason') === 'less-complete';
 }
 
-/** The node that compacts a history and answers for it. A keeper that has ended is not used again. */
-export class Keeper {
-  readonly #parts: KeeperParts;
-  /** Differs from that of each other keeper of the history. */
+/** The node that compacts a history and answers for it. A leader that has ended is not used again. */
+export class HistoryLeader {
+  readonly #parts: LeaderParts;
+  /** Differs from that of each other leader of the history. */
   readonly #id: string;
   readonly #end = new CancelSource();
   readonly #compactor: Compactor;
   readonly #follower: InboxFollower;
   readonly #yield: () => Promise<void>;
   readonly #inTurn = createSerializer();
-  /** The end of the inbox when this keeper began. An earlier one may have called all of it complete. */
+  /** The end of the inbox when this leader began. An earlier one may have called all of it complete. */
   #firstEnd: number;
   #questions = 0;
   /** The end of the inbox when the expected devices were last aged. */
   #agedAt = 0;
 
-  private constructor(parts: KeeperParts, ledger: Ledger, firstEnd: number) {
+  private constructor(parts: LeaderParts, ledger: Ledger, firstEnd: number) {
     this.#parts = parts;
     this.#id = `${parts.streams.streams.parts.self} ${parts.clock.wallMs()} ${parts.clock.now()}`;
     this.#firstEnd = firstEnd;
@@ -61,17 +61,17 @@ export class Keeper {
     this.#follower = new InboxFollower(parts, ledger, this.#compactor, this.#end);
   }
 
-  /** Reads the last commit. The keeper works from `run` on. */
-  static async load(parts: KeeperParts): Promise<Keeper> {
+  /** Reads the last commit. The leader works from `run` on. */
+  static async load(parts: LeaderParts): Promise<HistoryLeader> {
     await parts.streams.defineMissing();
     const ledger = await Ledger.load(parts.streams, parts.clock);
-    const keeper = new Keeper(parts, ledger, (await parts.streams.ends('inbox')).next);
-    await keeper.#compactor.loadDevices();
-    if (!ledger.isStored) keeper.#compactor.raiseLoss('its streams lack records that its last commit names');
-    return keeper;
+    const leader = new HistoryLeader(parts, ledger, (await parts.streams.ends('inbox')).next);
+    await leader.#compactor.loadDevices();
+    if (!ledger.isStored) leader.#compactor.raiseLoss('its streams lack records that its last commit names');
+    return leader;
   }
 
-  /** Resolves with the reason when the keeper has ended. */
+  /** Resolves with the reason when the leader has ended. */
   async run(stop: CancelToken): Promise<unknown> {
     const { clock, metrics } = this.#parts;
     const unlisten = stop.listen((reason) => this.#end.cancel(reason));
@@ -229,8 +229,8 @@ export class Keeper {
   }
 
   /**
-   * An answer has the notes from its beginning. Since then the keeper may have changed to one that has read less, or a loss may have
-   * been found. Rejects if the notes no longer tell all, and otherwise returns the promise as this keeper gives it now.
+   * An answer has the notes from its beginning. Since then the leader may have changed to one that has read less, or a loss may have
+   * been found. Rejects if the notes no longer tell all, and otherwise returns the promise as this leader gives it now.
    */
   async #confirm(promised: StoreCompleteness | undefined, cancel: CancelToken): Promise<StoreCompleteness | undefined> {
     if (promised?.origin === undefined) return promised;
@@ -241,7 +241,7 @@ export class Keeper {
     if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) {
       return { ...own, completeUntilMs, notes };
     }
-    const why = isOwn ? 'has found a loss during the question' : 'has moved to another keeper, which may have less';
+    const why = isOwn ? 'has found a loss during the question' : 'has moved to another leader, which may have less';
     const details = { reason: 'less-complete' };
     throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${why}: ask again`, { details });
   }
@@ -304,7 +304,7 @@ export class Keeper {
   #check(cancel: CancelToken): void {
     if (cancel.cancelled) throw ClusterError.from(cancel.reason, 'cancelled');
     if (this.#end.cancelled) {
-      throw new ClusterError('unavailable', `history ${this.#parts.streams.history} has moved to another keeper`);
+      throw new ClusterError('unavailable', `history ${this.#parts.streams.history} has moved to another leader`);
     }
   }
 }

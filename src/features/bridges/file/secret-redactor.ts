@@ -7,7 +7,7 @@ export type SecretSource = (kind: 'env' | 'file', name: string) => () => Promise
 const secretsMax = 256;
 
 /** Knows the secrets that a bridge has used, because errors of servers and clients may quote them. */
-export class SecretKeeper {
+export class SecretRedactor {
   readonly source: SecretSource;
   readonly #known = new BoundedMap<string, true>(secretsMax);
 

@@ -11,13 +11,13 @@ import type {
   StoreQuery,
   StoreSelection,
 } from '../history-store.js';
-import type { KeeperSeat } from './keeper-seat.js';
+import type { LeaderSeat } from './leader-seat.js';
 import type { Rewrite } from './rewrite-device.js';
 
 type Promised<Input> = Input & { readonly promised: StoreCompleteness | undefined };
 
-/** How nodes ask the keeper of a history. Each node that has the history serves it, with the name of the history as the id. */
-export const keeperContract = defineService('scalebus.history-keeper', {
+/** How nodes ask the leader of a history. Each node that has the history serves it, with the name of the history as the id. */
+export const leaderContract = defineService('scalebus.history-keeper', {
   version: '1.0.0',
   methods: {
     catchUp: call<{ readonly fromMs: number; readonly toMs: number }, StoreCompleteness>({ idempotent: true }),
@@ -25,7 +25,7 @@ export const keeperContract = defineService('scalebus.history-keeper', {
     rewrite: call<Rewrite>({ idempotent: true }),
     /** Every node answers for its own disk, unless its storage is no data folder. */
     readRoom: call<undefined, DiskRoom | undefined>({ idempotent: true }),
-    /** See `Keeper.expectDevices`. A node without a running keeper refuses nothing. */
+    /** See `HistoryLeader.expectDevices`. A node without a running leader refuses nothing. */
     expectDevices: call<readonly string[], string | undefined>({ idempotent: true }),
     listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
     summarize: stream<Promised<StoreQuery>, readonly DeviceSummaries[]>(),
@@ -34,17 +34,17 @@ export const keeperContract = defineService('scalebus.history-keeper', {
   },
 });
 
-/** Serves the keeper of this node to others. */
-export function keeperHandlers(
-  seat: KeeperSeat,
+/** Serves the leader of this node to others. */
+export function leaderHandlers(
+  seat: LeaderSeat,
   readRoom: () => Promise<DiskRoom | undefined>,
-): ServiceHandlers<typeof keeperContract.methods> {
+): ServiceHandlers<typeof leaderContract.methods> {
   return {
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
     rewrite: async (rewrite, context) => (await seat.find()).rewrite(rewrite, cancelOf(context)),
     readRoom,
-    expectDevices: async (names) => seat.keeper?.expectDevices(names),
+    expectDevices: async (names) => seat.leader?.expectDevices(names),
     listDevices: async ({ product, promised }, context) =>
       (await seat.find()).listDevices(product, cancelOf(context), promised),
     summarize: async (query, context) =>

@@ -8,6 +8,6 @@ import { NodeSinks } from '../node-sinks.js';
 export const nodeSinksOf = perNode('takers', (host) => new NodeSinks(host));
 
 /** `undefined` without replication: nothing is kept then beyond what the bus confirms. */
-export function keeperOf(node: Pick<HostNode, 'parts'>): Sinks | undefined {
+export function durablePublisherOf(node: Pick<HostNode, 'parts'>): Sinks | undefined {
   return copiesOf(node) === undefined ? undefined : nodeSinksOf(node);
 }
