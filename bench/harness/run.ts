@@ -339,9 +339,9 @@ export class Run {
     return false;
   }
 
-  #absentLine(absent: Pick<AbsentLine, 'kind' | 'case' | 'peer' | 'why'>, isNews = true): void {
+  #absentLine(absent: Pick<AbsentLine, 'kind' | 'case' | 'peer' | 'why'>, isNew = true): void {
     const { kind, case: name, peer, why } = absent;
-    if (isNews) this.say(`${name}, ${peer}: ${kind}: ${why.split('\n')[0] ?? ''}`);
+    if (isNew) this.say(`${name}, ${peer}: ${kind}: ${why.split('\n')[0] ?? ''}`);
     this.#lines.push({ ...absent, bench: this.bench, ...this.#machine });
   }
 }

@@ -108,7 +108,7 @@ export class GatedMachine implements LabMachine {
     };
     const count = this.#isBlocked ? 1 : options.gossipFanout;
     pickSlots(parts.random, { capacity: table.capacity, count }, isListener, this.#picked);
-    for (const slot of this.#picked) if (parts.gossip.size > 0) outbox.news(slot, out);
+    for (const slot of this.#picked) if (parts.gossip.size > 0) outbox.sendUpdates(slot, out);
     this.#gossipStuck = this.#isBlocked;
   }
 }

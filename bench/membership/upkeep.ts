@@ -133,7 +133,7 @@ function measureMemory(tell: Teller, members: number): void {
   learn(100, 100 + members);
   tellAll(machine, out, 60_000);
   const grown = used() - before;
-  const note = 'one machine with a catalogue of its own, after its news was told';
+  const note = 'one machine with a catalogue of its own, after its updates were sent';
   tell.figure({ metric: 'memory bytes / known member', value: grown / members, target: 300, n: members, note });
   if (machine.view.liveCount !== members + 101) throw new Error(`${machine.view.liveCount} members are known`);
 }

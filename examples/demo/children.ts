@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Report, View } from './process.js';
 
-/** Gets the news of the node processes. */
+/** Gets the notifications of the node processes. */
 export interface ChildListener {
   /** Something for a person: a start, an end, or what a node printed on standard error. */
   onNote(note: string): void;

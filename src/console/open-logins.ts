@@ -6,7 +6,7 @@ import { readPasswordMarks, setAccountPassword } from '../state/resources/api/ac
 import { ApiTokens } from './access/api-tokens.js';
 import { Logins } from './access/logins.js';
 import { OidcLogin } from './access/oidc-login.js';
-import { createTokenNews, SessionCookies } from './access/session-cookies.js';
+import { createTokenNotifier, SessionCookies } from './access/session-cookies.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import type { ConsoleParts } from './console-app.js';
@@ -34,7 +34,7 @@ export function openLogins(
     sha256: (bytes) => createHash('sha256').update(bytes).digest(),
   });
   const oidc = options.oidc && new OidcLogin(options.oidc, { clock, access, secrets });
-  const news = createTokenNews(node, sessions);
+  const notifier = createTokenNotifier(node, sessions);
   return {
     oidc,
     logins,
@@ -49,7 +49,7 @@ export function openLogins(
       access,
       logins,
       secrets,
-      news,
+      notifier,
       readMarks: () => readPasswordMarks(node),
     }),
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),

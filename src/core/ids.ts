@@ -1,5 +1,5 @@
 /**
- * One run of a node, from start to stop: its stable name and the epoch of this run. Tables use both as the key, so that late news about
+ * One run of a node, from start to stop: its stable name and the epoch of this run. Tables use both as the key, so that a late update about
  * an earlier run never changes a later one.
  */
 export interface NodeId {

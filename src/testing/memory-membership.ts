@@ -76,7 +76,7 @@ export class MemoryMembership implements Membership {
     this.#listeners.tell({ kind, member: { ...member, status } });
   }
 
-  /** Informs the listeners without changing the members, like late news about an earlier life. */
+  /** Informs the listeners without changing the members, like a late update about an earlier life. */
   tellOnly(event: MemberEvent): void {
     this.#listeners.tell(event);
   }

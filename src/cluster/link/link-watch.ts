@@ -74,7 +74,7 @@ export class LinkWatch {
 
   constructor(deps: LinkWatchDeps) {
     this.#deps = deps;
-    this.#linkless = new LinklessWatch({ ...deps, hasNews: () => this.#hasNews() });
+    this.#linkless = new LinklessWatch({ ...deps, hasUpdates: () => this.#hasUpdates() });
     this.#relay = new Relay(deps.dial, (name) => (this.#isSound(name) ? this.#findMember(name)?.address : undefined));
     if (this.#isOn) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
   }
@@ -153,7 +153,7 @@ export class LinkWatch {
   }
 
   /** Says whether a link has brought a byte since the last look. */
-  #hasNews(): boolean {
+  #hasUpdates(): boolean {
     for (const [name, way] of this.#ways) {
       const link = this.#deps.dial.hub.findLink(name);
       if (link !== undefined && (link !== way.link || link.receivedBytes !== way.receivedBytes)) return true;

@@ -17,7 +17,7 @@ export interface LinklessWatchDeps {
   readonly membership: Membership;
   readonly logger: Logger;
   /** Says whether a link has brought a byte since the last look. */
-  readonly hasNews: () => boolean;
+  readonly hasUpdates: () => boolean;
 }
 
 /** What one look at all links has shown. */
@@ -91,7 +91,7 @@ export class LinklessWatch {
 
   #isIgnored(member: Member): boolean {
     const absence = this.#absence;
-    if (absence === undefined || this.#deps.hasNews()) return false;
+    if (absence === undefined || this.#deps.hasUpdates()) return false;
     const { clock } = this.#deps.dial;
     absence.firstGossipAt ??= clock.now();
     if (!absence.isSilent || clock.now() - absence.firstGossipAt < graceMs) return false;

@@ -21,7 +21,7 @@ import { readLoginName } from '../../core/tenant-names.js';
 import { tokenFolder } from '../../state/resources/api/token-folder.js';
 
 /** How consoles tell each other of the end of a token without the registry. */
-export interface TokenNews {
+export interface TokenNotifier {
   /** Tells all consoles that answer, also this one. */
   tellEnd(id: string): Promise<unknown>;
   onEnd(handle: (id: string) => void): Unlisten;
@@ -33,7 +33,7 @@ export interface TokenParts extends TokenListParts {
   readonly access: Access;
   readonly logins: Logins;
   readonly secrets: Secrets;
-  readonly news: TokenNews;
+  readonly notifier: TokenNotifier;
 }
 
 /** A token without its secret. */
@@ -82,10 +82,10 @@ export class ApiTokens {
 
   constructor(parts: TokenParts) {
     this.#parts = parts;
-    const { clock, logger, news } = parts;
+    const { clock, logger, notifier } = parts;
     this.#list = new TokenList(parts);
     this.#deletions = new PendingEnds({ clock, logger, end: (id) => this.#remove([id]), lifeMs: Infinity });
-    this.#unlisten = news.onEnd((id) => this.#endWithoutRegistry(id));
+    this.#unlisten = notifier.onEnd((id) => this.#endWithoutRegistry(id));
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
 
@@ -174,14 +174,17 @@ export class ApiTokens {
 
   /** Rejects with `not-found`, also for the token of somebody else, and with `unavailable` if the token has ended only at the consoles that answer. */
   async revoke(caller: Caller, id: string): Promise<void> {
-    const { clock, news } = this.#parts;
+    const { clock, notifier } = this.#parts;
     const known = this.#known.get(id)?.token;
     const revoking = this.#revokeInRegistry(caller, id);
     // Without the registry, only a token that this console knows can be checked against the caller.
     if (known === undefined || !mayHandle(caller, id, known)) return revoking;
     const [first] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
     if (first.status === 'fulfilled') return undefined;
-    const [second] = await Promise.allSettled([within(clock, electionWaitMs, this.#remove([id])), news.tellEnd(id)]);
+    const [second] = await Promise.allSettled([
+      within(clock, electionWaitMs, this.#remove([id])),
+      notifier.tellEnd(id),
+    ]);
     if (second.status === 'fulfilled') return undefined;
     const text =
       'the registry has not stored the revocation. The consoles that answer refuse the token, and delete it when the registry is back; check with scalebus token ls then';

@@ -12,7 +12,7 @@ import { ask, askEach, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
-import type { TokenNews } from './api-tokens.js';
+import type { TokenNotifier } from './api-tokens.js';
 import type { Caller, ConsoleUser } from './caller.js';
 import type { Logins, SessionUser } from './logins.js';
 import type { OidcLogin } from './oidc-login.js';
@@ -159,7 +159,7 @@ export class SessionCookies {
 }
 
 /** The end of an API token travels like that of a session, under a name that no cookie can have. Earlier releases ignore it. */
-export function createTokenNews({ rpc }: ConsoleNode, sessions: SessionTable): TokenNews {
+export function createTokenNotifier({ rpc }: ConsoleNode, sessions: SessionTable): TokenNotifier {
   const prefix = 'token ';
   return {
     tellEnd: (id) => askEach(rpc, endSession, prefix + id, { timeoutMs: 1000 }),

@@ -56,7 +56,7 @@ export class LeftSessions {
       if (!link.cancelled) this.#open.delete(left);
       if (wasThere) logger.info('a bridge has ended its session at a backup server', facts);
     } catch (error) {
-      // A backup that is down and was not in use is no news.
+      // A backup that is down and was not in use is not worth a warning.
       const level = !link.cancelled && this.#used.delete(left) ? 'warn' : 'debug';
       logger[level]('a bridge cannot end its session at a backup server, and retries; old messages wait there', {
         ...facts,

@@ -89,10 +89,10 @@ export class SharedDenyList {
   }
 
   async #merge(records: readonly unknown[]): Promise<void> {
-    const news = records.map(readDenyRecord).filter((record) => this.#list.merge(record));
-    if (news.length === 0) return;
+    const changes = records.map(readDenyRecord).filter((record) => this.#list.merge(record));
+    if (changes.length === 0) return;
     this.#onChange();
-    for (const record of news) this.#unstored.set(denyKey(record), record);
+    for (const record of changes) this.#unstored.set(denyKey(record), record);
     await this.#store();
   }
 

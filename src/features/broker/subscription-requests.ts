@@ -17,7 +17,7 @@ import { sleep } from '../../core/time/waiting.js';
 interface OpenRequest {
   readonly packet: SubscribePacket;
   readonly granted: number[];
-  readonly news: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
+  readonly added: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
 }
 
 /** A filter of 30 levels takes about 0.1 ms. */
@@ -60,7 +60,7 @@ export class SubscriptionRequests {
   }
 
   subscribe(packet: SubscribePacket): 'more' | 'wait' | 'stop' {
-    const request: OpenRequest = { packet, granted: [], news: [] };
+    const request: OpenRequest = { packet, granted: [], added: [] };
     if (packet.filters.length > pieceFiltersMax) {
       void this.#takeInPieces(request);
       return 'wait';
@@ -93,7 +93,7 @@ export class SubscriptionRequests {
   }
 
   /** Carries out the next filters. Returns what must end before the answer. */
-  #takePiece({ packet: { filters, properties }, granted, news }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
+  #takePiece({ packet: { filters, properties }, granted, added }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
     const { violate, entry, context, session, device } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
@@ -121,17 +121,17 @@ export class SubscriptionRequests {
       if (isNew && entry.isStored) uncounted += 1;
       const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
-      news.push({ subscription, wanted, isNew });
+      added.push({ subscription, wanted, isNew });
       granted.push(subscription.qos);
       device?.onSubscribe(subscription.text, subscription.qos);
     }
     return waits;
   }
 
-  #answer({ packet: { packetId }, granted, news }: OpenRequest): void {
+  #answer({ packet: { packetId }, granted, added }: OpenRequest): void {
     const { terms, send, entry } = this.#deps;
     send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
-    for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
+    for (const one of added) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
     entry.announce(pieceFiltersMax);
   }
 

@@ -212,7 +212,7 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, ended: EndedLogins
           isByProgram,
           late,
         });
-        // The news that it is offline would bring its record back.
+        // The update that it is offline would bring its record back.
         if (reason === 'was removed') held.onRemoved(name, atMs, isLate);
         if (reason === 'was removed') usageOf(node).left.unregister(name);
       },

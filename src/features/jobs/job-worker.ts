@@ -201,7 +201,7 @@ export class JobWorker {
       }
     }
     await Promise.all(this.#unended);
-    // Until here the watch brings the news of a cancellation.
+    // Until here the watch brings the notification of a cancellation.
     this.#watch?.unsubscribe();
     this.#onGone();
   }

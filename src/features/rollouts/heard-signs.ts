@@ -98,10 +98,10 @@ export class HeardSigns {
     return { listeners, stop: () => subscriptions.forEach((subscription) => subscription.stop()) };
   }
 
-  #note(device: string, news: Heard): void {
+  #note(device: string, update: Heard): void {
     const tenant = findTenant(device);
     const heard = this.#heard.get(tenant) ?? new BoundedMap(tenant === undefined ? devicesMax : tenantDevicesMax);
-    heard.set(device, { ...heard.get(device), ...news });
+    heard.set(device, { ...heard.get(device), ...update });
     this.#heard.set(tenant, heard);
   }
 }

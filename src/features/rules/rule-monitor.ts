@@ -42,8 +42,8 @@ interface Failures {
   readonly events: FailureRun;
   readonly actions: FailureRun;
   readonly topics: FailingTopics;
-  readonly causes: NewsLimit;
-  readonly devices: NewsLimit;
+  readonly causes: WarningLimit;
+  readonly devices: WarningLimit;
   readonly removeCheck: Unlisten | undefined;
 }
 
@@ -59,7 +59,7 @@ const namedMax = 5;
 const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
 
 /** Lets each text pass once in `warnEveryMs`, and only some in a minute. One that finds no room passes when it comes again. */
-class NewsLimit {
+class WarningLimit {
   readonly #toldMs: BoundedMap<number, number>;
   readonly #rate: WindowLimit;
 
@@ -361,8 +361,8 @@ export class RuleMonitor {
       events: new FailureRun(),
       actions: new FailureRun(),
       topics: new FailingTopics(this.#share === undefined ? 10_000 : 100),
-      causes: new NewsLimit(3),
-      devices: new NewsLimit(this.#share === undefined ? 100 : 10),
+      causes: new WarningLimit(3),
+      devices: new WarningLimit(this.#share === undefined ? 100 : 10),
       removeCheck: concerns?.addCheck(() => this.#findConcerns()),
     };
     return this.#failures;

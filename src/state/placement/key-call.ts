@@ -208,9 +208,9 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
     return this.#hasWaited ? this.deadlineAt - this.#owner.clock.now() : this.#timeoutMs;
   }
 
-  /** The news of a node that has just joined the role may still be on its way. */
+  /** The update about a node that has just joined the role may still be on its way. */
   get #isYoung(): boolean {
-    return this.deadlineAt - this.#owner.clock.now() >= this.#timeoutMs - newsMs;
+    return this.deadlineAt - this.#owner.clock.now() >= this.#timeoutMs - updateWaitMs;
   }
 
   /** Empty unless an owner lacked the method, and another node has it. */
@@ -236,7 +236,7 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
     const { line } = this;
     if (line.hasWaiting) return false;
     // If the refusal came after the deadline, the caller could not know that the call has not run.
-    if (owner === this.#missing?.owner && this.#remainingMs < newsMs) return false;
+    if (owner === this.#missing?.owner && this.#remainingMs < updateWaitMs) return false;
     return line.sent === 0 || (line.route === route && (this.number === 0 || line.sent < repeatableMax));
   }
 
@@ -315,8 +315,8 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
 const timeoutMsDefault = 10_000;
 /** After this number of nodes that do not own the key, the call pauses for some milliseconds. Later it waits for newer tables. */
 const movesMax = 3;
-/** How long a call waits for news from another node, such as that it has the role or the method. */
-const newsMs = 1000;
+/** How long a call waits for an update from another node, such as that it has the role or the method. */
+const updateWaitMs = 1000;
 /** Calls to one key that may be repeated and are on their way together. */
 const repeatableMax = 256;
 

@@ -108,13 +108,13 @@ export class SecretConverter {
     const late = [...marks].flatMap(([name, mark]) => (mark === undefined ? name : []));
     if (late.length > 0) return this.#explainLate(late);
     this.#wasConverted = true;
-    const news = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
+    const changes = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
     // Without a folder, the conversion of another node has left no old value here.
-    if (news.length > 0 && this.#host.storage !== undefined) this.#isClean = false;
-    if (this.#erased === key && news.length === 0) return undefined;
+    if (changes.length > 0 && this.#host.storage !== undefined) this.#isClean = false;
+    if (this.#erased === key && changes.length === 0) return undefined;
     if (!isSettled || !wasConverted) return notErased;
     await this.#erase();
-    for (const [name, mark = ''] of news) this.#erasedAfter.set(name, mark);
+    for (const [name, mark = ''] of changes) this.#erasedAfter.set(name, mark);
     return undefined;
   }
 

@@ -61,7 +61,7 @@ export function Subject({
   );
 }
 
-/** The value of an alarm. Of a report or a total only the properties are news, and only they have the units of the product. */
+/** The value of an alarm. Of a report or a total only the properties matter, and only they have the units of the product. */
 export function AlarmValue({ of, product }: { of: unknown; product?: ProductModel | undefined }): VNode {
   const isReport = hasFields(of) && 'properties' in of && ('device' in of || 'timeMs' in of);
   const value = isReport ? of['properties'] : of;

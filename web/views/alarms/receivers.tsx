@@ -10,12 +10,12 @@ import { Table } from '../../ui/table.js';
 
 /** The receivers with the state of their queues. */
 export function Receivers({ session }: { session: SessionInfo }): VNode {
-  const [news, setNews] = useState('');
+  const [notice, setNotice] = useState('');
   const test = async (name: string): Promise<void> => {
-    setNews('');
+    setNotice('');
     const { isSent, node, error = '' } = await post('alarms/receivers/test', { name });
     if (!isSent) throw new Error(`Node ${node} has not reached ${name}: ${error}`);
-    setNews(`Node ${node} has sent a test message to ${name}.`);
+    setNotice(`Node ${node} has sent a test message to ${name}.`);
   };
   const toTest = ({ name }: { name: string }): VNode => (
     <Action label="Test" question={`The people behind ${name} get a test message now.`} run={() => test(name)} />
@@ -33,7 +33,7 @@ export function Receivers({ session }: { session: SessionInfo }): VNode {
   );
   return (
     <Card title="Receivers" note="Messages wait here until they arrive." tools={add}>
-      <Notice tone="good" text={news} />
+      <Notice tone="good" text={notice} />
       <Show of={useApi(address('alarms/receivers'))}>
         {(receivers) =>
           receivers.length === 0 ? (

@@ -41,12 +41,12 @@ const aboutSecrets =
 export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
   const box = useRef<HTMLDivElement>(null);
   const [open, setOpen] = useState(isNew ? 'source' : '');
-  const [news, setNews] = useState({ text: '', focus: '' });
+  const [notice, setNotice] = useState({ text: '', focus: '' });
   const { change, error } = useChange(text, onInput);
   const read = useMemo(() => readTypedYaml(text), [text]);
   const stored = useMemo(() => readTypedYaml(running?.text ?? ''), [running?.text]);
   const names = useNames(session);
-  useLayoutEffect(() => box.current?.querySelector<HTMLElement>(`[data-focus="${news.focus}"]`)?.focus(), [news]);
+  useLayoutEffect(() => box.current?.querySelector<HTMLElement>(`[data-focus="${notice.focus}"]`)?.focus(), [notice]);
   const rule = new Spot('value' in read ? read.value : undefined, change);
   if (!rule.isMap) {
     const why = 'error' in read ? read.error : 'The text is not a map of fields.';
@@ -61,7 +61,7 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
     setOpen,
     running: running && 'value' in stored ? { value: stored.value, tally: running.tally } : undefined,
     offers: { event: offersOf('event'), window: offersOf('window'), action: offersOf('action') },
-    announce: (words, focus) => setNews({ text: words, focus }),
+    announce: (words, focus) => setNotice({ text: words, focus }),
   };
   return (
     <ComposingContext.Provider value={composing}>
@@ -85,7 +85,7 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
           </div>
         )}
         <p class="unseen" role="status">
-          {news.text}
+          {notice.text}
         </p>
       </div>
     </ComposingContext.Provider>

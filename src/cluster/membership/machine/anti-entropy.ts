@@ -24,7 +24,7 @@ export interface SyncPeer {
  * digest, and a node requests only the ranges that differ.
  *
  * A request brings what the other node knows. If the tables still differ, the other node is told and asks in turn.
- * Requests are rare while news is spreading, become rarer if they bring nothing, and answers are limited in rate.
+ * Requests are rare while updates are spreading, become rarer if they bring nothing, and answers are limited in rate.
  * Whether a request brought anything is decided when the next one is due, because datagrams overtake each other: the
  * end of an answer can arrive before its content.
  */
@@ -121,7 +121,7 @@ export class AntiEntropy {
       return;
     }
     if (now < this.#mayPullAt(digest)) return;
-    // News that is spreading will arrive by itself. A large difference will not.
+    // Updates that are spreading will arrive by themselves. A large difference will not.
     const isSettled = now - this.#facts.changedAt > options.gossipPeriodMs * settledRounds;
     if (!isSettled && Math.abs(digest.count - table.liveCount) <= smallDifference) return;
     this.pull(now, peer, out);
@@ -308,7 +308,7 @@ export class AntiEntropy {
 const welcomersMax = 64;
 /** How long a new node keeps asking. After that, the digests in acknowledgements show when a request is needed. */
 const eagerMs = 3000;
-/** Gossip rounds without a change after which all news is assumed to have arrived. */
+/** Gossip rounds without a change after which all updates are assumed to have arrived. */
 const settledRounds = 4;
 /** A difference of this many members is left to gossip. */
 const smallDifference = 3;

@@ -1,6 +1,6 @@
-/** One piece of news that waits to be sent. */
-interface News {
-  /** What it is about. Newer news with the same subject replaces it. */
+/** One update that waits to be sent. */
+interface Update {
+  /** What it is about. A newer update with the same subject replaces it. */
   readonly subject: number;
   readonly bytes: Uint8Array;
   /** Transmissions, including those that `add` counted in advance. */
@@ -11,33 +11,33 @@ interface News {
   isFresh: boolean;
 }
 
-/** How long news is fresh: for a share of its transmissions, but at least `least` of them. */
+/** How long an update is fresh: for a share of its transmissions, but at least `least` of them. */
 export interface Freshness {
   readonly share: number;
   readonly least: number;
 }
 
-/** A datagram that news is written into. */
-export interface NewsTarget {
+/** A datagram that updates are written into. */
+export interface UpdateTarget {
   /** Appends the bytes if they fit. Returns whether they did. */
   addBytes(bytes: Uint8Array): boolean;
   readonly room: number;
 }
 
 /**
- * The queue of news that spreads through the cluster. Each piece is sent `factor * ceil(log10(n + 1))` times: first
+ * The queue of updates that spread through the cluster. Each one is sent `factor * ceil(log10(n + 1))` times: first
  * the pieces that were sent least, and among those the newest. One list holds the pieces with the same number of
  * transmissions, so packing only costs what it packs.
  *
- * Fresh news is worth a datagram of its own. Later transmissions reach almost only members that know already; they
+ * A fresh update is worth a datagram of its own. Later transmissions reach almost only members that know already; they
  * make up for lost packets and can wait for other traffic.
  */
 export class Dissemination {
   readonly #factor: number;
   readonly #max: number;
   readonly #freshness: Freshness;
-  readonly #queues: News[][] = [];
-  readonly #bySubject = new Map<number, News>();
+  readonly #queues: Update[][] = [];
+  readonly #bySubject = new Map<number, Update>();
   #dropped = 0;
   #fresh = 0;
 
@@ -68,9 +68,9 @@ export class Dissemination {
   }
 
   /**
-   * Queues news and drops older news about the same subject. `alreadySent` is for news that adds little: it counts as
-   * sent that many times, or as often as the news that it replaces if that is less. It is fresh only while the
-   * replaced news would still be.
+   * Queues an update and drops an older one about the same subject. `alreadySent` is for an update that adds little: it counts as
+   * sent that many times, or as often as the update that it replaces if that is less. It is fresh only while the
+   * replaced update would still be.
    */
   add(subject: number, bytes: Uint8Array, alreadySent = 0): void {
     const old = this.#bySubject.get(subject);
@@ -80,10 +80,10 @@ export class Dissemination {
     const counted = Math.max(0, Math.min(old?.counted ?? alreadySent, alreadySent));
     const isNew = alreadySent === 0 || old === undefined;
     const isFresh = alreadySent === 0 || wasFresh;
-    const news = { subject, bytes, counted, sent: isNew ? 0 : old.sent, isCurrent: true, isFresh };
+    const update = { subject, bytes, counted, sent: isNew ? 0 : old.sent, isCurrent: true, isFresh };
     if (isFresh) this.#fresh += 1;
-    this.#bySubject.set(subject, news);
-    this.#queue(counted).push(news);
+    this.#bySubject.set(subject, update);
+    this.#queue(counted).push(update);
   }
 
   has(subject: number): boolean {
@@ -91,56 +91,56 @@ export class Dissemination {
   }
 
   forget(subject: number): void {
-    const news = this.#bySubject.get(subject);
-    if (news === undefined) return;
-    this.#retire(news);
+    const update = this.#bySubject.get(subject);
+    if (update === undefined) return;
+    this.#retire(update);
     this.#bySubject.delete(subject);
   }
 
   /** Packs as many pieces as fit, and counts a transmission for each. */
-  pack(target: NewsTarget, members: number): number {
+  pack(target: UpdateTarget, members: number): number {
     if (this.#bySubject.size === 0) return 0;
     const limit = this.transmissions(members);
     let packed = 0;
     // Collect first and count afterwards, so that no piece is packed twice.
-    const packedNews: News[] = [];
-    for (let count = 0; count < this.#queues.length && target.room > smallestNews; count += 1) {
-      packed += this.#packQueue(count, target, packedNews);
+    const packedUpdates: Update[] = [];
+    for (let count = 0; count < this.#queues.length && target.room > smallestUpdate; count += 1) {
+      packed += this.#packQueue(count, target, packedUpdates);
     }
     const { share, least } = this.#freshness;
     const freshTransmissions = Math.max(least, limit * share);
-    for (const news of packedNews) {
-      news.counted += 1;
-      news.sent += 1;
-      if (news.sent >= freshTransmissions) this.#age(news);
-      if (news.counted >= limit) this.forget(news.subject);
-      else this.#queue(news.counted).push(news);
+    for (const update of packedUpdates) {
+      update.counted += 1;
+      update.sent += 1;
+      if (update.sent >= freshTransmissions) this.#age(update);
+      if (update.counted >= limit) this.forget(update.subject);
+      else this.#queue(update.counted).push(update);
     }
     return packed;
   }
 
-  #age(news: News): void {
-    if (news.isFresh) this.#fresh -= 1;
-    news.isFresh = false;
+  #age(update: Update): void {
+    if (update.isFresh) this.#fresh -= 1;
+    update.isFresh = false;
   }
 
-  #retire(news: News): void {
-    news.isCurrent = false;
-    this.#age(news);
+  #retire(update: Update): void {
+    update.isCurrent = false;
+    this.#age(update);
   }
 
-  #packQueue(count: number, target: NewsTarget, packedNews: News[]): number {
+  #packQueue(count: number, target: UpdateTarget, packedUpdates: Update[]): number {
     const queue = this.#queues[count] ?? [];
     let packed = 0;
     let misfits = 0;
     for (let index = queue.length - 1; index >= 0; index -= 1) {
-      const news = queue[index];
-      if (news === undefined) continue;
-      if (!news.isCurrent) {
+      const update = queue[index];
+      if (update === undefined) continue;
+      if (!update.isCurrent) {
         queue.splice(index, 1);
-      } else if (target.addBytes(news.bytes)) {
+      } else if (target.addBytes(update.bytes)) {
         queue.splice(index, 1);
-        packedNews.push(news);
+        packedUpdates.push(update);
         packed += 1;
       } else {
         misfits += 1;
@@ -153,22 +153,22 @@ export class Dissemination {
   #dropMostSent(): void {
     for (let count = this.#queues.length - 1; count >= 0; count -= 1) {
       const queue = this.#queues[count] ?? [];
-      for (let news = queue.shift(); news !== undefined; news = queue.shift()) {
-        if (!news.isCurrent) continue;
-        this.forget(news.subject);
+      for (let update = queue.shift(); update !== undefined; update = queue.shift()) {
+        if (!update.isCurrent) continue;
+        this.forget(update.subject);
         this.#dropped += 1;
         return;
       }
     }
   }
 
-  #queue(count: number): News[] {
+  #queue(count: number): Update[] {
     while (this.#queues.length <= count) this.#queues.push([]);
     return this.#queues[count] ?? [];
   }
 }
 
-/** No piece of news fits into less space than this. */
-const smallestNews = 16;
+/** No update fits into less space than this. */
+const smallestUpdate = 16;
 /** Pieces that may be too long before the next list is tried. */
 const misfitsMax = 4;

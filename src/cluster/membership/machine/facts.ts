@@ -11,7 +11,7 @@ import { isConfirmed, isExtended } from './verdict.js';
 
 /**
  * What this node believes about each member. Beliefs are ordered by (epoch, incarnation, alive < suspect < failed <
- * left) and only move up, so news may arrive in any order and more than once (SWIM, section 4.2).
+ * left) and only move up, so updates may arrive in any order and more than once (SWIM, section 4.2).
  *
  * Differences from the paper: a higher incarnation brings a failed member back; the incarnation of a tombstone grows
  * too, so that an old `alive` never wins; another node's word that a member failed or left is not enough by itself,
@@ -41,7 +41,7 @@ export class Facts {
   }
 
   /**
-   * Takes what a member says about itself, directly or passed on. News is passed on further; answers to a table
+   * Takes what a member says about itself, directly or passed on. Updates are passed on further; answers to a table
    * request are not.
    */
   learn(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
@@ -105,7 +105,7 @@ export class Facts {
     if (suspicion === undefined) return;
     suspicion.extendableMs = 0;
     if (suspicion.accusers.length > suspicion.times.confirmations) return;
-    // One piece of news waits for each member, so accusations of the same moment can push each other out.
+    // One update waits for each member, so accusations of the same moment can push each other out.
     const { name, epoch } = table.lifeOf(slot);
     const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
     gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused: false }));
@@ -377,23 +377,23 @@ export class Facts {
    */
   #countedTransmissions({ from, refused }: SuspectMessage): number {
     const { options, gossip, table, self } = this.#parts;
-    // A second refusal ends a suspicion within half a second, so it counts as full news.
+    // A second refusal ends a suspicion within half a second, so it counts as a full update.
     if (refused || from === self.life.name || options.confirmationFactor >= options.retransmitFactor) return 0;
     const tellings = gossip.transmissions(table.liveCount);
     return Math.floor(tellings * (1 - options.confirmationFactor / options.retransmitFactor));
   }
 
-  #remove(now: MonotonicMs, slot: number, news: FailedMessage | LeftMessage, out: SwimEffects): void {
+  #remove(now: MonotonicMs, slot: number, update: FailedMessage | LeftMessage, out: SwimEffects): void {
     const { table, suspicions, gossip } = this.#parts;
     suspicions.close(slot);
-    if (news.kind === 'left') this.#parts.peerLags.forget(slot);
+    if (update.kind === 'left') this.#parts.peerLags.forget(slot);
     this.#reportedLeaves.delete(slot);
-    table.mark(slot, news.kind, news.incarnation, now);
+    table.mark(slot, update.kind, update.incarnation, now);
     this.#changedAt = now;
-    gossip.add(slot, partToBytes(news));
+    gossip.add(slot, partToBytes(update));
     this.#reviewConfirmers();
-    this.#owner.went(now, slot, news.kind);
-    this.emit(news.kind, slot, out);
+    this.#owner.went(now, slot, update.kind);
+    this.emit(update.kind, slot, out);
   }
 
   /** In a small cluster the members that could confirm may be suspect themselves. Then a suspicion does not wait for them. */

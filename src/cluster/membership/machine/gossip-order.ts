@@ -2,9 +2,9 @@ import type { Random } from '../../../core/random.js';
 import { permute } from './probe-order.js';
 
 /**
- * Chooses the members that get news next, in a fixed order of this node, so that no member is chosen twice before all
+ * Chooses the members that get updates next, in a fixed order of this node, so that no member is chosen twice before all
  * were chosen once. With independent random choices, four rounds of four members miss one of them in 19 of 100 cases,
- * and a small cluster has too few others to make up for it. In a large cluster this order spreads news as fast as
+ * and a small cluster has too few others to make up for it. In a large cluster this order spreads updates as fast as
  * independent choices (quasirandom rumour spreading, Doerr, Friedrich and Sauerwald, 2008).
  *
  * The order is a keyed permutation of the slots, so it needs no memory per member.

@@ -110,7 +110,7 @@ export class Joiner {
     if (this.#phase === 'joining' && isTrue) this.enter('refused', { kind: 'incompatible', ...other }, out);
   }
 
-  /** Takes news of a later life of this node's own name. */
+  /** Takes an update about a later life of this node's own name. */
   laterOwnLife(now: MonotonicMs, life: MemberLife, out: SwimEffects): void {
     const { parts } = this.#deps;
     if (life.epoch <= parts.self.life.epoch || (this.#phase !== 'up' && this.#phase !== 'joining')) return;

@@ -52,12 +52,12 @@ export function tableNumber(name: string): number {
  */
 export function decodePart(kindNumber: number, reader: ByteReader): SwimMessage | 'unknown' | 'malformed' {
   const probe = probeKinds[kindNumber - 1];
-  const news = newsKinds[kindNumber - 1 - probeKinds.length];
-  const table = tableKinds[kindNumber - 1 - probeKinds.length - newsKinds.length];
-  const user = userKinds[kindNumber - 1 - probeKinds.length - newsKinds.length - tableKinds.length];
+  const update = updateKinds[kindNumber - 1 - probeKinds.length];
+  const table = tableKinds[kindNumber - 1 - probeKinds.length - updateKinds.length];
+  const user = userKinds[kindNumber - 1 - probeKinds.length - updateKinds.length - tableKinds.length];
   let message: SwimMessage | undefined;
   if (probe !== undefined) message = decodeProbe(probe, reader);
-  else if (news !== undefined) message = decodeNews(news, reader);
+  else if (update !== undefined) message = decodeUpdate(update, reader);
   else if (table !== undefined) message = decodeTable(table, reader);
   else if (user !== undefined) message = decodeUser(user, reader);
   else return 'unknown';
@@ -69,23 +69,23 @@ const scratch = new ByteWriter(1500);
 
 /** The order defines the wire format: the number of a kind is its position, counted from 1. */
 const probeKinds = ['ping', 'ack', 'ask', 'nack', 'gone'] as const;
-const newsKinds = ['alive', 'record', 'suspect', 'failed', 'left'] as const;
+const updateKinds = ['alive', 'record', 'suspect', 'failed', 'left'] as const;
 const tableKinds = ['join', 'welcome', 'sync', 'sync-end', 'metadata-wanted', 'metadata', 'pad'] as const;
 const userKinds = ['spread', 'direct'] as const;
 
 type ProbeKind = (typeof probeKinds)[number];
-type NewsKind = (typeof newsKinds)[number];
+type UpdateKind = (typeof updateKinds)[number];
 type TableKind = (typeof tableKinds)[number];
 type UserKind = (typeof userKinds)[number];
 type OfKind<Kind extends SwimMessage['kind']> = Extract<SwimMessage, { kind: Kind }>;
 
 const kindNumbers: Readonly<Record<string, number>> = Object.fromEntries(
-  [...probeKinds, ...newsKinds, ...tableKinds, ...userKinds].map((kind, index) => [kind, index + 1]),
+  [...probeKinds, ...updateKinds, ...tableKinds, ...userKinds].map((kind, index) => [kind, index + 1]),
 );
 
 function encodeBody(writer: ByteWriter, message: SwimMessage): void {
   if (isProbe(message)) return encodeProbe(writer, message);
-  if (isNews(message)) return encodeNews(writer, message);
+  if (isUpdate(message)) return encodeUpdate(writer, message);
   if (message.kind !== 'spread' && message.kind !== 'direct') return encodeTable(writer, message);
   if (message.kind === 'spread') {
     writeId(writer, message.name, message.epoch);
@@ -99,8 +99,8 @@ function isProbe(message: SwimMessage): message is OfKind<ProbeKind> {
   return (kindNumbers[message.kind] ?? 0) <= probeKinds.length;
 }
 
-function isNews(message: SwimMessage): message is OfKind<NewsKind> {
-  return (kindNumbers[message.kind] ?? 0) <= probeKinds.length + newsKinds.length;
+function isUpdate(message: SwimMessage): message is OfKind<UpdateKind> {
+  return (kindNumbers[message.kind] ?? 0) <= probeKinds.length + updateKinds.length;
 }
 
 function encodeProbe(writer: ByteWriter, message: OfKind<ProbeKind>): void {
@@ -122,7 +122,7 @@ function encodeProbe(writer: ByteWriter, message: OfKind<ProbeKind>): void {
   }
 }
 
-function encodeNews(writer: ByteWriter, message: OfKind<NewsKind>): void {
+function encodeUpdate(writer: ByteWriter, message: OfKind<UpdateKind>): void {
   switch (message.kind) {
     case 'alive':
     case 'record':
@@ -193,7 +193,7 @@ function decodeProbe(kind: ProbeKind, reader: ByteReader): SwimMessage {
   }
 }
 
-function decodeNews(kind: NewsKind, reader: ByteReader): SwimMessage {
+function decodeUpdate(kind: UpdateKind, reader: ByteReader): SwimMessage {
   switch (kind) {
     case 'alive':
     case 'record': {

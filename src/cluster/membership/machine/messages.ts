@@ -75,7 +75,7 @@ export interface GoneMessage {
   readonly epoch: number;
 }
 
-/** What a member states about itself, sent by it or passed on. `alive` is news, `record` answers a table request. */
+/** What a member states about itself, sent by it or passed on. `alive` is an update, `record` answers a table request. */
 export interface RecordMessage {
   readonly kind: 'alive' | 'record';
   readonly life: MemberLife;

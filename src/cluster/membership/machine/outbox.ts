@@ -5,7 +5,7 @@ import type { SwimParts } from './swim-parts.js';
 
 /**
  * Builds and sends datagrams. A member that is suspected, or considered failed, is told so with any message to it
- * (Lifeguard's buddy system). The space that is left carries news.
+ * (Lifeguard's buddy system). The space that is left carries updates.
  */
 export class Outbox {
   readonly #parts: SwimParts;
@@ -23,19 +23,19 @@ export class Outbox {
     this.#writer = new PacketWriter(parts.options.label, parts.options.datagramMaxBytes - overheadBytes);
   }
 
-  /** Sends messages to a known member, with a notice if it is suspected, and news. */
+  /** Sends messages to a known member, with a notice if it is suspected, and updates. */
   toMember(slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     const { table } = this.#parts;
     this.#begin(slot);
     for (const message of messages) this.#writer.add(message);
     this.#addNotice(slot);
-    this.#packNews();
+    this.#packUpdates();
     this.#send(table.lifeOf(slot).address, out);
   }
 
   /**
    * Answers at the address that a question came from. `slot` is the sender, or -1 for an unknown one, which gets no
-   * news.
+   * updates.
    */
   toAddress(address: string, slot: number, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(slot);
@@ -44,19 +44,19 @@ export class Outbox {
       this.#addNotice(slot);
       const { table, datagramSeal, isAt } = this.#parts;
       // In clear text anyone can send a question in a member's name from another address. The answer must not send
-      // all the news there.
+      // all the updates there.
       const isSafe = datagramSeal !== undefined || isAt(table.lifeOf(slot).address, address);
-      if (isSafe) this.#packNews();
+      if (isSafe) this.#packUpdates();
     }
     this.#send(address, out);
   }
 
-  /** Sends only news. Returns false if there was none, or none that fits. */
-  news(slot: number, out: SwimEffects): boolean {
+  /** Sends only updates. Returns false if there were none, or none that fits. */
+  sendUpdates(slot: number, out: SwimEffects): boolean {
     this.#begin(slot);
     const before = this.#writer.room;
     this.#addNotice(slot);
-    this.#packNews();
+    this.#packUpdates();
     if (this.#writer.room === before) return false;
     this.#send(this.#parts.table.lifeOf(slot).address, out);
     return true;
@@ -137,7 +137,7 @@ export class Outbox {
     this.#writer.begin(version, name, epoch);
   }
 
-  #packNews(): void {
+  #packUpdates(): void {
     const { gossip, spreads, table } = this.#parts;
     gossip.pack(this.#writer, table.liveCount);
     spreads.pack(this.#writer, table.liveCount);

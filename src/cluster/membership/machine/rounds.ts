@@ -2,8 +2,8 @@ import { after, type MonotonicMs } from '../../../core/clock.js';
 import type { SwimParts } from './swim-parts.js';
 
 /**
- * Decides when the next gossip round is due: after a gossip period while there is fresh news, after a probe period if
- * there is only older news. Without news there is no round.
+ * Decides when the next gossip round is due: after a gossip period while there are fresh updates, after a probe period if
+ * there are only older updates. Without updates there is no round.
  */
 export class GossipRounds {
   readonly #parts: SwimParts;
@@ -16,7 +16,7 @@ export class GossipRounds {
     this.#lateAt = now;
   }
 
-  /** When the next round is due. `isHurried` treats all news as fresh. */
+  /** When the next round is due. `isHurried` treats all updates as fresh. */
   nextAt(isHurried: boolean): number {
     const { gossip, spreads } = this.#parts;
     if (gossip.size + spreads.size === 0) return Number.POSITIVE_INFINITY;

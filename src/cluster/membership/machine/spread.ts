@@ -12,7 +12,7 @@ import type { SwimParts } from './swim-parts.js';
 import { ReplayWindow } from './replay-window.js';
 
 /**
- * Messages of users. A spread message is passed on like news about members, in the space that such news leaves free.
+ * Messages of users. A spread message is passed on like updates about members, in the space that such updates leave free.
  * Each origin numbers its messages; a window over the numbers lets each through once. An origin that was silent for a
  * while is forgotten, since no copies of its messages are on their way any more. When too many origins are
  * remembered, messages of new ones are dropped.

@@ -131,53 +131,53 @@ export interface SwimOptions {
    */
   readonly holdWhenDeaf: boolean;
 
-  /** Time between two gossip rounds. There are rounds only while there is news. @defaultValue 200 */
+  /** Time between two gossip rounds. There are rounds only while there are updates. @defaultValue 200 */
   readonly gossipPeriodMs: number;
-  /** Members that get news in each round. @defaultValue 3 */
+  /** Members that get updates in each round. @defaultValue 3 */
   readonly gossipFanout: number;
   /**
-   * Each piece of news is sent this many times log10(n + 1), rounded up. A higher value reaches more members at first
+   * Each update is sent this many times log10(n + 1), rounded up. A higher value reaches more members at first
    * and costs more messages.
    * @defaultValue 4
    */
   readonly retransmitFactor: number;
   /**
-   * `retransmitFactor` for news that only confirms an open suspicion: it shortens what all members already know.
+   * `retransmitFactor` for an update that only confirms an open suspicion: it shortens what all members already know.
    * Values above `retransmitFactor` have no effect. A higher value costs messages, a lower one removes members later
    * in large clusters.
    * @defaultValue 2
    */
   readonly confirmationFactor: number;
   /**
-   * Share of its transmissions for which news counts as fresh, but at least two rounds. Only fresh news starts a
+   * Share of its transmissions for which an update counts as fresh, but at least two rounds. Only a fresh update starts a
    * round each `gossipPeriodMs`; later transmissions travel with probes and with one round per `probePeriodMs`. A
-   * higher value costs messages that reach almost only members that already know; a lower one slows news down where
+   * higher value costs messages that reach almost only members that already know; a lower one slows updates down where
    * datagrams are lost. 1 treats all transmissions alike.
    * @defaultValue 0.5
    */
   readonly freshShare: number;
-  /** Pieces of news that wait. When the queue is full, the one sent most often is dropped first. @defaultValue 4096 */
+  /** Updates that wait. When the queue is full, the one sent most often is dropped first. @defaultValue 4096 */
   readonly gossipQueueMax: number;
   /** How long a failed member still gets gossip, so that it can object. @defaultValue 30000 */
   readonly gossipToFailedMs: number;
 
   /** Compares member tables with each acknowledgement and requests what differs. @defaultValue true */
   readonly digestSync: boolean;
-  /** Shortest time between two requests for differences, while they bring news. @defaultValue 200 */
+  /** Shortest time between two requests for differences, while they bring updates. @defaultValue 200 */
   readonly syncPeriodMs: number;
   /** Datagrams that answer one such request. @defaultValue 8 */
   readonly syncPacketsMax: number;
   /** Datagrams per second that a node sends for such answers. @defaultValue 400 */
   readonly syncPacketsPerSecond: number;
 
-  /** How long a failed or left member is remembered, so that old news does not bring it back. @defaultValue 3600000 */
+  /** How long a failed or left member is remembered, so that an old update does not bring it back. @defaultValue 3600000 */
   readonly tombstoneMs: number;
   /** Mean time between two attempts of the whole cluster to reach a lost member. @defaultValue 1000 */
   readonly reconnectPeriodMs: number;
   /** Addresses of lost members that are still tried after their tombstones were removed. @defaultValue 64 */
   readonly reconnectMax: number;
   /**
-   * Members, including this node and the lost ones. News about further members is dropped and counted.
+   * Members, including this node and the lost ones. Updates about further members are dropped and counted.
    * @defaultValue 20000
    */
   readonly membersMax: number;

@@ -18,9 +18,9 @@ export interface SwimParts {
   readonly self: SelfState;
   readonly table: MemberTable;
   readonly random: Random;
-  /** News about members. */
+  /** Updates about members. */
   readonly gossip: Dissemination;
-  /** Messages of users. They get the space in a datagram that news about members leaves free. */
+  /** Messages of users. They get the space in a datagram that updates about members leave free. */
   readonly spreads: Dissemination;
   readonly health: LocalHealth;
   readonly suspicions: Suspicions;

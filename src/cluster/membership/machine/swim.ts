@@ -23,7 +23,7 @@ import type { SwimView } from './view.js';
  * - `probe`, `probe-order`, `ring`, `relay`, `round-trips`: finding members that do not answer
  * - `facts`, `suspicion`, `verdict`, `private-suspicions`: what this node believes about each member
  * - `member-table`, `catalogue`, `view`: where the members are stored
- * - `dissemination`, `rounds`, `gossip-order`: how news spreads
+ * - `dissemination`, `rounds`, `gossip-order`: how updates spread
  * - `anti-entropy`: repairing tables that differ
  * - `metadata`, `spread`, `table-digests`: what else travels with gossip
  * - `new-life-check`, `wrong-verdicts`, `reconnect`, `local-health`, `peer-lags`: protection against wrong verdicts
@@ -227,12 +227,12 @@ export class SwimMachine {
     return this.phase === 'up' && this.#engine.spread.send(to, message, out);
   }
 
-  get #hasNews(): boolean {
+  get #hasUpdates(): boolean {
     const { gossip, spreads } = this.#engine.parts;
     return gossip.size + spreads.size > 0;
   }
 
-  /** A node that leaves sends its news at once. */
+  /** A node that leaves sends its updates at once. */
   get #gossipAt(): number {
     return this.#rounds.nextAt(this.phase === 'leaving');
   }
@@ -247,7 +247,7 @@ export class SwimMachine {
   }
 
   /**
-   * A refusal that counts is sent at once. Only one piece of news waits for each member, so the verdict or another accusation would
+   * A refusal that counts is sent at once. Only one update waits for each member, so the verdict or another accusation would
    * replace it before the next round, and the other refuser would wait for the whole suspicion.
    */
   #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
@@ -263,7 +263,7 @@ export class SwimMachine {
     this.#gossipTo(this.#engine.parts.options.gossipFanout, now, out);
   }
 
-  /** Sends news to the next members in turn, and to members that failed a short while ago, so that they can object. */
+  /** Sends updates to the next members in turn, and to members that failed a short while ago, so that they can object. */
   #gossipTo(count: number, now: MonotonicMs, out: SwimEffects): void {
     const { parts, outbox } = this.#engine;
     const { table, options, self } = parts;
@@ -276,8 +276,8 @@ export class SwimMachine {
     };
     this.#gossipOrder.pick({ capacity: table.capacity, count }, isListener, this.#picked);
     for (const slot of this.#picked) {
-      if (!this.#hasNews) break;
-      outbox.news(slot, out);
+      if (!this.#hasUpdates) break;
+      outbox.sendUpdates(slot, out);
     }
   }
 }

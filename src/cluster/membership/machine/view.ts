@@ -78,8 +78,8 @@ export class SwimView {
     return this.#parts.health.score;
   }
 
-  /** Pieces of news that are still being sent. */
-  get newsCount(): number {
+  /** Updates that are still being sent. */
+  get updateCount(): number {
     return this.#parts.gossip.size;
   }
 }

@@ -162,9 +162,9 @@ export class MembershipChecker {
     const members = watched.members();
     this.#count('boundedness');
     const names = this.#truth.nameCount;
-    const { goneCount, newsCount, healthScore } = watched;
-    if (members.length + goneCount > names || newsCount > names || healthScore > this.#limits.healthMax) {
-      const sizes = `${members.length} live, ${goneCount} gone, ${newsCount} news, health ${healthScore}`;
+    const { goneCount, updateCount, healthScore } = watched;
+    if (members.length + goneCount > names || updateCount > names || healthScore > this.#limits.healthMax) {
+      const sizes = `${members.length} live, ${goneCount} gone, ${updateCount} updates, health ${healthScore}`;
       this.blame('boundedness', `${name} has ${sizes} where ${names} names ever were`);
     }
     for (const member of members) {

@@ -226,11 +226,11 @@ export class MembershipRun {
     }
     this.checker.checked['healthy-pair'] += this.#hostOf.size * (this.#hostOf.size - 1);
     for (const text of this.#differences()) this.checker.blame('healthy-pair', `still, ${text}`);
-    // A suspicion about a member that is long gone may come up once more, but that news must end too.
+    // A suspicion about a member that is long gone may come up once more, but those updates must end too.
     const isQuiet = (): boolean =>
-      this.#hostOf.size < 2 || this.#live().every(([, watched]) => watched.newsCount === 0);
+      this.#hostOf.size < 2 || this.#live().every(([, watched]) => watched.updateCount === 0);
     if (!(await this.#sim.simulator.runUntil(isQuiet, stayMs))) {
-      this.checker.blame('boundedness', 'news is told without end');
+      this.checker.blame('boundedness', 'updates are sent without end');
     }
   }
 

@@ -7,7 +7,7 @@ export interface Watched {
   /** True from when the node is up until it begins to leave. */
   readonly isUp: boolean;
   readonly goneCount: number;
-  readonly newsCount: number;
+  readonly updateCount: number;
   readonly healthScore: number;
   /** Reads a count of the state machine. */
   count(name: 'refuted-self' | 'stalled' | 'suspicion-held' | 'life-replaced' | 'reconnect-tried'): number;
@@ -29,8 +29,8 @@ export function watchedOf(membership: SwimMembership): Watched {
     get goneCount() {
       return machine.view.goneCount;
     },
-    get newsCount() {
-      return machine.view.newsCount;
+    get updateCount() {
+      return machine.view.updateCount;
     },
     get healthScore() {
       return machine.view.healthScore;

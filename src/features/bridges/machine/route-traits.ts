@@ -34,17 +34,17 @@ export function hasSameWhere(left: string, right: string): boolean {
 /** The place in `after` of the route at `place` in `before`. It is `undefined` if the route was removed, or if several could be it. */
 export function followRoute(before: readonly string[], place: number, after: readonly string[]): number | undefined {
   const olds = new Map(before.entries());
-  const news = new Map(after.entries());
+  const added = new Map(after.entries());
   for (const likeness of likenesses) {
     for (const [old, traits] of olds) {
-      const [found, another] = findAlike(news, traits, likeness);
+      const [found, another] = findAlike(added, traits, likeness);
       if (found === undefined) continue;
       // Equal routes are paired in their order. Among others, a guess could send a message to the wrong place.
       const isSure = likeness === groups || (another === undefined && findAlike(olds, traits, likeness).length === 1);
       if (!isSure) continue;
       if (old === place) return found;
       olds.delete(old);
-      news.delete(found);
+      added.delete(found);
     }
   }
   return undefined;

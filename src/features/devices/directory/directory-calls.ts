@@ -8,12 +8,12 @@ import type { ScopedFilter, ScopedQuery, StateEvent } from './device-info.js';
 import type { DeviceRecord, KeptCommand } from './device-record.js';
 
 /** What a node has to tell about one device. */
-export interface DeviceNews {
+export interface DirectoryUpdate {
   readonly name: string;
   readonly claim: Claim | undefined;
   readonly activity: Activity | undefined;
   /**
-   * Only in news that a backup or a data folder keeps, and in the unit of versions: the values are from the device that had this name then. A removal
+   * Only in updates that a backup or a data folder keeps, and in the unit of versions: the values are from the device that had this name then. A removal
    * after it ends them.
    */
   readonly since?: number | undefined;
@@ -62,7 +62,7 @@ export interface OwnerCalls {
   readonly keep: [KeptCommand, undefined];
   /** Takes the id of a kept command. */
   readonly cancel: [string, void];
-  readonly tell: [readonly DeviceNews[], readonly Eviction[]];
+  readonly tell: [readonly DirectoryUpdate[], readonly Eviction[]];
   /** If the digest differs: the devices that the records give to this holder, with the hashes of their versions. */
   readonly compare: [
     { readonly holder: number; readonly digest: number },

@@ -6,11 +6,11 @@ import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { type Activity, findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
-import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
+import { judgeOrigin, unknownOriginText } from './backups/update-origin.js';
 import { CommandSender } from './command-sender.js';
 import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
 import { type DeviceRecord, type DirectoryWire, mapValues, noRecord } from './device-record.js';
-import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls.js';
+import type { DirectoryUpdate, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import { listEntryChanges } from './entry-changes.js';
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
@@ -24,7 +24,7 @@ import { RecentRefusals } from './recent-refusals.js';
 import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
-import { splitNews } from './kept/split-news.js';
+import { splitUpdates } from './kept/split-updates.js';
 
 /** What the owner of device records needs. */
 export interface OwnerDeps {
@@ -83,7 +83,7 @@ export class DirectoryOwner implements Owners {
       return this.#kept.keep(key, command);
     },
     cancel: ({ key }, id) => this.#kept.cancel(key, id),
-    tell: (_call, news) => this.tell(news),
+    tell: (_call, updates) => this.tell(updates),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),
     count: ({ slot }, input) => this.queries.count(slot, input),
@@ -251,29 +251,29 @@ export class DirectoryOwner implements Owners {
   }
 
   /**
-   * Takes news about devices of one slot that this node owns. Large records change in several writes. If one fails, the caller repeats all news, which
+   * Takes updates about devices of one slot that this node owns. Large records change in several writes. If one fails, the caller repeats all updates, which
    * changes nothing twice.
    */
-  async tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
+  async tell(updates: readonly DirectoryUpdate[]): Promise<readonly Eviction[]> {
     const evictions: Eviction[] = [];
-    const parts = splitNews(news, (name) => this.#records.weigh(name));
+    const parts = splitUpdates(updates, (name) => this.#records.weigh(name));
     await forEachAtOnce(parts, parts.length, async (part) => {
-      await this.#context.pacer.take(part.news.length + part.weight);
-      await this.#writeNews(part.news, evictions);
+      await this.#context.pacer.take(part.updates.length + part.weight);
+      await this.#writeUpdates(part.updates, evictions);
     });
     return evictions;
   }
 
-  async #writeNews(news: readonly DeviceNews[], evictions: Eviction[]): Promise<void> {
+  async #writeUpdates(incoming: readonly DirectoryUpdate[], evictions: Eviction[]): Promise<void> {
     // Saved values can have several parts for one name.
     const byName = new Map<string, RecordUpdate>();
-    for (const one of news) {
+    for (const one of incoming) {
       const { name, claim } = one;
       const earlier = byName.get(name);
       const before = earlier?.before ?? this.#records.read(name);
       if (claim !== undefined && this.#isFromBeforeRemoval(claim, before)) continue;
       if (this.#isOutdated(one, before)) continue;
-      const after = this.#addNews(earlier?.after ?? before, one, evictions);
+      const after = this.#addUpdate(earlier?.after ?? before, one, evictions);
       if (after !== before) byName.set(name, { name, before, after });
     }
     const updates = [...byName.values()];
@@ -281,8 +281,8 @@ export class DirectoryOwner implements Owners {
     for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
   }
 
-  #addNews(record: DeviceRecord, news: DeviceNews, evictions: Eviction[]): DeviceRecord {
-    const { name, claim, activity, since, savedMs } = news;
+  #addUpdate(record: DeviceRecord, update: DirectoryUpdate, evictions: Eviction[]): DeviceRecord {
+    const { name, claim, activity, since, savedMs } = update;
     const { wire } = this.#deps;
     const claimed = claim === undefined ? record : this.#claim(name, record, claim, evictions);
     if (savedMs !== undefined && isEmpty(claimed) && (activity?.values.length ?? 0) > 0) {
@@ -307,9 +307,9 @@ export class DirectoryOwner implements Owners {
     return isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isLive(claim);
   }
 
-  #isOutdated(news: DeviceNews, record: DeviceRecord): boolean {
-    const origin = judgeOrigin(news, record, this.#context.clock.wallMs());
-    if (origin === 'unknown') this.onDrop(news.name, unknownOriginText);
+  #isOutdated(update: DirectoryUpdate, record: DeviceRecord): boolean {
+    const origin = judgeOrigin(update, record, this.#context.clock.wallMs());
+    if (origin === 'unknown') this.onDrop(update.name, unknownOriginText);
     return origin !== 'present';
   }
 
@@ -354,9 +354,14 @@ function toAnswer(record: DeviceRecord, wish: OwnerCalls['get'][0], wire: Direct
 }
 
 /** See `Eviction.stays`. */
-function findOvertaken(name: string, claim: Claim | undefined, stored: Activity, news: Activity): readonly Eviction[] {
+function findOvertaken(
+  name: string,
+  claim: Claim | undefined,
+  stored: Activity,
+  update: Activity,
+): readonly Eviction[] {
   const [stays, version] = [claim?.session, findLastConnection(stored)];
-  const isOvertaken = stays !== undefined && version > Math.max(stays, findLastConnection(news));
+  const isOvertaken = stays !== undefined && version > Math.max(stays, findLastConnection(update));
   return isOvertaken ? [{ name, session: -1, version, reason: 'moved', stays }] : [];
 }
 

@@ -13,7 +13,7 @@ import { nameToRef, refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
 import { announce, type DirectoryContext } from './directory-context.js';
-import { NewsOutbox } from './news-outbox.js';
+import { UpdateOutbox } from './update-outbox.js';
 import { forEachAtOnce } from './pacer.js';
 import { Rounds } from './rounds.js';
 import { toOwnName } from '../../../core/tenant-names.js';
@@ -63,7 +63,7 @@ const spareShare = 0.25;
 
 /** The devices of this node. It announces them, and keeps their records in step with what it has. */
 export class HeldDevices {
-  readonly outbox: NewsOutbox;
+  readonly outbox: UpdateOutbox;
   readonly versions: Versions = new Versions();
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
@@ -79,7 +79,7 @@ export class HeldDevices {
   constructor(context: DirectoryContext, owners: Owners) {
     this.#context = context;
     this.#owners = owners;
-    this.outbox = new NewsOutbox(context, owners, this);
+    this.outbox = new UpdateOutbox(context, owners, this);
     this.#log = new LimitedLog(context.logger, context.clock);
     this.#rounds = new Rounds(context, 500, () =>
       forEachAtOnce([...this.#slots], 16, (slot) => this.#compare(...slot)),

@@ -122,7 +122,7 @@ export class OwnedRecords {
     await writing;
     await context.pacer.take(updates.length / 2);
     for (const { name, before, after } of revised) {
-      if (!isNews(before, after) && !hasOtherWanted(before, after)) continue;
+      if (!isChanged(before, after) && !hasOtherWanted(before, after)) continue;
       context.count('changed');
       announce(context, stateTopic(nameToRef(name)), name, toStateEvent(name, after));
     }
@@ -162,6 +162,6 @@ function hasOtherWanted({ sync: one }: DeviceRecord, { sync: other }: DeviceReco
 }
 
 /** Watchers also follow the node of a device: if the record is lost with that node, they alone can tell. */
-function isNews({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
+function isChanged({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
   return entry !== next || one?.state !== other?.state || one?.node !== other?.node || one?.epoch !== other?.epoch;
 }

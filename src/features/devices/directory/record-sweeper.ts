@@ -10,7 +10,7 @@ import { Rounds } from './rounds.js';
 
 /** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */
 const arrivalMs = 400;
-/** When two halves meet, records can arrive before the news that their nodes are alive. */
+/** When two halves meet, records can arrive before the updates which say that their nodes are alive. */
 const meetingMs = 2000;
 /** A device without an entry is forgotten when it was offline for this time. */
 export const forgetS: number = forgetMs / 1000;

@@ -124,7 +124,7 @@ export class WantedRecords implements RecordReviewer {
     this.#lateAlarm.stop();
   }
 
-  /** With `isAsked`, a device without a record gets the values of its product too: its first question can come before the news of its connection. */
+  /** With `isAsked`, a device without a record gets the values of its product too: its first question can come before the update about its connection. */
   #review(name: string, record: DeviceRecord, isAsked = false): Reviewed {
     const goal = isAsked || isKnown(record) ? this.#wishes.findGoal(name, record) : undefined;
     const { claim, sync } = record;

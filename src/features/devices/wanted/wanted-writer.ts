@@ -78,8 +78,8 @@ export class WantedWriter {
     if (unsent === undefined || unsent.values.length === 0) return;
     await this.#context.pacer.take(1 + records.weigh(name));
     // With another connection, the name may belong to another device by now.
-    const news = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
-    if (records.read(name).claim?.session === claim.session) await this.#owner.tell([news]);
+    const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
+    if (records.read(name).claim?.session === claim.session) await this.#owner.tell([update]);
   }
 
   /** Some protocols write only one property at a time, and one wrong value must not hold back the others. */

@@ -104,10 +104,10 @@ export class SharedMutes {
 
   /** Resolves when the records hold on this node, and are stored. */
   async take(records: readonly MuteRecord[]): Promise<void> {
-    const news = records.filter((record) => this.table.merge(record, this.#overMs));
-    if (news.length === 0) return;
-    for (const record of news) this.#unstored.add(record);
-    const rules = this.table.takeUsers(news.filter(({ isEnded }) => isEnded === true));
+    const changes = records.filter((record) => this.table.merge(record, this.#overMs));
+    if (changes.length === 0) return;
+    for (const record of changes) this.#unstored.add(record);
+    const rules = this.table.takeUsers(changes.filter(({ isEnded }) => isEnded === true));
     for (const rule of rules) this.#toWake.add(rule);
     if (rules.length > 0) this.#planWake();
     await Promise.all([this.#onChange(), this.#store()]);

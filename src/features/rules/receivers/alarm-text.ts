@@ -10,13 +10,13 @@ import { type Alarm, alarmSeverities } from '../api/rule-state.js';
 /** An alarm with the display name of its device. */
 export type NamedAlarm = Alarm & { readonly displayName?: string | undefined };
 
-/** The alarms of one rule with the same news. */
+/** The alarms of one rule with the same change. */
 interface Section {
   readonly head: string;
   readonly alarms: NamedAlarm[];
 }
 
-const news: Readonly<Record<Alarm['change'], string>> = {
+const changeTexts: Readonly<Record<Alarm['change'], string>> = {
   raised: 'raised',
   repeated: 'still active',
   escalated: 'escalated',
@@ -71,7 +71,7 @@ function toSections(alarms: readonly NamedAlarm[]): readonly Section[] {
   for (const alarm of alarms.toSorted(
     (left, right) => rankOf(left) - rankOf(right) || placeOf(left) - placeOf(right),
   )) {
-    const head = `${alarm.rule} ${news[alarm.change]}${alarm.active ? ` (${alarm.severity})` : ''}`;
+    const head = `${alarm.rule} ${changeTexts[alarm.change]}${alarm.active ? ` (${alarm.severity})` : ''}`;
     const section = sections.get(head) ?? { head, alarms: [] };
     sections.set(head, section);
     section.alarms.push(alarm);

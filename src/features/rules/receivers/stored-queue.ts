@@ -79,7 +79,7 @@ const questionMs = 1000;
 /** Each look passes all groups, so they are this far apart. */
 const lookMs = 50;
 const standbyMs = 1000;
-/** One failure is no news. */
+/** One failure is not worth a warning. */
 const failingMin = 2;
 const callKey = 'queue';
 const leftOut = 'a text that could not be sent is left out, because its alarm has changed';

@@ -66,7 +66,7 @@ export class RoleMachine {
     const isSame = context.ranking.isOf(candidates);
     const settings = JSON.stringify(context.settings);
     if (!isSame) context.ranking = new Ranking(candidates);
-    // Most news of other nodes change neither. A strict slot also depends on their epochs and stances.
+    // Most updates from other nodes change neither. A strict slot also depends on their epochs and stances.
     if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
     else this.review(now);
     this.#settings = settings;

@@ -73,7 +73,7 @@ export class MemoryRegistry implements RegistryProvider {
       });
     if (this.#cutOff.has(nodeName)) fail(cutOffError());
     const unlisten = this.#onCut.add((name) => (name === nodeName ? fail(cutOffError()) : undefined));
-    const unfollow = this.#store.feed.follow(path, from, (...news) => later(() => follower.changed(...news)));
+    const unfollow = this.#store.feed.follow(path, from, (...update) => later(() => follower.changed(...update)));
     if (unfollow === undefined) fail(new ClusterError('compacted', `the changes after revision ${from} are gone`));
     const stop = (): void => {
       isOpen = false;

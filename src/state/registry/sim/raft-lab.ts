@@ -29,7 +29,7 @@ export interface LabVoter extends Voter {
   readonly disk: LabDisk;
   machine: RaftMachine | undefined;
   cancelTimer: CancelTimer | undefined;
-  /** Grows with each crash, so that news for an earlier process are dropped. */
+  /** Grows with each crash, so that notifications for an earlier process are dropped. */
   life: number;
   /** A paused process reads and sends nothing. */
   isPaused: boolean;

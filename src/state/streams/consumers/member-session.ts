@@ -43,7 +43,7 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'invalid-value',
 ]);
 
-/** Codes of a leader that is away or moves, which is no news. */
+/** Codes of a leader that is away or moves, which is not worth a warning. */
 const usual: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'unavailable',
   'link-lost',
@@ -257,9 +257,9 @@ export class MemberSession implements LocalMember {
     if (!usual.has(error.code)) {
       this.#report(`The program gets no events now: ${error.message}`, 'Correct the cause. The program keeps trying.');
     }
-    const isNews = !usual.has(error.code) && clock.now() >= this.#warnsAtMs;
-    if (isNews) this.#warnsAtMs = clock.now() + warnAgainMs;
-    logger[isNews ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
+    const isNew = !usual.has(error.code) && clock.now() >= this.#warnsAtMs;
+    if (isNew) this.#warnsAtMs = clock.now() + warnAgainMs;
+    logger[isNew ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
     this.#cancelTimer = clock.setTimer(after(clock.now(), rejoinMs), () => void this.#join());
   }
 

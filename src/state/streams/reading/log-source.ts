@@ -77,8 +77,8 @@ export class LogSource implements ChunkSource {
       const chosen = this.#filter === undefined ? batches : this.#filter.select(batches);
       this.#counts?.addRead(chosen);
       // A reader of rare topics passes many chunks without a match; it hears nothing until there is one.
-      const isNews = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
-      if (!isNews) continue;
+      const isNew = chosen.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
+      if (!isNew) continue;
       if (this.#syncs) await this.#log.stored('synced');
       if (this.#lives?.isPending === true) await this.#lives.stored();
       return { batches: chosen, next: reader.position };

@@ -30,25 +30,25 @@ describe('anti-entropy', () => {
 
   it('is not held up by ends that overtake their answers', () => {
     const bench = settled();
-    const asked = talk(bench, 20_000, () => larger, { news: true });
+    const asked = talk(bench, 20_000, () => larger, { update: true });
     assert.ok(asked >= 19, `${asked} pulls in 20 s`);
   });
 
   it('asks about once a second while it is far behind, even without results', () => {
     const bench = settled();
-    const asked = talk(bench, 20_000, () => larger, { news: false });
+    const asked = talk(bench, 20_000, () => larger, { update: false });
     assert.ok(asked >= 15 && asked <= 40, `${asked} pulls in 20 s`);
   });
 
   it('asks less and less when the difference is small and nothing comes', () => {
     const bench = settled();
-    const asked = talk(bench, 60_000, () => ({ count: bench.machine.view.liveCount, hash: 1 }), { news: false });
+    const asked = talk(bench, 60_000, () => ({ count: bench.machine.view.liveCount, hash: 1 }), { update: false });
     assert.ok(asked >= 6 && asked <= 12, `${asked} pulls in a minute`);
   });
 
   it('asks less and less when it is behind because its table is full', () => {
     const bench = settled({ membersMax: 21 });
-    const asked = talk(bench, 60_000, () => larger, { news: false });
+    const asked = talk(bench, 60_000, () => larger, { update: false });
     assert.ok(asked >= 6 && asked <= 12, `${asked} pulls in a minute`);
   });
 
@@ -86,7 +86,7 @@ describe('anti-entropy', () => {
 
   it('forgets requests without results once a table agrees', () => {
     const bench = settled();
-    talk(bench, 30_000, () => ({ count: bench.machine.view.liveCount, hash: 1 }), { news: false });
+    talk(bench, 30_000, () => ({ count: bench.machine.view.liveCount, hash: 1 }), { update: false });
     bench.receive('member-1', [ack(ownDigest(bench))]);
     bench.run(250);
     bench.clear();
@@ -98,16 +98,21 @@ describe('anti-entropy', () => {
 /** A node whose first, eager questions are over. */
 function settled(options: Parameters<typeof Bench.up>[1] = {}): Bench {
   const bench = Bench.up(names, options);
-  talk(bench, 5000, () => ownDigest(bench), { news: false });
+  talk(bench, 5000, () => ownDigest(bench), { update: false });
   bench.clear();
   return bench;
 }
 
 /**
- * Lets members answer pings with a digest, and pulls with an end that overtakes the news of one member. Returns how many pulls there
+ * Lets members answer pings with a digest, and pulls with an end that overtakes the update about one member. Returns how many pulls there
  * were.
  */
-function talk(bench: Bench, durationMs: number, digest: () => Digest, { news }: { readonly news: boolean }): number {
+function talk(
+  bench: Bench,
+  durationMs: number,
+  digest: () => Digest,
+  { update }: { readonly update: boolean },
+): number {
   let asked = 0;
   bench.run(durationMs, () => {
     for (let rest = bench.sent.splice(0); rest.length > 0; rest = bench.sent.splice(0)) {
@@ -118,7 +123,7 @@ function talk(bench: Bench, durationMs: number, digest: () => Digest, { news }: 
           if (part.kind !== 'sync') continue;
           asked += 1;
           bench.receive(name, [{ kind: 'sync-end', ...digest(), truncated: false }]);
-          if (news) bench.receive(name, [record(`late-${asked}`)]);
+          if (update) bench.receive(name, [record(`late-${asked}`)]);
         }
       }
     }

@@ -19,7 +19,7 @@ describe('forged datagrams in clear text', function forgery() {
       }
       const bytes = run(bench, 10_000);
       victimBytes.push(bytes);
-      // Three datagrams of news each 200 ms, a ping a second with three that are asked and a stream, and five pulls a second.
+      // Three datagrams of updates each 200 ms, a ping a second with three that are asked and a stream, and five pulls a second.
       assert.ok(bytes <= 10 * (15 + 5 + 5) * 1400, `${bytes} bytes in 10 s`);
     }
     const [few = 0, many = 0] = victimBytes;

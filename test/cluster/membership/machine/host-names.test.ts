@@ -10,15 +10,15 @@ describe('a member that advertises a host name', () => {
     return bench;
   }
 
-  it('gets news with an answer in clear text, but only at an address of that name', () => {
-    const hasNews = ['10.0.0.1:1', '10.0.0.2:1'].map((from) => {
+  it('gets updates with an answer in clear text, but only at an address of that name', () => {
+    const hasUpdates = ['10.0.0.1:1', '10.0.0.2:1'].map((from) => {
       const bench = createBench();
       const ping = bench.packet('a', [{ kind: 'ping', seq: 1, name: 'self', epoch: 5000 }]);
       bench.machine.receive(bench.now, from, ping, bench.out);
       assert.equal(bench.partsOf('ack')[0]?.to, from);
       return bench.partsOf('alive').length > 0;
     });
-    assert.deepEqual(hasNews, [true, false]);
+    assert.deepEqual(hasUpdates, [true, false]);
   });
 
   it('is found at the address that the look-up of a seed gives', () => {

@@ -4,7 +4,7 @@ import { Bench, life } from './bench.js';
 const others = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j', 'k', 'l'];
 
 describe('gossip rounds', () => {
-  it('come each gossip period while news is fresh, then each probe period', () => {
+  it('come each gossip period while updates are fresh, then each probe period', () => {
     const { rounds, tellings } = told(quiet({ gossipPeriodMs: 100, gossipFanout: 1 }), 10_000);
     // Eight tellings among thirteen, half of them fresh; some ride with probes.
     assert.equal(tellings, 8);
@@ -16,7 +16,7 @@ describe('gossip rounds', () => {
     );
   });
 
-  it('come as they did when all news counts as fresh', () => {
+  it('come as they did when all updates count as fresh', () => {
     const { rounds, tellings } = told(quiet({ gossipPeriodMs: 100, gossipFanout: 1, freshShare: 1 }), 10_000);
     assert.equal(tellings, 8);
     assert.equal((rounds.at(-1) ?? 0) - (rounds[0] ?? 0), (rounds.length - 1) * 100);
@@ -39,7 +39,7 @@ describe('gossip rounds', () => {
   });
 });
 
-/** A machine that has one piece of fresh news. */
+/** A machine that has one fresh update. */
 function quiet(options: NonNullable<Parameters<typeof Bench.up>[1]>): Bench {
   const bench = Bench.up(others, { ...options, dogpile: false });
   bench.run(60_000, () => answer(bench));
@@ -55,11 +55,11 @@ function told(bench: Bench, durationMs: number): { readonly rounds: readonly num
   const from = bench.nowMs;
   bench.run(durationMs, () => {
     for (const { parts } of bench.sent) {
-      // A pull carries who asks, which is no news.
+      // A pull carries who asks, which is no update.
       if (parts.some(({ kind }) => kind === 'sync')) continue;
-      const news = parts.filter(({ kind }) => kind === 'alive').length;
-      tellings += news;
-      if (news === parts.length) rounds.push(bench.nowMs - from);
+      const update = parts.filter(({ kind }) => kind === 'alive').length;
+      tellings += update;
+      if (update === parts.length) rounds.push(bench.nowMs - from);
     }
     answer(bench);
   });

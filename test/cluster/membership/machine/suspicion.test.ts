@@ -112,7 +112,7 @@ describe('the adaptive ping timeout', () => {
   });
 });
 
-describe('news', () => {
+describe('updates', () => {
   const target = (room: number) => {
     const packed: string[] = [];
     return {
@@ -130,48 +130,48 @@ describe('news', () => {
   const bytes = (mark: number, length = 100): Uint8Array => new Uint8Array(length).fill(mark);
 
   it('is sent as often as the formula says', () => {
-    const news = new Dissemination(4, 100, freshness);
-    news.add(1, bytes(1));
+    const update = new Dissemination(4, 100, freshness);
+    update.add(1, bytes(1));
     let told = 0;
-    while (news.pack(target(1400), 9) > 0) told += 1;
+    while (update.pack(target(1400), 9) > 0) told += 1;
     assert.equal(told, 4);
-    assert.equal(news.size, 0);
-    assert.equal(news.transmissions(10), 8);
-    assert.equal(news.transmissions(999), 12);
+    assert.equal(update.size, 0);
+    assert.equal(update.transmissions(10), 8);
+    assert.equal(update.transmissions(999), 12);
   });
 
   it('is sent least-sent first, then newest first, and fills the remaining space', () => {
-    const news = new Dissemination(4, 100, freshness);
-    news.add(1, bytes(1));
-    news.pack(target(1400), 100);
-    for (const mark of [2, 3, 4]) news.add(mark, bytes(mark));
-    news.add(5, bytes(5, 900));
+    const update = new Dissemination(4, 100, freshness);
+    update.add(1, bytes(1));
+    update.pack(target(1400), 100);
+    for (const mark of [2, 3, 4]) update.add(mark, bytes(mark));
+    update.add(5, bytes(5, 900));
     const first = target(330);
-    news.pack(first, 100);
+    update.pack(first, 100);
     assert.deepEqual(first.packed, ['4', '3', '2']);
     const second = target(1150);
-    news.pack(second, 100);
+    update.pack(second, 100);
     assert.deepEqual(second.packed, ['5', '2', '3']);
   });
 
   it('forgets what was said about the same subject before', () => {
-    const news = new Dissemination(4, 100, freshness);
-    news.add(1, bytes(1));
-    news.add(1, bytes(2));
+    const update = new Dissemination(4, 100, freshness);
+    update.add(1, bytes(1));
+    update.add(1, bytes(2));
     const packed = target(1400);
-    news.pack(packed, 100);
+    update.pack(packed, 100);
     assert.deepEqual(packed.packed, ['2']);
-    assert.equal(news.size, 1);
+    assert.equal(update.size, 1);
   });
 
   it('starts where what it replaces stood when it adds little, and no later than it may', () => {
     const tellingsOf = (earlier: number, toldMax: number): number => {
-      const news = new Dissemination(4, 100, freshness);
-      if (earlier >= 0) news.add(1, bytes(1));
-      for (let told = 0; told < earlier; told += 1) news.pack(target(1400), 100);
-      news.add(1, bytes(2), toldMax);
+      const update = new Dissemination(4, 100, freshness);
+      if (earlier >= 0) update.add(1, bytes(1));
+      for (let told = 0; told < earlier; told += 1) update.pack(target(1400), 100);
+      update.add(1, bytes(2), toldMax);
       let told = 0;
-      while (news.pack(target(1400), 100) > 0) told += 1;
+      while (update.pack(target(1400), 100) > 0) told += 1;
       return told;
     };
     assert.equal(tellingsOf(0, 6), 12);
@@ -183,51 +183,51 @@ describe('news', () => {
 
   it('is fresh for a share of its tellings, and for two rounds at least', () => {
     const freshFor = (members: number): number => {
-      const news = new Dissemination(4, 100, freshness);
-      news.add(1, bytes(1));
+      const update = new Dissemination(4, 100, freshness);
+      update.add(1, bytes(1));
       let told = 0;
-      for (; news.hasFresh; told += 1) news.pack(target(1400), members);
+      for (; update.hasFresh; told += 1) update.pack(target(1400), members);
       return told;
     };
     assert.deepEqual([9, 99, 999, 9999, 99_999].map(freshFor), [4, 6, 6, 8, 10]);
   });
 
   it('is fresh while any of it is', () => {
-    const news = new Dissemination(4, 100, freshness);
-    assert.ok(!news.hasFresh);
-    for (const mark of [1, 2]) news.add(mark, bytes(mark));
-    news.forget(1);
-    assert.ok(news.hasFresh);
-    news.add(2, bytes(3));
-    for (let told = 0; told < 6; told += 1) news.pack(target(1400), 100);
-    assert.ok(!news.hasFresh);
-    assert.equal(news.size, 1);
-    news.add(2, bytes(4));
-    assert.ok(news.hasFresh);
+    const update = new Dissemination(4, 100, freshness);
+    assert.ok(!update.hasFresh);
+    for (const mark of [1, 2]) update.add(mark, bytes(mark));
+    update.forget(1);
+    assert.ok(update.hasFresh);
+    update.add(2, bytes(3));
+    for (let told = 0; told < 6; told += 1) update.pack(target(1400), 100);
+    assert.ok(!update.hasFresh);
+    assert.equal(update.size, 1);
+    update.add(2, bytes(4));
+    assert.ok(update.hasFresh);
   });
 
   it('that adds little is not fresh, but as long as what it replaces was', () => {
-    const news = new Dissemination(4, 100, freshness);
-    news.add(1, bytes(1), 6);
-    assert.ok(!news.hasFresh);
-    news.add(2, bytes(2));
-    news.pack(target(1400), 100);
-    news.add(2, bytes(3), 6);
+    const update = new Dissemination(4, 100, freshness);
+    update.add(1, bytes(1), 6);
+    assert.ok(!update.hasFresh);
+    update.add(2, bytes(2));
+    update.pack(target(1400), 100);
+    update.add(2, bytes(3), 6);
     for (let told = 0; told < 5; told += 1) {
-      assert.ok(news.hasFresh);
-      news.pack(target(1400), 100);
+      assert.ok(update.hasFresh);
+      update.pack(target(1400), 100);
     }
-    assert.ok(!news.hasFresh);
-    assert.ok(news.has(2));
+    assert.ok(!update.hasFresh);
+    assert.ok(update.has(2));
   });
 
   it('drops the most-sent update when too many wait, and counts it', () => {
-    const news = new Dissemination(4, 3, freshness);
-    news.add(1, bytes(1));
-    news.pack(target(1400), 100);
-    for (const mark of [2, 3, 4]) news.add(mark, bytes(mark));
-    assert.equal(news.size, 3);
-    assert.equal(news.dropped, 1);
-    assert.ok(!news.has(1));
+    const update = new Dissemination(4, 3, freshness);
+    update.add(1, bytes(1));
+    update.pack(target(1400), 100);
+    for (const mark of [2, 3, 4]) update.add(mark, bytes(mark));
+    assert.equal(update.size, 3);
+    assert.equal(update.dropped, 1);
+    assert.ok(!update.has(1));
   });
 });

@@ -78,7 +78,7 @@ describe('cluster/membership/sim/membership-checker', () => {
   itRefuses('metadata that the member never had', /^metadata-per-incarnation/, () =>
     judge({ told: [['joined', 2]], listed: { ...b, metadata: Uint8Array.of(9) } }),
   );
-  itRefuses('more news than names', /^boundedness/, () => judge({ own: { newsCount: 3 } }));
+  itRefuses('more updates than names', /^boundedness/, () => judge({ own: { updateCount: 3 } }));
   itRefuses('more gone members than names', /^boundedness/, () => judge({ own: { goneCount: 2 } }));
   itRefuses('a health score above its limit', /^boundedness/, () => judge({ own: { healthScore: 9 } }));
 });
@@ -86,7 +86,7 @@ describe('cluster/membership/sim/membership-checker', () => {
 function judge({ told = [], listed, own = {} }: History): readonly string[] {
   const checker = new MembershipChecker({ healthMax: 8 }, () => 0);
   const listeners: ((event: MemberEvent) => void)[] = [];
-  const sound = { isUp: true, goneCount: 0, newsCount: 0, healthScore: 0, count: (): number => 0 };
+  const sound = { isUp: true, goneCount: 0, updateCount: 0, healthScore: 0, count: (): number => 0 };
   const members = (): Member[] => (listed === undefined ? [a] : [a, listed]);
   const watched: Watched = { ...sound, self: a, members, listen: (listener) => void listeners.push(listener) };
   checker.watch('a', watched);

@@ -84,7 +84,7 @@ function breakers(): readonly (readonly [MembershipRule, Wrap])[] {
     ['self-incarnation', listed((member) => ({ ...member, incarnation: member.incarnation + 1 }))],
     ['self-liveness', over((watched) => ({ ...ownOf(watched), status: 'suspect' }))],
     ['metadata-per-incarnation', listed((member) => ({ ...member, metadata: spoilt(member.metadata) }))],
-    ['boundedness', derived({ newsCount: () => 1000 })],
+    ['boundedness', derived({ updateCount: () => 1000 })],
     ['convergence', derived({ members: (watched) => watched.members().slice(0, -1) })],
     ['healthy-pair', derived({ members: (watched) => watched.members().filter(({ name }) => name !== 'n1') })],
   ];
@@ -130,11 +130,11 @@ function over(self: (watched: Watched) => Member): Wrap {
   return (watched) => Object.defineProperty(derive(watched, {}), 'self', { get: () => self(watched) });
 }
 
-function derived(change: { newsCount?: () => number; members?: (watched: Watched) => readonly Member[] }): Wrap {
+function derived(change: { updateCount?: () => number; members?: (watched: Watched) => readonly Member[] }): Wrap {
   return (watched) => {
-    const { newsCount, members } = change;
+    const { updateCount, members } = change;
     const made = derive(watched, members === undefined ? {} : { members: () => members(watched) });
-    if (newsCount !== undefined) Object.defineProperty(made, 'newsCount', { get: newsCount });
+    if (updateCount !== undefined) Object.defineProperty(made, 'updateCount', { get: updateCount });
     return made;
   };
 }

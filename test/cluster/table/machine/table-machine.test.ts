@@ -112,7 +112,7 @@ describe('table machine', () => {
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
     pair.settle();
     pair.reader.memberGone({ name: 'w', epoch: 9 }, pair.fromReader);
-    assert.equal(pair.reader.findReplica('t', writerId)?.rows.size, 1, 'news of an older life change nothing');
+    assert.equal(pair.reader.findReplica('t', writerId)?.rows.size, 1, 'updates of an older life change nothing');
     pair.reader.memberGone(writerId, pair.fromReader);
     assert.deepEqual(pair.changes, ['set a', 'gone']);
     pair.reader.memberSeen(writerId, pair.fromReader);

@@ -24,7 +24,7 @@ describe('the text about alarms', () => {
     );
   });
 
-  it('counts what it cannot name, and still names the few alarms with other news', () => {
+  it('counts what it cannot name, and still names the few alarms with another change', () => {
     const cleared = alarmOf('dry', { change: 'cleared', active: false });
     const alarms = [cleared, ...Array.from({ length: 300 }, (_, at) => alarmOf(`漏水${at}`))];
     const text = alarmsToText(alarms, 2048);

@@ -1,18 +1,18 @@
 import { ClusterError } from '../../../../core/errors.js';
 import { endsInTime, sleep } from '../../../../core/time/waiting.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
-import type { DeviceNews, Owners } from '../directory-calls.js';
+import type { DirectoryUpdate, Owners } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { devicesPerTurn } from '../pacer.js';
-import { type DeviceMarks, judgeOrigin } from './news-origin.js';
+import { type DeviceMarks, judgeOrigin } from './update-origin.js';
 import type { SavedValues } from './saved-values.js';
 
 /** What a node gives to its backup. */
-export interface BackupNews {
+export interface BackupUpdates {
   readonly node: string;
   readonly epoch: number;
   /** Each replaces the earlier one of its device. */
-  readonly news: readonly DeviceNews[];
+  readonly news: readonly DirectoryUpdate[];
   /** The records of these devices have everything. */
   readonly stored: readonly string[];
   /** Rises with each try of the sender. */
@@ -21,17 +21,17 @@ export interface BackupNews {
   readonly endsEarlier: boolean;
 }
 
-/** News that their records may lack, by the names of the devices. */
+/** Updates that their records may lack, by the names of the devices. */
 interface Waiting {
   keys(): Iterable<string>;
-  get(name: string): DeviceNews | readonly DeviceNews[] | undefined;
+  get(name: string): DirectoryUpdate | readonly DirectoryUpdate[] | undefined;
   delete(name: string): void;
 }
 
 /** What a node holds for another one. */
 interface Held {
   readonly epoch: number;
-  readonly news: Map<string, DeviceNews>;
+  readonly updates: Map<string, DirectoryUpdate>;
   readonly rounds: Map<string, number>;
 }
 
@@ -47,7 +47,7 @@ export class HeldValues {
   /** By the names of the nodes. A node has no more than its outbox takes. */
   readonly #held = new Map<string, Held>();
   /** Of nodes that are gone, until the records have it. */
-  readonly #orphans = new Set<Map<string, DeviceNews>>();
+  readonly #orphans = new Set<Map<string, DirectoryUpdate>>();
   readonly #storing = new Set<Promise<unknown>>();
   #isStopped = false;
 
@@ -58,16 +58,16 @@ export class HeldValues {
     if (saved !== undefined) void this.#store(saved);
   }
 
-  hold({ node, epoch, news, stored, round, endsEarlier }: BackupNews): void {
+  hold({ node, epoch, news: updates, stored, round, endsEarlier }: BackupUpdates): void {
     // The stop has saved what it had. After this refusal the node chooses another backup.
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
     const earlier = this.#held.get(node);
     if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
-    const held: Held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map(), rounds: new Map() };
+    const held: Held = earlier?.epoch === epoch ? earlier : { epoch, updates: new Map(), rounds: new Map() };
     this.#held.set(node, held);
     for (const name of stored) drop(held, name);
-    for (const one of news) {
-      held.news.set(one.name, one);
+    for (const one of updates) {
+      held.updates.set(one.name, one);
       held.rounds.set(one.name, round);
     }
     if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round) drop(held, name);
@@ -79,7 +79,7 @@ export class HeldValues {
     const wallMs = this.#context.clock.wallMs();
     return this.#all
       .flatMap((waiting) => waiting.get(name) ?? [])
-      .filter((news) => judgeOrigin(news, marks, wallMs) === 'present')
+      .filter((update) => judgeOrigin(update, marks, wallMs) === 'present')
       .reduce((sum, { activity = noActivity }) => mergeActivity(sum, activity), noActivity);
   }
 
@@ -100,17 +100,17 @@ export class HeldValues {
 
   /** Stores all that this node holds, for a limited time. When it has left, the others may be too few to store anything. */
   async storeAll(): Promise<void> {
-    for (const { news } of this.#held.values()) if (news.size > 0) void this.#store(news);
+    for (const { updates } of this.#held.values()) if (updates.size > 0) void this.#store(updates);
     if (this.#storing.size > 0) await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#storing));
   }
 
   /** Saves `own`, and what no other node may have, in the data folder. Never rejects. */
-  async stop(own: readonly DeviceNews[]): Promise<void> {
+  async stop(own: readonly DirectoryUpdate[]): Promise<void> {
     this.#isStopped = true;
     const { logger, count } = this.#context;
     // A node that still counts as a member may have died.
-    const held = [...this.#orphans, ...Array.from(this.#held.values(), ({ news }) => news)];
-    const left = [...held.flatMap((news) => Array.from(news.values())), ...own].filter(
+    const held = [...this.#orphans, ...Array.from(this.#held.values(), ({ updates }) => updates)];
+    const left = [...held.flatMap((updates) => Array.from(updates.values())), ...own].filter(
       ({ activity }) => (activity?.values.length ?? 0) > 0,
     );
     if (left.length === 0) return;
@@ -131,13 +131,13 @@ export class HeldValues {
   /** The oldest first, because the later of two values with the same time stays. */
   get #all(): readonly Waiting[] {
     const saved = this.#saved === undefined ? [] : [this.#saved];
-    return [...saved, ...this.#orphans, ...Array.from(this.#held.values(), ({ news }) => news)];
+    return [...saved, ...this.#orphans, ...Array.from(this.#held.values(), ({ updates }) => updates)];
   }
 
-  async #adopt({ news }: Held): Promise<void> {
-    this.#orphans.add(news);
-    await this.#store(news);
-    if (!this.#isStopped) this.#orphans.delete(news);
+  async #adopt({ updates }: Held): Promise<void> {
+    this.#orphans.add(updates);
+    await this.#store(updates);
+    if (!this.#isStopped) this.#orphans.delete(updates);
   }
 
   /** Values merge by their times, so it does no harm if their node has stored them too. */
@@ -154,10 +154,10 @@ export class HeldValues {
     this.#storing.delete(storing);
   }
 
-  #onStored(waiting: Waiting, news: readonly DeviceNews[]): void {
+  #onStored(waiting: Waiting, updates: readonly DirectoryUpdate[]): void {
     // A stop may have saved newer values meanwhile, and a node that still runs may have sent some.
     if (this.#isStopped) return;
-    for (const one of news) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
+    for (const one of updates) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
   }
 
   /** A slot that fails goes to the end, so that it holds back no other. */
@@ -169,9 +169,9 @@ export class HeldValues {
       await pacer.take(part.length);
       try {
         // A node that still runs may have stored or removed some of them meanwhile.
-        const news = part.flatMap((name) => waiting.get(name) ?? []);
-        if (news.length > 0) await this.#owners.call(slot, 'tell', news);
-        this.#onStored(waiting, news);
+        const updates = part.flatMap((name) => waiting.get(name) ?? []);
+        if (updates.length > 0) await this.#owners.call(slot, 'tell', updates);
+        this.#onStored(waiting, updates);
         if (names.length > part.length) queue.push([slot, names.slice(part.length)]);
       } catch (error) {
         reportRetry(this.#context, error);
@@ -182,7 +182,7 @@ export class HeldValues {
   }
 }
 
-function drop({ news, rounds }: Held, name: string): void {
-  news.delete(name);
+function drop({ updates, rounds }: Held, name: string): void {
+  updates.delete(name);
   rounds.delete(name);
 }

@@ -1,10 +1,10 @@
 import { sameBytes } from '../../../../core/bytes.js';
 import { joinValues, type LastValue, noActivity } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
-import type { DeviceNews } from '../directory-calls.js';
+import type { DirectoryUpdate } from '../directory-calls.js';
 
 /** What one stop has saved of a device. Parts never merge, because a removal between two stops ends only the earlier one. */
-export type SavedPart = Omit<DeviceNews, 'name'>;
+export type SavedPart = Omit<DirectoryUpdate, 'name'>;
 
 /** Eight times the values that a device may have, so a record could not take all of them either. */
 const earlierBytesMax = 128 * 1024;

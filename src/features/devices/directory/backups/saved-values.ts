@@ -2,7 +2,7 @@ import { createExemptTable } from '../../../../io/storage/state/exempt-table.js'
 import type { StateStore, StateTable } from '../../../../io/storage/state-store.js';
 import { noActivity, tooManyText } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
-import type { DeviceNews } from '../directory-calls.js';
+import type { DirectoryUpdate } from '../directory-calls.js';
 import type { DirectoryContext } from '../directory-context.js';
 import { findNeededParts, type SavedPart } from './saved-parts.js';
 
@@ -32,7 +32,7 @@ export class SavedValues {
   }
 
   /** The oldest first. The row of a newer release is left alone. */
-  get(name: string): readonly DeviceNews[] {
+  get(name: string): readonly DirectoryUpdate[] {
     return this.#partsOf(name).map((part) => Object.assign(part, { name }));
   }
 
@@ -45,10 +45,10 @@ export class SavedValues {
   }
 
   /** Resolves when the values are on the disk. Rejects like `StateStore.stored`. */
-  async add(news: readonly DeviceNews[]): Promise<void> {
+  async add(updates: readonly DirectoryUpdate[]): Promise<void> {
     const { pacer, clock, count, logger } = this.#context;
     const cut: string[] = [];
-    for (const { name, claim, activity = noActivity, since } of news) {
+    for (const { name, claim, activity = noActivity, since } of updates) {
       await pacer.take(0.1);
       await this.#store.ready();
       const next = { claim, activity, since, savedMs: clock.wallMs() };

@@ -5,14 +5,14 @@ import { sleep } from '../../../../core/time/waiting.js';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
 import type { Sinks } from '../../../../state/sinks/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
-import type { DeviceNews } from '../directory-calls.js';
+import type { DirectoryUpdate } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import type { BackupNews, HeldValues } from './held-values.js';
-import type { DeviceMarks } from './news-origin.js';
+import type { BackupUpdates, HeldValues } from './held-values.js';
+import type { DeviceMarks } from './update-origin.js';
 
 /** What the records lack of the devices of this node. */
-export interface UnstoredNews {
-  findUnstored(name: string): DeviceNews | undefined;
+export interface UnstoredUpdates {
+  findUnstored(name: string): DirectoryUpdate | undefined;
 }
 
 /** The ways to the other nodes. */
@@ -24,7 +24,7 @@ export interface BackupWays {
 
 const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
-  methods: { hold: call<BackupNews>(), activity: call<DeviceMarks & { readonly name: string }, Activity>() },
+  methods: { hold: call<BackupUpdates>(), activity: call<DeviceMarks & { readonly name: string }, Activity>() },
 });
 
 /** After this time another node is asked. */
@@ -52,11 +52,11 @@ export class ValueBackups {
   readonly #durablePublisher: BackupWays['durablePublisher'];
   readonly #degraded: BackupWays['degraded'];
   readonly #client;
-  readonly #unstored: UnstoredNews;
+  readonly #unstored: UnstoredUpdates;
   readonly #avoidedUntil = new Map<string, number>();
   /** The nodes, with their epochs, that have everything except for `#changed`. */
   #backups: readonly string[] = [];
-  /** The nodes that may hold something, by their names with epochs. Old news must not stay there: they would bring removed devices back. */
+  /** The nodes that may hold something, by their names with epochs. Old updates must not stay there: they would bring removed devices back. */
   readonly #asked = new Map<string, string>();
   #round = 0;
   #isRetryPlanned = false;
@@ -69,7 +69,7 @@ export class ValueBackups {
   #isSending = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, ways: BackupWays, held: HeldValues, unstored: UnstoredNews) {
+  constructor(context: DirectoryContext, ways: BackupWays, held: HeldValues, unstored: UnstoredUpdates) {
     const { rpc, durablePublisher, degraded } = ways;
     this.#context = context;
     this.#rpc = rpc;
@@ -222,12 +222,12 @@ export class ValueBackups {
 
   #call(
     node: string,
-    news: Pick<BackupNews, 'news' | 'stored'>,
+    updates: Pick<BackupUpdates, 'news' | 'stored'>,
     endsEarlier: boolean,
     timeoutMs: number,
   ): Promise<void> {
     const { name, epoch } = this.#context.self;
-    return this.#client.hold({ node: name, epoch, ...news, round: this.#round, endsEarlier }, { node, timeoutMs });
+    return this.#client.hold({ node: name, epoch, ...updates, round: this.#round, endsEarlier }, { node, timeoutMs });
   }
 
   /** With `isWhole`, the names are all that the node must hold. */
@@ -237,8 +237,8 @@ export class ValueBackups {
     this.#asked.set(this.#nameOf(node), node);
     try {
       for (let at = 1; at <= calls; at += 1) {
-        const news = this.#collect(names.slice((at - 1) * devicesPerCall, at * devicesPerCall));
-        await this.#call(node, news, isWhole && at === calls, timeoutMs);
+        const updates = this.#collect(names.slice((at - 1) * devicesPerCall, at * devicesPerCall));
+        await this.#call(node, updates, isWhole && at === calls, timeoutMs);
       }
       this.#avoidedUntil.delete(node);
       return true;
@@ -249,8 +249,8 @@ export class ValueBackups {
     }
   }
 
-  #collect(names: readonly string[]): Pick<BackupNews, 'news' | 'stored'> {
-    const news: DeviceNews[] = [];
+  #collect(names: readonly string[]): Pick<BackupUpdates, 'news' | 'stored'> {
+    const updates: DirectoryUpdate[] = [];
     const stored: string[] = [];
     for (const name of names) {
       const found = this.#unstored.findUnstored(name);
@@ -258,11 +258,11 @@ export class ValueBackups {
         stored.push(name);
         this.#sent.delete(name);
       } else {
-        news.push(found);
+        updates.push(found);
         this.#sent.add(name);
       }
     }
-    return { news, stored };
+    return { news: updates, stored };
   }
 
   /** The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. */

@@ -31,7 +31,7 @@ export class RetainedReader {
   readonly #narrow = new NarrowFilters();
   #waits = 0;
   #isNarrowing = false;
-  #hasNews = false;
+  #hasUpdates = false;
   #isBusy = false;
   #isEnded = false;
 
@@ -62,7 +62,7 @@ export class RetainedReader {
         subscribed: (_packetId, codes) => this.#onSubscribed(codes),
         message: (packet) => {
           if (!packet.retain) return;
-          this.#hasNews = true;
+          this.#hasUpdates = true;
           if (this.#narrow.add(packet.topic)) onMessage(packet);
         },
         skipped: ({ topic }) =>
@@ -124,11 +124,11 @@ export class RetainedReader {
   /** MQTT does not say which retained message is the last. */
   #awaitQuiet(): void {
     const { clock } = this.#context;
-    this.#hasNews = false;
+    this.#hasUpdates = false;
     this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () => {
       if (!this.#isBusy) this.#waits += 1;
       if (this.#waits > waitsMax) return this.#fail('they do not end');
-      if (this.#hasNews || this.#isBusy) return this.#awaitQuiet();
+      if (this.#hasUpdates || this.#isBusy) return this.#awaitQuiet();
       this.#isNarrowing = this.#narrow.topics >= droppingMin;
       if (this.#isNarrowing && this.#askNext()) this.#client?.flush(this.#isBusy);
       else this.stop();

@@ -202,7 +202,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     }
   }
 
-  /** Reads the states that came before their announcement. Only a new entity takes a recent one as news; no entity repeats an event. */
+  /** Reads the states that came before their announcement. Only a new entity takes a recent one as an update; no entity repeats an event. */
   #catchUp({ device: id, bindings }: Discovery, client: DeviceClient, isNew: boolean): readonly DecodedItem[] {
     const device = this.#devices.get(id);
     if (device === undefined) return [];

@@ -10,7 +10,7 @@ import type { TemplateInput } from './value-template.js';
 const failed = new WeakSet<Binding>();
 
 /** What one message says about one device. */
-interface News {
+interface Update {
   readonly values: Map<string, unknown>;
   readonly events: [name: string, data: unknown][];
   readonly faults: string[];
@@ -26,7 +26,7 @@ export class StateReading {
   /** About 35 ms of the slowest steps, and twice that in the first runs of a process. */
   readonly #budget = { steps: 100_000 };
   readonly #inputs = new Map<LastPayload, TemplateInput>();
-  readonly #news = new Map<string, News>();
+  readonly #updates = new Map<string, Update>();
 
   constructor(devices: ReadonlyMap<string, AnnouncedDevice>, isLive: boolean, nowMs: number) {
     this.#devices = devices;
@@ -39,12 +39,12 @@ export class StateReading {
     if (device === undefined || binding.kind === 'command') return;
     const value = this.#convert(binding, payload);
     if (value === undefined) return;
-    const news = this.#newsOf(binding);
-    if (binding.kind === 'property') news.values.set(device.nameOf(binding), value);
-    else if (binding.kind === 'event') news.events.push([device.nameOf(binding), value]);
+    const update = this.#updateOf(binding);
+    if (binding.kind === 'property') update.values.set(device.nameOf(binding), value);
+    else if (binding.kind === 'event') update.events.push([device.nameOf(binding), value]);
     else {
       device.setAvailable(binding, value === true, payload.connection);
-      news.connection = payload.connection;
+      update.connection = payload.connection;
     }
   }
 
@@ -52,14 +52,14 @@ export class StateReading {
   clear(binding: Binding): void {
     const name = this.#devices.get(binding.device)?.nameOf(binding);
     const { entity, part } = binding;
-    const { values } = this.#newsOf(binding);
+    const { values } = this.#updateOf(binding);
     values.set(part === undefined ? entity : `${entity}_${part}`, undefined);
     if (name !== undefined) values.set(name, undefined);
   }
 
   toItems(product: string): DecodedItem[] {
     const items: DecodedItem[] = [];
-    for (const [id, { values, events, faults, connection }] of this.#news) {
+    for (const [id, { values, events, faults, connection }] of this.#updates) {
       const device = { product, id };
       // All of it has one source, so that a later result replaces an earlier one.
       const origin: DeviceOrigin = this.#isLive ? { device } : { device, retainedAs: product };
@@ -89,15 +89,15 @@ export class StateReading {
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
       const why = `the template of ${binding.entity} has failed: ${withoutCode(error.message)}`;
-      if (!failed.has(binding)) this.#newsOf(binding).faults.push(why);
+      if (!failed.has(binding)) this.#updateOf(binding).faults.push(why);
       failed.add(binding);
       return undefined;
     }
   }
 
-  #newsOf({ device }: Binding): News {
-    const news = this.#news.get(device) ?? { values: new Map(), events: [], faults: [], connection: undefined };
-    this.#news.set(device, news);
-    return news;
+  #updateOf({ device }: Binding): Update {
+    const update = this.#updates.get(device) ?? { values: new Map(), events: [], faults: [], connection: undefined };
+    this.#updates.set(device, update);
+    return update;
   }
 }

@@ -137,7 +137,7 @@ export class MessageQueue {
   add(arrival: Arrival, nowMs: number): void {
     const { message, waitMs } = arrival;
     const known = this.find(message.place, message.line);
-    if (known !== undefined && !isNews(message, known)) return;
+    if (known !== undefined && !isNew(message, known)) return;
     // An older message that is on its way may arrive after this one, which must then be said again.
     const isOvertaking = known !== undefined && this.#isOnItsWay(known);
     const sentMs = message.sentMs ?? (known?.alarm?.id === message.alarm?.id ? known?.sentMs : undefined);
@@ -307,7 +307,7 @@ export class MessageQueue {
 }
 
 /** The outcome of a message has the time of that message. Only the changes of an alarm never share a time. */
-function isNews({ atMs, outcome, alarm }: QueuedMessage, known: QueuedMessage): boolean {
+function isNew({ atMs, outcome, alarm }: QueuedMessage, known: QueuedMessage): boolean {
   return atMs === known.atMs ? outcome !== undefined || alarm === undefined : atMs > known.atMs;
 }
 

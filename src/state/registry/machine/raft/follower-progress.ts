@@ -37,10 +37,10 @@ export class FollowerProgress {
     return this.mode !== 'snapshot' && !this.isWaiting && this.flights.length < messagesMax;
   }
 
-  /** Notes that the logs are equal up to an entry. Returns false for old news. */
+  /** Notes that the logs are equal up to an entry. Returns false for an outdated answer. */
   matched(index: number): boolean {
     while ((this.flights[0] ?? Infinity) <= index) this.flights.shift();
-    const isNews = index > this.match;
+    const isNew = index > this.match;
     this.match = Math.max(this.match, index);
     this.isWaiting = false;
     if (this.mode === 'probe' || (this.mode === 'snapshot' && index >= this.snapshotIndex)) {
@@ -48,10 +48,10 @@ export class FollowerProgress {
       this.next = this.match + 1;
     }
     this.next = Math.max(this.next, this.match + 1);
-    return isNews;
+    return isNew;
   }
 
-  /** Notes that the logs differ at `previous`. `hint` is the last entry that may be equal. Returns false for old news. */
+  /** Notes that the logs differ at `previous`. `hint` is the last entry that may be equal. Returns false for an outdated answer. */
   differed(previous: number, hint: number): boolean {
     const isOld = previous <= this.match || (this.mode === 'probe' && previous !== this.next - 1);
     if (isOld || this.mode === 'snapshot') return false;

@@ -56,6 +56,6 @@ export interface RaftEffects {
   apply(index: number, entry: RaftEntry): void;
   /** This voter led when `read` was called, and all entries that were committed then are applied. */
   readReady(id: number): void;
-  /** The role, the term or the leader changed. Reads and proposals of an earlier leadership get no more news. */
+  /** The role, the term or the leader changed. Reads and proposals of an earlier leadership get no more notifications. */
   changed(): void;
 }

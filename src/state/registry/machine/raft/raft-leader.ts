@@ -140,8 +140,8 @@ export class RaftLeader {
       if (peer.differed(answer.previousIndex, answer.index)) this.#replicate(peer);
       return;
     }
-    const isNews = peer.matched(answer.index);
-    if (isNews) this.advance();
+    const isNew = peer.matched(answer.index);
+    if (isNew) this.advance();
     this.#admitNewcomer(peer, now);
     this.#finishTransfer(peer);
     this.#replicate(peer);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { DeviceNews, Owners } from '../../../../src/features/devices/directory/directory-calls.js';
+import type { DirectoryUpdate, Owners } from '../../../../src/features/devices/directory/directory-calls.js';
 import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.js';
-import { NewsOutbox } from '../../../../src/features/devices/directory/news-outbox.js';
+import { UpdateOutbox } from '../../../../src/features/devices/directory/update-outbox.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('heavy latest values that wait for their records', () => {
@@ -9,11 +9,11 @@ describe('heavy latest values that wait for their records', () => {
     const clock = new Simulator({ seed: 1 });
     const told: string[] = [];
     const dropped = new Set<string>();
-    const call = async (_slot: number, _method: string, news: readonly DeviceNews[]): Promise<[]> => {
-      told.push(...news.map(({ name, activity }) => `${name} ${activity?.values.length}`));
+    const call = async (_slot: number, _method: string, updates: readonly DirectoryUpdate[]): Promise<[]> => {
+      told.push(...updates.map(({ name, activity }) => `${name} ${activity?.values.length}`));
       return [];
     };
-    const outbox = new NewsOutbox(
+    const outbox = new UpdateOutbox(
       { clock, pacer: { take: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: () => 0, call } as unknown as Owners,
       {
@@ -45,11 +45,11 @@ describe('the latest values of many devices without a backup', () => {
   it('share the write of their slot, and wait no longer for that', async () => {
     const clock = new Simulator({ seed: 1 });
     const calls: number[] = [];
-    const call = async (_slot: number, _method: string, news: readonly DeviceNews[]): Promise<[]> => {
-      calls.push(news.length);
+    const call = async (_slot: number, _method: string, updates: readonly DirectoryUpdate[]): Promise<[]> => {
+      calls.push(updates.length);
       return [];
     };
-    const outbox = new NewsOutbox(
+    const outbox = new UpdateOutbox(
       { clock, pacer: { take: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: (name: string) => Number(name) % 100, call } as unknown as Owners,
       { evict: () => undefined, onOvertaken: () => undefined, findSince: () => 0, reportDrop: () => assert.fail() },

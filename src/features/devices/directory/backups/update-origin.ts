@@ -1,5 +1,5 @@
 import type { DeviceRecord } from '../device-record.js';
-import type { DeviceNews } from '../directory-calls.js';
+import type { DirectoryUpdate } from '../directory-calls.js';
 import { forgetS } from '../record-sweeper.js';
 
 /** What tells the present device of a name from earlier ones. */
@@ -9,11 +9,11 @@ export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;
 export const unknownOriginText = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
 
 /**
- * Says whether news come from the present device, or from a removed one that had the same name. A removal is forgotten after some days. Older news
+ * Says whether updates come from the present device, or from a removed one that had the same name. A removal is forgotten after some days. Older updates
  * count only if the entry of the device has not changed since.
  */
 export function judgeOrigin(
-  { since, savedMs }: DeviceNews,
+  { since, savedMs }: DirectoryUpdate,
   { removed, entryRevision }: DeviceMarks,
   wallMs: number,
 ): 'present' | 'removed' | 'unknown' {

@@ -25,7 +25,7 @@ import {
 } from './activity.js';
 import { DeferredSlots } from './deferred-slots.js';
 import { DelayedNames } from './delayed-names.js';
-import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
+import type { DirectoryUpdate, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { OutboxRoom, type Weighed } from './outbox-room.js';
 import { devicesPerTurn } from './pacer.js';
@@ -33,7 +33,7 @@ import type { ValueBackups } from './backups/value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
 interface Unsent extends Weighed {
-  /** See `DeviceNews.since`. */
+  /** See `DirectoryUpdate.since`. */
   readonly since: number;
   /** The newest connection that was claimed, or 0. */
   session: number;
@@ -63,13 +63,13 @@ export interface OutboxHandlers {
   evict(eviction: Eviction): void;
   /** See `Eviction.stays`. */
   onOvertaken(eviction: Eviction): void;
-  /** See `DeviceNews.since`. */
+  /** See `DirectoryUpdate.since`. */
   findSince(name: string): number;
   reportDrop(name: string, why: string): void;
 }
 
 /** Brings claims, values and log lines to the owners of the records. Only the newest of each device waits, and it is repeated until it arrives. */
-export class NewsOutbox {
+export class UpdateOutbox {
   /** Only with replication. */
   backups: ValueBackups | undefined;
   readonly #context: DirectoryContext;
@@ -231,7 +231,7 @@ export class NewsOutbox {
   }
 
   /** The values that wait. The claim comes with them, because values need a record. */
-  findUnstored(name: string): DeviceNews | undefined {
+  findUnstored(name: string): DirectoryUpdate | undefined {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return undefined;
     const { claim, since } = unsent;
@@ -239,14 +239,14 @@ export class NewsOutbox {
   }
 
   /** All values that wait. A claim comes with them only if the device may have no record yet. */
-  async listUnstored(): Promise<readonly DeviceNews[]> {
-    const news: DeviceNews[] = [];
+  async listUnstored(): Promise<readonly DirectoryUpdate[]> {
+    const updates: DirectoryUpdate[] = [];
     for (const name of this.#unsent.keys()) {
       await this.#context.pacer.take(0.1);
       const found = this.findUnstored(name);
-      if (found !== undefined) news.push({ ...found, claim: this.#unsent.get(name)?.earlier });
+      if (found !== undefined) updates.push({ ...found, claim: this.#unsent.get(name)?.earlier });
     }
-    return news;
+    return updates;
   }
 
   activityOf(name: string): Activity {
@@ -333,18 +333,18 @@ export class NewsOutbox {
     while (names.size > 0 && !this.#isStopped) {
       await pacer.take(1);
       await pacer.take(Math.min(names.size, devicesPerTurn) / 2);
-      const news = this.#take(slot, names);
+      const updates = this.#take(slot, names);
       try {
-        const evictions = await this.#owners.call(slot, 'tell', news);
+        const evictions = await this.#owners.call(slot, 'tell', updates);
         // This may change the values, which a confirmation would forget.
         for (const one of evictions) if (one.stays !== undefined) this.#handlers.onOvertaken(one);
-        for (const sent of news) this.#confirm(sent);
+        for (const sent of updates) this.#confirm(sent);
         for (const one of evictions) if (one.stays === undefined) this.#handlers.evict(one);
       } catch (error) {
         reportRetry(this.#context, error);
         // A value that cannot be encoded must not hold back the states of its slot.
-        if (readField(error, 'code') === 'invalid-value') this.#dropValues(news);
-        for (const { name } of news) names.add(name);
+        if (readField(error, 'code') === 'invalid-value') this.#dropValues(updates);
+        for (const { name } of updates) names.add(name);
         await sleep(clock, readField(error, 'code') === 'overloaded' ? 1000 : 100);
       }
     }
@@ -352,10 +352,10 @@ export class NewsOutbox {
     if (this.#due.size === 0) this.#onIdle?.();
   }
 
-  #take(slot: number, names: Set<string>): readonly DeviceNews[] {
-    const news: DeviceNews[] = [];
+  #take(slot: number, names: Set<string>): readonly DirectoryUpdate[] {
+    const updates: DirectoryUpdate[] = [];
     for (const name of names) {
-      if (news.length === devicesPerTurn) break;
+      if (updates.length === devicesPerTurn) break;
       names.delete(name);
       const unsent = this.#unsent.get(name);
       if (unsent === undefined) continue;
@@ -364,17 +364,17 @@ export class NewsOutbox {
       this.#deferred.delete(slot, name);
       const activity = { values: valuesOf(unsent), log: unsent.log };
       if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyText);
-      news.push({
+      updates.push({
         name,
         claim: this.#leaving.has(name) ? unsent.earlier : unsent.claim,
         activity,
       });
     }
-    return news;
+    return updates;
   }
 
-  #dropValues(news: readonly DeviceNews[]): void {
-    for (const { name } of news) {
+  #dropValues(updates: readonly DirectoryUpdate[]): void {
+    for (const { name } of updates) {
       const unsent = this.#unsent.get(name);
       if (unsent?.values === undefined || unsent.values.size === 0) continue;
       unsent.values.clear();
@@ -383,7 +383,7 @@ export class NewsOutbox {
     }
   }
 
-  #confirm({ name, claim }: DeviceNews): void {
+  #confirm({ name, claim }: DirectoryUpdate): void {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return;
     if (unsent.earlier === claim) unsent.earlier = undefined;

@@ -1,0 +1,34 @@
+import type { DirectoryUpdate } from '../directory-calls.js';
+
+/** The updates of one write. */
+export interface UpdatePart {
+  readonly updates: DirectoryUpdate[];
+  /** That of its records. See `OwnedRecords.weigh`. */
+  weight: number;
+}
+
+/** About 256 kB, as much as 16 kept commands can take. */
+const partWeightMax = 128;
+
+/** Divides updates so that one write reads few large records. Usual records stay together, and so do all updates of one device. */
+export function splitUpdates(
+  updates: readonly DirectoryUpdate[],
+  weigh: (name: string) => number,
+): readonly UpdatePart[] {
+  let last: UpdatePart = { updates: [], weight: 0 };
+  const parts = [last];
+  const byName = new Map<string, UpdatePart>();
+  for (const one of updates) {
+    if (!byName.has(one.name)) {
+      const weight = weigh(one.name);
+      if (weight > 0 && last.weight > 0 && last.weight + weight > partWeightMax) {
+        last = { updates: [], weight: 0 };
+        parts.push(last);
+      }
+      last.weight += weight;
+      byName.set(one.name, last);
+    }
+    byName.get(one.name)?.updates.push(one);
+  }
+  return parts;
+}
