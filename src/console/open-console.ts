@@ -6,7 +6,7 @@ import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.
 import { ConsoleApp } from './console-app.js';
 import { openLogins } from './open-logins.js';
 import { HttpListener } from './http-listener.js';
-import { pacePage, type PageFile } from './page-answer.js';
+import { throttlePage, type PageFile } from './page-answer.js';
 import { operations } from './operations.js';
 import { toRoutes } from './route.js';
 import { loadOperations } from '../node/all-operations.js';
@@ -23,9 +23,9 @@ import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
-import { paceHandshakes } from '../io/transport/paced-handshakes.js';
-import { paceEnd } from '../io/transport/paced-ends.js';
-import { paceRequests } from '../io/transport/paced-requests.js';
+import { throttleHandshakes } from '../io/transport/throttled-handshakes.js';
+import { throttleEnd } from '../io/transport/throttled-ends.js';
+import { throttleRequests } from '../io/transport/throttled-requests.js';
 import { refuseLastFiles } from '../io/transport/socket-listening.js';
 import { countAcceptFailures } from '../io/transport/tcp-connections.js';
 import { UnreadBytes } from '../io/transport/unread-bytes.js';
@@ -82,7 +82,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     api: (feature) => hostOf(node).api({ name: feature.name }),
     schemas,
     readMetrics: () => readGroupMetrics(node),
-    page: pacePage(clock, () => (page ??= loadPage())),
+    page: throttlePage(clock, () => (page ??= loadPage())),
   });
   const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
   const port = new ConsolePort(node.parts, proxiesToRanges(trustedProxies));
@@ -109,7 +109,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     sockets,
     createServer: async () => {
       const server = await createServer(options.tls, files);
-      paceServer(server, clock, options.tls !== undefined);
+      throttleServer(server, clock, options.tls !== undefined);
       port.watch(server, connectionsMax + socketsMax);
       return withFileReserve(server, node);
     },
@@ -124,10 +124,10 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   };
 }
 
-function paceServer(server: Server, clock: Clock, hasTls: boolean): void {
-  if (hasTls) paceHandshakes(server, clock);
-  else server.on('connection', (socket) => paceEnd(socket, clock));
-  paceRequests(server, clock, pipelinedMax);
+function throttleServer(server: Server, clock: Clock, hasTls: boolean): void {
+  if (hasTls) throttleHandshakes(server, clock);
+  else server.on('connection', (socket) => throttleEnd(socket, clock));
+  throttleRequests(server, clock, pipelinedMax);
 }
 
 function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: ClusterNode): Server {

@@ -23,7 +23,7 @@ export type ReadPage = () => Promise<ReadonlyMap<string, PageFile>>;
 const firstAnswersPerTurn = 8;
 
 /** Thousands of requests can arrive while the page loads. They go on over several turns, and later ones do not wait for them. */
-export function pacePage(clock: Clock, read: ReadPage): ReadPage {
+export function throttlePage(clock: Clock, read: ReadPage): ReadPage {
   const budget = new TurnBudget(clock, firstAnswersPerTurn);
   let isLoaded = false;
   return async () => {

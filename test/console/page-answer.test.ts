@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate as settle } from 'node:timers/promises';
-import { pacePage } from '../../src/console/page-answer.js';
+import { throttlePage } from '../../src/console/page-answer.js';
 import { TurnClock } from '../io/transport/turn-clock.js';
 
 describe('requests that wait for the page', () => {
@@ -10,7 +10,7 @@ describe('requests that wait for the page', () => {
   ] as const) {
     it(`go on over several turns when it ${outcome}, and later ones do not wait`, async () => {
       const clock = new TurnClock();
-      const page = pacePage(clock, load);
+      const page = throttlePage(clock, load);
       let count = 0;
       const askMany = async (): Promise<void> => {
         for (let left = 100; left > 0; left -= 1) void Promise.allSettled([page()]).then(() => (count += 1));

@@ -21,8 +21,8 @@ export class FrameIntake implements ClientWork {
   readonly #owner: IntakeOwner;
   readonly #cutter = new FrameCutter();
   #chunks: Uint8Array[] = [];
-  /** `hello`: frames pass one by one, because each can end this state. `held`: the owner limits the bytes. `paced`: they count for the share. */
-  #state: 'hello' | 'held' | 'paced' = 'hello';
+  /** `hello`: frames pass one by one, because each can end this state. `held`: the owner limits the bytes. `throttled`: they count for the share. */
+  #state: 'hello' | 'held' | 'throttled' = 'hello';
   #login = '';
   #isWaiting = false;
   #afterLast: (() => void) | undefined;
@@ -51,19 +51,19 @@ export class FrameIntake implements ClientWork {
     if (rest !== undefined) this.#chunks.push(new Uint8Array(rest));
   }
 
-  /** Keeps all further frames until `pace`. */
+  /** Keeps all further frames until `throttle`. */
   hold(): void {
     this.#state = 'held';
   }
 
   /** From now on the frames count for the share. Those that were held pass after `proceed`. */
-  pace(login: string): void {
-    this.#state = 'paced';
+  throttle(login: string): void {
+    this.#state = 'throttled';
     this.#login = login;
   }
 
   proceed(): void {
-    if (this.#state !== 'paced' || this.isDone) return;
+    if (this.#state !== 'throttled' || this.isDone) return;
     if (!this.#isWaiting) this.#share.run(this.#login, this);
     this.#isWaiting = this.#chunks.length > 0;
     if (this.#isWaiting) this.#owner.connection.pause();

@@ -156,7 +156,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#peer = peer;
     this.#state = 'up';
     if (this.#isClient) {
-      this.#intake?.pace(peer.account ?? peer.name);
+      this.#intake?.throttle(peer.account ?? peer.name);
       if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#cut());
     } else this.#intake = undefined;
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);

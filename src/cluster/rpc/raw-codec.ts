@@ -3,7 +3,7 @@ import { isBytes } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { Codec } from '../../io/codec/api.js';
-import { heapPace } from '../../io/codec/heap-pace.js';
+import { gcTrigger } from '../../io/codec/gc-trigger.js';
 import { ByteBlock, sharedBytesMax } from './byte-block.js';
 import { InputCopies } from './input-copies.js';
 import { LinkCodec } from './link-values.js';
@@ -69,7 +69,7 @@ class RawCodec implements Codec {
   copyOf(payload: PayloadView): Uint8Array {
     const { bytes, dataStart: start, dataEnd: end } = payload;
     if (end - start > sharedBytesMax) {
-      heapPace.count(end - start);
+      gcTrigger.count(end - start);
       return bytes.slice(start, end);
     }
     const block = this.#received;

@@ -8,7 +8,7 @@ import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owne
 import type { Admitted, Verdict } from './access/admitted.js';
 import type { AskedRights } from './access/asked-rights.js';
 import { AskingConnection } from './access/asking-connection.js';
-import { MessagePace } from './access/message-pace.js';
+import { MessageThrottle } from './access/message-throttle.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
@@ -122,7 +122,7 @@ export class ClientHandshake implements PacketHandlers {
     // Rights can name the client id, so it is drawn first.
     this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : toOwnClientId(connect);
     const attempt = { clientId: this.#clientId, user, password, remote, certificate };
-    this.#context.gate.pace(attempt, () => this.#authenticate(connect, attempt));
+    this.#context.gate.throttle(attempt, () => this.#authenticate(connect, attempt));
   }
 
   #authenticate(connect: ConnectPacket, attempt: ConnectAttempt): void {
@@ -232,8 +232,8 @@ export class ClientHandshake implements PacketHandlers {
     this.#closed.get(toClosedKey(connect.user, clientId))?.endWait('takeover');
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
-    const pace = MessagePace.find({ context, holding, clientId, tenant });
-    const asking = (asked ?? pace) && this.#createAsking(asked, pace, level, holding);
+    const throttle = MessageThrottle.find({ context, holding, clientId, tenant });
+    const asking = (asked ?? throttle) && this.#createAsking(asked, throttle, level, holding);
     const client = new BrokerClient({
       context,
       connection: asking ?? connection,
@@ -283,7 +283,7 @@ export class ClientHandshake implements PacketHandlers {
 
   #createAsking(
     asked: AskedRights | undefined,
-    pace: MessagePace | undefined,
+    throttle: MessageThrottle | undefined,
     level: MqttLevel,
     holding: Holding,
   ): AskingConnection {
@@ -297,7 +297,7 @@ export class ClientHandshake implements PacketHandlers {
     return new AskingConnection({
       connection: this.#connection,
       asked,
-      pace,
+      throttle,
       level,
       topicAliasMax,
       filtersMax,

@@ -7,7 +7,7 @@ import { DirectoryWire } from './directory/device-record.js';
 import { holderContract, Holders } from './directory/holders.js';
 import { EndedLogins } from './directory/ended-logins.js';
 import { NodeDevices } from './directory/node-devices.js';
-import { Pacer } from './directory/pacer.js';
+import { WorkThrottle } from './directory/work-throttle.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { copiesOf } from '../../host/copies.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
@@ -55,7 +55,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       members,
       self: node,
       products: productsOf(node),
-      pacer: new Pacer(clock),
+      throttle: new WorkThrottle(clock),
       notes: historyNotesOf(node),
       hold: messageHoldOf(node),
       dataKeys,

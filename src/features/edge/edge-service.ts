@@ -24,7 +24,7 @@ import { serveLive } from './live-channel.js';
 import { announceCarrier } from './silent-links.js';
 import type { SourcePaths } from './source-paths.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
-import { createRecordPace } from './record-pace.js';
+import { createRecordThrottle } from './record-throttle.js';
 import { storeParts, type StorePartsDeps } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
 import { createRecordIntake } from './record-intake.js';
@@ -76,7 +76,7 @@ export function edgeHandlers(
   const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
   const pack: Preparation = (message) => packMessage(message, hasRecords);
   // A change of an account makes a new principal, and ends the lines of the old one.
-  const rooms = new WeakMap<Principal, Pick<StorePartsDeps, 'room' | 'pace'>>();
+  const rooms = new WeakMap<Principal, Pick<StorePartsDeps, 'room' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {
       admit(context);
@@ -112,7 +112,10 @@ export function edgeHandlers(
         return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
       };
       const edge = admit(context);
-      const shared = rooms.get(edge) ?? { room: new EdgeRoom(), pace: createRecordPace(usageOf(host), edge, clock) };
+      const shared = rooms.get(edge) ?? {
+        room: new EdgeRoom(),
+        throttle: createRecordThrottle(usageOf(host), edge, clock),
+      };
       rooms.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },

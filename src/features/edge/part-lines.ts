@@ -1,34 +1,36 @@
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import type { PartLine } from './hub-connection.js';
-import type { Pace } from './pace.js';
+import type { ByteThrottle } from './byte-throttle.js';
 import type { EdgeMethods, LineMessage } from './edge-contract.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** What is sent, and how fast. */
 interface Way {
   readonly log: string;
-  readonly pace: Pace | undefined;
+  readonly throttle: ByteThrottle | undefined;
 }
 
 /** Passes messages on no faster than the limit allows. */
-async function* pacedMessages(
+async function* throttledMessages(
   messages: AsyncIterable<LineMessage>,
-  pace: Pace,
+  throttle: ByteThrottle,
 ): AsyncGenerator<LineMessage, undefined> {
   for await (const message of messages) {
-    if (message.kind === 'part') await pace.take(message.chunk.length);
+    if (message.kind === 'part') await throttle.take(message.chunk.length);
     yield message;
   }
 }
 
 /** Begins to send a log to a hub, with many parts on their way at once. The channel keeps their order. */
-export function openLine(client: ServiceClient<EdgeMethods>, stream: string, { log, pace }: Way): PartLine {
+export function openLine(client: ServiceClient<EdgeMethods>, stream: string, { log, throttle }: Way): PartLine {
   const messages = new PushQueue<LineMessage>();
   messages.push({ kind: 'open', stream, log });
   const close = new AbortController();
   return {
     send: (part) => messages.push({ kind: 'part', ...part }),
-    positions: client.send(pace === undefined ? messages : pacedMessages(messages, pace), { signal: close.signal }),
+    positions: client.send(throttle === undefined ? messages : throttledMessages(messages, throttle), {
+      signal: close.signal,
+    }),
     close: () => {
       messages.end();
       close.abort();

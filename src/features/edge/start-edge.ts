@@ -12,7 +12,7 @@ import { openHubLink } from './hub-link.js';
 import type { HubConnection } from './hub-connection.js';
 import { LiveCarrier } from './live-carrier.js';
 import { runLive } from './live-channel.js';
-import { Pace } from './pace.js';
+import { ByteThrottle } from './byte-throttle.js';
 import { tellHub } from '../devices/api/edge-states.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
@@ -46,7 +46,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
   }
   const { clock, random, logger, metrics, compressor = deflate } = host.environment;
   const { bytesPerSecond } = options;
-  const pace = bytesPerSecond === undefined ? undefined : new Pace(bytesPerSecond, clock);
+  const throttle = bytesPerSecond === undefined ? undefined : new ByteThrottle(bytesPerSecond, clock);
   const choice = new HubChoice(options.hub, {
     open: (hub, purpose) => openHubLink(host, { ...options, hub }, deps.codec, purpose),
     clock,
@@ -54,7 +54,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     logger,
   });
   const agent = new EdgeAgent({
-    dial: () => dialHub(host, options.name, { choice, port: deps.port, pace }),
+    dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle }),
     streams: new OwnStreams(streams, local, holds, paths),
     memory: plan,
     clock,
@@ -73,7 +73,11 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
 async function dialHub(
   host: FeatureHost,
   name: string,
-  { choice, port, pace }: { readonly choice: HubChoice; readonly port: HubPort; readonly pace: Pace | undefined },
+  {
+    choice,
+    port,
+    throttle,
+  }: { readonly choice: HubChoice; readonly port: HubPort; readonly throttle: ByteThrottle | undefined },
 ): Promise<HubConnection> {
   const { clock, logger, metrics } = host.environment;
   const { bus, rpc: services, streamTable: table } = host.clusterParts;
@@ -120,7 +124,7 @@ async function dialHub(
     hub: link.hub,
     plan: (offered, signal) => client.plan({ offered }, { signal }),
     position: (target, log) => client.position({ stream: target, log }),
-    open: (wanted, log) => openLine(client, wanted.target, { log, pace }),
+    open: (wanted, log) => openLine(client, wanted.target, { log, throttle }),
     close,
   };
 }

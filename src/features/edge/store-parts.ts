@@ -3,7 +3,7 @@ import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { LineMessage } from './edge-contract.js';
 import type { EdgeRoom } from './limits/edge-room.js';
-import type { RecordPace } from './record-pace.js';
+import type { RecordThrottle } from './record-throttle.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 
@@ -26,7 +26,7 @@ export interface StorePartsDeps {
   /** That of the edge, which all its lines share. */
   readonly room: EdgeRoom;
   /** They share this too. Without it, parts are stored at once. */
-  readonly pace?: RecordPace | undefined;
+  readonly throttle?: RecordThrottle | undefined;
 }
 
 /** A part that was unpacked. */
@@ -40,7 +40,7 @@ interface WaitingPart {
 /** Stores the parts that an edge sends, and yields the position after each step. What comes while the disk works is stored together. */
 export async function* storeParts(
   messages: AsyncIterable<LineMessage>,
-  { open, compressor, room, pace }: StorePartsDeps,
+  { open, compressor, room, throttle }: StorePartsDeps,
 ): AsyncGenerator<number, undefined> {
   const iterator = messages[Symbol.asyncIterator]();
   const first = await iterator.next();
@@ -57,7 +57,7 @@ export async function* storeParts(
   try {
     for (let parts = await waiting.take(); parts.length > 0; parts = await waiting.take()) {
       for (const transfer of joinParts(parts)) {
-        for await (const step of pace?.(transfer) ?? [transfer]) yield await store(step);
+        for await (const step of throttle?.(transfer) ?? [transfer]) yield await store(step);
       }
     }
   } finally {

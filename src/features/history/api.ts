@@ -28,7 +28,7 @@ export interface History {
   query(query: HistoryQuery): Promise<HistoryAnswer>;
   /** One page of readings as they were reported, by device and then by time. */
   points(query: HistorySelection & HistoryPaging): Promise<HistoryPage<HistoryPoint>>;
-  /** All such readings, at the pace of the reader. Their number has no limit. */
+  /** All such readings, with backpressure from the reader. Their number has no limit. */
   read(query: HistorySelection): AsyncIterable<HistoryPoint>;
   /** One page of events, commands, connects and alarms, by time. */
   entries(query: HistoryEntryQuery & HistoryPaging): Promise<HistoryPage<HistoryEntry>>;

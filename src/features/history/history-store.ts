@@ -71,7 +71,7 @@ export interface StoreCompleteness extends HistoryCompleteness {
 
 /**
  * Where the history of some products is. All stores MUST give the same answers: there is one reading for a device, a
- * property and a time, and the one that was stored last counts. Lists come in batches, at the pace of the reader.
+ * property and a time, and the one that was stored last counts. Lists come in batches, with backpressure from the reader.
  */
 export interface HistoryStore {
   /**

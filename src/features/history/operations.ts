@@ -95,7 +95,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'give all such readings in batches, at the pace of the client',
+    summary: 'give all such readings in batches, with backpressure from the client',
     input: fields(selectionInputs),
     wire: wires.read,
     tenants: { input: toClusterQuestion, output: toOwnPoints },

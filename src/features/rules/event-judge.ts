@@ -2,7 +2,7 @@ import { copyText } from '../../core/text.js';
 import type { RuleMessage } from './api.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';
-import type { RulePacer } from './pace/rule-pacer.js';
+import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleJoins } from './state/rule-joins.js';
 
@@ -13,7 +13,7 @@ export type Verdict = string | boolean;
 export type JudgeEvent = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
 
 /** Makes that for one version of a rule. */
-export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, pacer?: RulePacer): JudgeEvent {
+export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, scheduler?: RuleScheduler): JudgeEvent {
   const { where } = rule.plan;
   const run = (given: RuleMessage, event: RuleEvent | undefined): Verdict => {
     if (event !== undefined) {
@@ -22,7 +22,7 @@ export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, pa
     }
     return where === undefined || where(event ?? given);
   };
-  return pacer === undefined || rule.meter === undefined ? run : pacer.pace(rule.meter, { steps: 0, run });
+  return scheduler === undefined || rule.meter === undefined ? run : scheduler.runSlice(rule.meter, { steps: 0, run });
 }
 
 /** What the expressions of a rule without state know besides the event. */

@@ -2,7 +2,7 @@ import { ClusterError } from '../../core/errors.js';
 import { findMissingField } from '../../expression/missing-fields.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.js';
 import type { RunActions } from './flow/flow-runner.js';
-import type { RulePacer } from './pace/rule-pacer.js';
+import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import type { NotifySteps } from './steps/notify-steps.js';
 import { createRuleCounters } from './rule-counters.js';
 import type { RuleMonitor } from './rule-monitor.js';
@@ -11,7 +11,7 @@ import { type AlarmMessages, findDelay } from './steps/alarm-messages.js';
 
 /** What the steps of every rule on a node share. */
 export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'services'> & {
-  readonly pacer?: RulePacer | undefined;
+  readonly scheduler?: RuleScheduler | undefined;
   readonly alarmMessages?: AlarmMessages | undefined;
   readonly notifySteps?: NotifySteps;
 };
@@ -21,11 +21,11 @@ const outputOf: RuleValue = (message) => message.output;
 /** Makes what runs for each confirmed output of a rule with state: the filters of the program, and the actions. */
 export function buildForOutputs(
   rule: CompiledRule,
-  { pacer, ...parts }: ProgramParts,
+  { scheduler, ...parts }: ProgramParts,
   monitor: RuleMonitor,
 ): RunActions {
   const context = { ...parts, rule: rule.name, key: rule.key, select: outputOf, counters: monitor.counters };
-  const actions = rule.buildActions(context, (error, message) => monitor.outputFailed(error, message), pacer);
+  const actions = rule.buildActions(context, (error, message) => monitor.outputFailed(error, message), scheduler);
   if (rule.filters.length === 0) return actions;
   const graph = chain(rule, { ...context, counters: createRuleCounters() }, actions);
   return (message) =>
@@ -37,7 +37,7 @@ export function buildForOutputs(
 /** Makes what runs for each event that passed `where` in a rule without state. It counts the outcome. */
 export function buildForEvents(
   rule: CompiledRule,
-  { pacer, ...parts }: ProgramParts,
+  { scheduler, ...parts }: ProgramParts,
   monitor: RuleMonitor,
 ): RunActions {
   const { counters } = monitor;
@@ -53,7 +53,7 @@ export function buildForEvents(
       counters.out -= 1;
       counters[findMissingField(error) === undefined ? 'failed' : 'filtered'] += 1;
     },
-    pacer,
+    scheduler,
   );
   if (rule.filters.length > 0) return withFilters(rule, context, monitor, actions);
   return (message) => {

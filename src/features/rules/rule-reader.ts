@@ -16,8 +16,8 @@ import { outlastsOutputs, waitOfStep } from './flow/flow-waits.js';
 import { meterFilter, meterFlow } from './flow/metered-steps.js';
 import { Budget } from '../../expression/budget.js';
 import { WorkMeter } from '../../expression/work-meter.js';
-import { paceFlow } from './pace/paced-steps.js';
-import type { RulePacer } from './pace/rule-pacer.js';
+import { sliceFlow } from './scheduling/sliced-steps.js';
+import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import { builtInNames, ExpressionCompiler, type ExpressionScope } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
@@ -54,7 +54,7 @@ export interface CompiledRule extends RuleMemory {
   /** Only a rule of the operator has one. */
   readonly meter: WorkMeter | undefined;
   /** Makes all actions, with their conditions, retries and failure paths. */
-  buildActions(context: RuleContext, fail: OnFailure, pacer?: RulePacer): RunActions;
+  buildActions(context: RuleContext, fail: OnFailure, scheduler?: RuleScheduler): RunActions;
   /** An estimate of what it takes. */
   readonly heapBytes: number;
   /** The YAML of this rule. */
@@ -163,8 +163,8 @@ export class RuleReader {
       mayWait: outlastsOutputs(flow) || hasProgramFilter,
       capturesOf: createCaptureReader(patterns),
       facts: offered.finish(patterns, flow.names, this.#deps.report),
-      buildActions: (context, fail, pacer) =>
-        buildFlow(pacer && meter ? paceFlow(running, pacer, meter) : running, context, fail),
+      buildActions: (context, fail, scheduler) =>
+        buildFlow(scheduler && meter ? sliceFlow(running, scheduler, meter) : running, context, fail),
       heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),

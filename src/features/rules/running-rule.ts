@@ -11,7 +11,7 @@ import { findTopicDevice } from './facts/fact-names.js';
 import { RuleFacts } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
 import { KeptOutputs } from './kept-outputs.js';
-import { EventGate, type EventGateDeps } from './pace/event-gate.js';
+import { EventGate, type EventGateDeps } from './scheduling/event-gate.js';
 import { RuleMessages } from './receivers/rule-messages.js';
 import { findFillMax } from './rule-hops.js';
 import { RuleMonitor } from './rule-monitor.js';
@@ -133,9 +133,11 @@ export class RunningRule {
   #build(next: CompiledRule, notifySteps: NotifySteps): RunActions {
     const { bus, clock, services } = this.#deps;
     const parts = { bus, clock, services, cancel: this.#cancel, notifySteps };
-    if (next.role === undefined) return buildForEvents(next, { ...parts, pacer: this.#gate?.pacer }, this.monitor);
+    if (next.role === undefined) {
+      return buildForEvents(next, { ...parts, scheduler: this.#gate?.scheduler }, this.monitor);
+    }
     const alarmMessages = next.plan.alarm && new AlarmMessages(() => this.keyed);
-    return buildForOutputs(next, { ...parts, alarmMessages, pacer: this.#gate?.outputPacer }, this.monitor);
+    return buildForOutputs(next, { ...parts, alarmMessages, scheduler: this.#gate?.outputScheduler }, this.monitor);
   }
 
   #mustDrainFor(next: CompiledRule): boolean {
@@ -265,7 +267,13 @@ export class RunningRule {
     const strict = role.strict ?? this.#createOutputs !== undefined;
     const finders = createFinders(plan.name, cluster, () => this.#removed);
     const holdsTaken = (): boolean => this.#facts?.holdsTaken === true;
-    const deps = { ...this.#toParts(cluster), joins, ...finders, holdsTaken, outputPacer: this.#gate?.outputPacer };
+    const deps = {
+      ...this.#toParts(cluster),
+      joins,
+      ...finders,
+      holdsTaken,
+      outputScheduler: this.#gate?.outputScheduler,
+    };
     const readReports = this.#host().readReports && ((topic: string) => this.#readReports(topic));
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
@@ -346,13 +354,22 @@ export class RunningRule {
     if (this.#waiting !== undefined || !this.#keepsEvents(next)) return;
     const run: RunActions = (event) =>
       this.#facts === undefined ? this.#runWaiting(event) : this.#facts.runKept(event, (one) => this.#runWaiting(one));
-    this.#waiting = new WaitingEvents({ ...this.#toParts(cluster), outputPacer: this.#gate?.pacer, run }, next.plan);
+    this.#waiting = new WaitingEvents(
+      { ...this.#toParts(cluster), outputScheduler: this.#gate?.scheduler, run },
+      next.plan,
+    );
   }
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
     const [{ codec, heapLimitBytes }, { monitor }] = [this.#host(), this];
     const parts = { ...this.#options, clock: this.#deps.clock, codec, monitor, room: heapToRoom(heapLimitBytes) };
-    return { ...parts, cluster, share: this.#share, pacer: this.#gate?.pacer, createOutputs: this.#createOutputs };
+    return {
+      ...parts,
+      cluster,
+      share: this.#share,
+      scheduler: this.#gate?.scheduler,
+      createOutputs: this.#createOutputs,
+    };
   }
 
   #useForWaiting(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions): void {
@@ -434,7 +451,7 @@ export class RunningRule {
     if (wait !== undefined) void this.#track(wait);
     this.#keepingCount += 1;
     // Steps that pause have not sent all yet.
-    const hasPaused = this.#gate?.pacer.isPausing === true;
+    const hasPaused = this.#gate?.scheduler.isPausing === true;
     if (hasPaused) await wait;
     const isKept = !(hasPaused && this.#cancel.cancelled) && (await outputs.kept());
     this.#keepingCount -= 1;

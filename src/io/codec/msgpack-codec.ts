@@ -4,7 +4,7 @@ import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 import { malformed, toPackable } from './data-codec.js';
 import { canGenerate } from './generate.js';
-import { heapPace } from './heap-pace.js';
+import { gcTrigger } from './gc-trigger.js';
 import { packKnown } from './known-bytes.js';
 import {
   type ByteRange,
@@ -112,7 +112,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     const fault = this.#scanner.scan(range.bytes, range.start, range.end, mode);
     if (fault !== undefined) throw malformed(this.name, fault);
     if (!this.#copiesBuffers) return unpack(packr, range);
-    heapPace.count(this.#scanner.arrayBytes);
+    gcTrigger.count(this.#scanner.arrayBytes);
     return unpack(packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
   }
 }

@@ -6,7 +6,7 @@ import { isWellFormed } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
 import { checkWidth, malformed, toPackable } from './data-codec.js';
-import { heapPace } from './heap-pace.js';
+import { gcTrigger } from './gc-trigger.js';
 import { isHeavyText, packKnown } from './known-bytes.js';
 import {
   type ByteRange,
@@ -325,7 +325,7 @@ export class SharedDecoder implements LaneDecoder {
   #unpack(range: ByteRange): unknown {
     const fault = this.#scanner.scan(range.bytes, range.start, range.end, this.#mode);
     if (fault !== undefined) throw malformed(this.#codec.name, fault);
-    heapPace.count(this.#scanner.arrayBytes);
+    gcTrigger.count(this.#scanner.arrayBytes);
     return unpack(this.#packr, this.#scanner.hasBuffer ? toBufferRange(range) : range);
   }
 

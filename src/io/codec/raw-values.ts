@@ -1,5 +1,5 @@
 import type { ByteWriter } from '../../core/bytes.js';
-import { heapPace } from './heap-pace.js';
+import { gcTrigger } from './gc-trigger.js';
 import { plainByte } from './msgpack-forms.js';
 
 /**
@@ -67,7 +67,7 @@ export class RawReader {
     for (let at = start + 2; at < lengthEnd; at += 1) length = length * 256 + (bytes[at] ?? 0);
     if (!isBuffer) length -= 1;
     if (length !== end - from) return undefined;
-    heapPace.count(length);
+    gcTrigger.count(length);
     if (length > largeBlockBytes / sharesMin) {
       const own = new Uint8Array(bytes.subarray(from, end));
       return isBuffer ? Buffer.from(own.buffer) : own;

@@ -35,7 +35,7 @@ export type Durability = 'written' | 'interval' | 'synced';
  * - `turn`: at the end of this turn.
  * - `tick`: nobody waits for it. While such records come densely, they are written together within 40 ms, or as soon as somebody waits.
  */
-export type Pace = 'turn' | 'tick';
+export type WriteTiming = 'turn' | 'tick';
 
 /** How a log is kept. Each opening says it again. */
 export interface LogOptions {
@@ -105,13 +105,13 @@ export interface Log {
   readonly missingFrom?: number | undefined;
 
   /**
-   * Takes a record and returns its sequence. It is written with others at the end of this turn, or as `pace` says; `stored()` says when it is safe. The
+   * Takes a record and returns its sequence. It is written with others at the end of this turn, or as `timing` says; `stored()` says when it is safe. The
    * bytes are copied, so the caller may use them, and the object, again.
    *
    * Throws, and takes nothing: `too-large` above 16 MiB; `overloaded` while too many bytes wait for the disk (see `ready`); `disk-full`
    * when the log or the disk is full; `disk-failed` for some seconds after the disk has failed twice.
    */
-  append(record: LogRecord, pace?: Pace): number;
+  append(record: LogRecord, timing?: WriteTiming): number;
   /**
    * Takes a whole batch as `LogReader` gave it, here or on another node, and returns the sequence of its first record. It is stored
    * completely or not at all. Throws like `append`, and `invalid-value` for a malformed one.
@@ -120,9 +120,9 @@ export interface Log {
   /**
    * Resolves when everything appended so far is stored: as safe as the log's durability says, or as `durability` asks. All callers of one
    * turn share one promise. Rejects with `disk-failed` or `disk-full` when it cannot be stored; it may be there after all.
-   * With the pace `tick`, the caller only wants to know the result, and records go on waiting.
+   * With the timing `tick`, the caller only wants to know the result, and records go on waiting.
    */
-  stored(durability?: Durability, pace?: Pace): Promise<void>;
+  stored(durability?: Durability, timing?: WriteTiming): Promise<void>;
   /** Resolves when `append` has space again after `overloaded`; at once when it has. */
   ready(): Promise<void>;
 
@@ -185,7 +185,7 @@ export interface LogHold {
 }
 
 /**
- * Reads a log at the pace of its caller: between two calls of `next` it holds no record.
+ * Reads a log with backpressure from its caller: between two calls of `next` it holds no record.
  */
 export interface LogReader {
   /** Where the next batch begins. Equal to the log's `end` when everything was read. */

@@ -5,7 +5,17 @@ import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.js';
 import { type DiskFault, LogWriter } from './machine/log-writer.js';
 import { hasRecords } from './machine/record-cursor.js';
 import type { RecordChoice } from './machine/remove-records.js';
-import type { CleanedRecords, Durability, Log, LogHold, LogLoss, LogReader, LogRecord, NewBatch, Pace } from './log.js';
+import type {
+  CleanedRecords,
+  Durability,
+  Log,
+  LogHold,
+  LogLoss,
+  LogReader,
+  LogRecord,
+  NewBatch,
+  WriteTiming,
+} from './log.js';
 import { LogCleaner } from './log-cleaner.js';
 import { LogDisk } from './log-disk.js';
 import { cutLog, markEnd, type RestingLog } from './log-end.js';
@@ -135,15 +145,15 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#log.shared.checksum;
   }
 
-  append(record: LogRecord, pace: Pace = 'turn'): number {
+  append(record: LogRecord, timing: WriteTiming = 'turn'): number {
     this.#checkOpen();
-    return this.#writer.append(record, this.#begin(pace), this.#disk);
+    return this.#writer.append(record, this.#begin(timing), this.#disk);
   }
 
   /** Like `append`, but also on a disk that is nearly full: for records that lead to more room, or that were accepted before. */
-  appendToReserve(record: LogRecord, pace: Pace = 'turn'): number {
+  appendToReserve(record: LogRecord, timing: WriteTiming = 'turn'): number {
     if (this.#closing !== undefined) throw stoppedError(this.name);
-    return this.#writer.append(record, this.#begin(pace), this.#disk);
+    return this.#writer.append(record, this.#begin(timing), this.#disk);
   }
 
   appendBatch(batch: NewBatch): number {
@@ -160,11 +170,11 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#writer.appendBatch(batch, this.#beginTurn(), this.#disk);
   }
 
-  stored(durability: Durability = this.#log.options.durability, pace: Pace = 'turn'): Promise<void> {
+  stored(durability: Durability = this.#log.options.durability, timing: WriteTiming = 'turn'): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
-    if (pace === 'turn') this.#tick?.noteWait();
-    if (this.#waiters.wantsSync || (pace === 'turn' && this.#writer.isHolding)) this.#beginTurn();
+    if (timing === 'turn') this.#tick?.noteWait();
+    if (this.#waiters.wantsSync || (timing === 'turn' && this.#writer.isHolding)) this.#beginTurn();
     return promise;
   }
 
@@ -305,9 +315,9 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   /** Plans the write of a record that comes now, and returns its time. */
-  #begin(pace: Pace): number {
+  #begin(timing: WriteTiming): number {
     const writer = this.#writer;
-    if (pace === 'turn' || this.#isTurnPlanned || !writer.mayHold) return this.#beginTurn();
+    if (timing === 'turn' || this.#isTurnPlanned || !writer.mayHold) return this.#beginTurn();
     const { clock } = this.#log.shared;
     if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).takes()) return this.#beginTurn();
     // Those who wait already must not share a promise with this record.

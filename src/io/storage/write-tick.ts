@@ -1,11 +1,11 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { WritePace, writeTickMs } from './machine/write-pace.js';
+import { WriteCoalescer, writeTickMs } from './machine/write-coalescer.js';
 
-/** The timer of `WritePace`. It follows the wall clock, so all logs of a node write in one turn, and the file system can join their syncs. */
+/** The timer of `WriteCoalescer`. It follows the wall clock, so all logs of a node write in one turn, and the file system can join their syncs. */
 export class WriteTick {
   readonly #clock: Clock;
   readonly #write: () => void;
-  readonly #pace = new WritePace();
+  readonly #coalescer = new WriteCoalescer();
   #cancel: CancelTimer | undefined;
 
   constructor(clock: Clock, write: () => void) {
@@ -15,14 +15,14 @@ export class WriteTick {
 
   /** Returns true if a record that comes now may wait: `write` follows within one tick. */
   takes(): boolean {
-    if (!this.#pace.take(this.#clock.now())) return false;
+    if (!this.#coalescer.take(this.#clock.now())) return false;
     if (this.#cancel === undefined) this.#plan();
     return true;
   }
 
-  /** See `WritePace.noteWait`. */
+  /** See `WriteCoalescer.noteWait`. */
   noteWait(): void {
-    this.#pace.noteWait();
+    this.#coalescer.noteWait();
   }
 
   stop(): void {
@@ -34,7 +34,7 @@ export class WriteTick {
     const dueMs = after(clock.now(), writeTickMs - (clock.wallMs() % writeTickMs));
     this.#cancel = clock.setTimer(dueMs, () => {
       this.#cancel = undefined;
-      if (this.#pace.tick(dueMs)) this.#plan();
+      if (this.#coalescer.tick(dueMs)) this.#plan();
       this.#write();
     });
   }

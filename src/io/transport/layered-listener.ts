@@ -7,7 +7,7 @@ import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
 import type { Metrics } from '../metrics/api.js';
-import { paceEnd } from './paced-ends.js';
+import { throttleEnd } from './throttled-ends.js';
 import { ReadingShare } from './reading-share.js';
 import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
@@ -67,7 +67,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const { clock, logger, metrics } = this.#options;
     const server = createServer({ noDelay: true }, (socket) => {
-      paceEnd(socket, clock);
+      throttleEnd(socket, clock);
       const remote = remoteOf(socket);
       // A connection that is reset already, like a health check of HAProxy, has no address. No layer could judge it or answer it.
       if (remote === undefined) socket.destroy();

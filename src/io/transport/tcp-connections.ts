@@ -8,7 +8,7 @@ import type { Connection, Connections, ConnectionServer, DialOptions } from './c
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import type { AwakeLoop } from './awake-loop.js';
-import { paceEnd } from './paced-ends.js';
+import { throttleEnd } from './throttled-ends.js';
 import { ReadingShare } from './reading-share.js';
 import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
@@ -77,7 +77,7 @@ export class TcpConnections implements Connections {
       if (!server.listening) return void accepted.destroy();
       const intake = new Intake(this.#buffer);
       const socket = adopt(accepted, intake);
-      paceEnd(socket, this.#clock);
+      throttleEnd(socket, this.#clock);
       return accept(this.#wrap(socket, intake, remote, this.#unread));
     };
     const clock = this.#clock;

@@ -30,7 +30,7 @@ import { connectionToDuplex } from './connection-duplex.js';
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import type { AwakeLoop } from './awake-loop.js';
-import { paceHandshakes } from './paced-handshakes.js';
+import { throttleHandshakes } from './throttled-handshakes.js';
 import { ReadingShare } from './reading-share.js';
 import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
@@ -127,7 +127,7 @@ export class TlsConnections implements Connections {
         accept(this.#wrap(socket, remoteOf(socket) ?? 'unknown', reset));
       },
     );
-    paceHandshakes(server, this.#options.clock);
+    throttleHandshakes(server, this.#options.clock);
     server.on('connection', (socket: Socket) => {
       const drop = (): void => void socket.destroy();
       const remote = remoteOf(socket) ?? 'unknown';

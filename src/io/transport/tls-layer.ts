@@ -1,7 +1,7 @@
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
 import type { Clock } from '../../core/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
-import { paceHandshakes } from './paced-handshakes.js';
+import { throttleHandshakes } from './throttled-handshakes.js';
 import { toCertificate } from './tls-connections.js';
 import { findSystemCode } from './transport-errors.js';
 
@@ -20,7 +20,7 @@ export class TlsLayer {
         waiting?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
       } else waiting?.exit.pass({ ...waiting.arrival, stream: socket, certificate: toCertificate(socket) });
     });
-    paceHandshakes(this.#server, clock, (socket) => this.#waiting.get(socket)?.arrival.remote);
+    throttleHandshakes(this.#server, clock, (socket) => this.#waiting.get(socket)?.arrival.remote);
     this.#server.on('tlsClientError', (error, socket) => {
       const code = findSystemCode(error) ?? error.message;
       // Probes of load balancers connect and close.

@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import type { Clock } from '../../core/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
-import { paceRequests } from './paced-requests.js';
+import { throttleRequests } from './throttled-requests.js';
 import { ReadingShare } from './reading-share.js';
 import { deviceReading } from './transport-defaults.js';
 import { answerPings, limitFrames } from './websocket-limits.js';
@@ -39,7 +39,7 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
     response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
   });
   // The first answer closes the connection.
-  paceRequests(http, clock, 1);
+  throttleRequests(http, clock, 1);
   http.on('clientError', (error, stream) => {
     if (stream.writable) refuse(stream, '400 Bad Request', `this listener expects WebSocket: ${error.message}`);
     else stream.destroy();

@@ -2,7 +2,7 @@ import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import { TimerWheel } from '../../core/time/timer-wheel.js';
 import { keyToSlot } from './machine/key-slot.js';
-import { unpacedSlotsMax } from './machine/slot-pace.js';
+import { unthrottledSlotsMax } from './machine/slot-throttle.js';
 import type { Link, Links } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';
@@ -173,7 +173,7 @@ export class KeyCaller implements KeyCallOwner {
   #tellWanted(role: string): void {
     const { findHosted, findView, want } = this.#deps;
     const view = findView(role);
-    if (view === undefined || view.slots <= unpacedSlotsMax) return;
+    if (view === undefined || view.slots <= unthrottledSlotsMax) return;
     const slots = new Set(Array.from(this.#waiting.get(role) ?? [], ({ hash }) => hash & (view.slots - 1)));
     for (const slot of slots) {
       if (view.directory.ownerOf(slot) !== undefined) continue;

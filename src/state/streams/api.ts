@@ -148,7 +148,7 @@ export interface StreamGap {
 }
 
 /**
- * Events at the pace of the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
+ * Events with backpressure from the program that takes them. Each `for await` and each subscription reads again, from where `from` says. Ends with
  * `unavailable` when the stream's leader is away.
  */
 export interface StreamReading extends AsyncIterable<StreamEvent> {

@@ -1,11 +1,11 @@
 import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import { awaitedHandler, reportsFailures } from '../../cluster/bus/bypass.js';
-import type { Pace } from '../../io/storage/log.js';
+import type { WriteTiming } from '../../io/storage/log.js';
 
 /** Takes the events for a stream. */
 export interface FeedSink {
   /** Resolves when the event is stored. The sink reports a failure itself, because the bus does not log it. */
-  readonly record: (event: BusEvent, pace: Pace) => Promise<void> | undefined;
+  readonly record: (event: BusEvent, timing: WriteTiming) => Promise<void> | undefined;
   /** Events are missing since this time, or since now. */
   readonly miss: (sinceMs?: number) => void;
 }

@@ -44,7 +44,7 @@ export interface ReadRequest {
   readonly id?: string | undefined;
 }
 
-/** Chunks of a stream at the reader's pace: nothing is read ahead. */
+/** Chunks of a stream with backpressure from the reader: nothing is read ahead. */
 export interface ChunkSource {
   /** Resolves with the next chunk, or with `undefined` at the end. One call at a time. */
   next(): Promise<Chunk | undefined>;

@@ -3,7 +3,7 @@ import { begun, ClusterError, readField } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
-import type { BatchOrigin, Durability, Log, NewBatch, Pace } from '../../io/storage/log.js';
+import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
 import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
@@ -157,11 +157,11 @@ export class StreamLeader {
   }
 
   /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
-  write({ topic, head, value }: NewRecord, pace?: Pace): number {
+  write({ topic, head, value }: NewRecord, timing?: WriteTiming): number {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkRoom();
     this.#lives?.begin();
-    const sequence = this.log.append({ topic, headers: headToBytes(head), value }, pace);
+    const sequence = this.log.append({ topic, headers: headToBytes(head), value }, timing);
     if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
     return sequence;
   }
@@ -232,8 +232,8 @@ export class StreamLeader {
     this.#cleaner?.added();
   }
 
-  stored(pace?: Pace): Promise<void> {
-    const stored = this.log.stored(this.#durability, pace);
+  stored(timing?: WriteTiming): Promise<void> {
+    const stored = this.log.stored(this.#durability, timing);
     // All records of one turn share the promise.
     if (this.#hasIndex && stored !== this.#lastStored) {
       this.#lastStored = stored;

@@ -8,7 +8,7 @@ import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
 import { FastPathGate } from '../../io/codec/fast-path-gate.js';
 import { SmallValueWriter } from '../../io/codec/small-value-writer.js';
-import type { Pace } from '../../io/storage/log.js';
+import type { WriteTiming } from '../../io/storage/log.js';
 import type { Claim, Sinks } from '../sinks/api.js';
 import type { RecordHead } from './machine/record-head.js';
 import { heldGapHeaders } from './reading/held-gaps.js';
@@ -67,7 +67,7 @@ export class StreamRecorder {
     this.#leader = leader;
     this.#parts = parts;
     const sink: FeedSink = {
-      record: (event, pace) => this.#record(event, pace),
+      record: (event, timing) => this.#record(event, timing),
       miss: (sinceMs) => this.#miss(sinceMs),
     };
     this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, leader.name, topics, sink);
@@ -109,7 +109,7 @@ export class StreamRecorder {
     await this.#leader.stored();
   }
 
-  #record(event: BusEvent, pace: Pace): Promise<void> {
+  #record(event: BusEvent, timing: WriteTiming): Promise<void> {
     const { topic, value, headers, source } = event;
     try {
       if (this.#missedSinceMs !== undefined) {
@@ -118,7 +118,7 @@ export class StreamRecorder {
         this.#writeMissed();
       }
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
-      this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, pace);
+      this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, timing);
     } catch (error) {
       if (isFaultOfEvent(error)) this.#reportLeftOut(topic, error);
       else this.#reportStop(error);
@@ -128,7 +128,7 @@ export class StreamRecorder {
     this.#clearConcern?.();
     this.#clearConcern = undefined;
     this.#gapAtLimit = undefined;
-    const stored = this.#leader.stored(pace);
+    const stored = this.#leader.stored(timing);
     // All events of one write share the promise.
     if (stored !== this.#stored) {
       this.#stored = stored;

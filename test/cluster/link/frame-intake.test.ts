@@ -19,7 +19,7 @@ function open(share: ClientShare, login: string, onBytes?: () => void) {
       onBytes?.();
     },
   });
-  intake.pace(login);
+  intake.throttle(login);
   return { side, intake };
 }
 

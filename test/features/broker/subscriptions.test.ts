@@ -33,7 +33,7 @@ describe('subscriptions of a broker', () => {
     }
   });
 
-  it('get many retained messages in pieces, at the pace of the client', async () => {
+  it('get many retained messages in pieces, with backpressure from the client', async () => {
     const fixture = await new BrokerFixture().start();
     const sender = await fixture.connect('sender');
     for (let index = 0; index < 500; index += 1) sender.send(message(`a/${index}`, 'x', 1, true));

@@ -8,7 +8,7 @@ import type { Clock } from '../../../src/core/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { SeededRandom } from '../../../src/core/random.js';
 import { GatewayHost } from '../../../src/features/devices/directory/gateway-host.js';
-import { Pacer } from '../../../src/features/devices/directory/pacer.js';
+import { WorkThrottle } from '../../../src/features/devices/directory/work-throttle.js';
 import type { BusApi } from '../../../src/cluster/bus/api.js';
 
 /** The real host of a node's gateways, in a cluster whose directory never answers. */
@@ -19,7 +19,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       ...node,
       products: { find: () => undefined, changes: 0 },
       random: new SeededRandom(1),
-      pacer: new Pacer(clock),
+      throttle: new WorkThrottle(clock),
       count: () => undefined,
       dataKeys: new DataKeys(
         {

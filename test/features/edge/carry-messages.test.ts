@@ -33,7 +33,7 @@ describe('the messages of an edge at its hub', () => {
         for (let at = 0; at < length; at += frameBytes) queue.push((read += 1));
       },
     });
-    intake.pace('edge');
+    intake.throttle('edge');
     const frame = Buffer.alloc(frameBytes);
     frame.writeUIntBE(frameBytes - 3, 0, 3);
     intake.add(Buffer.concat(Array(40).fill(frame)));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Log } from '../../../src/io/storage/log.js';
 import { RecentBytes } from '../../../src/io/storage/machine/recent-bytes.js';
-import { writeTickMs } from '../../../src/io/storage/machine/write-pace.js';
+import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
 import { SimFolder } from './sim-folder.js';
 
 const record = { topic: '/report', value: new Uint8Array(100) };
@@ -105,12 +105,12 @@ describe('records for which nobody waits', () => {
 
   it('hardly slow a program that sends each one when it has read the one before @slow', async () => {
     const durations: number[] = [];
-    for (const pace of ['turn', 'tick'] as const) {
+    for (const timing of ['turn', 'tick'] as const) {
       const { log, timeOf } = await start();
       const reader = log.read(log.next);
       const loop = async (): Promise<void> => {
         for (let count = 0; count < 3000; count += 1) {
-          log.append(record, pace);
+          log.append(record, timing);
           await reader.next(1000);
         }
       };
@@ -120,12 +120,12 @@ describe('records for which nobody waits', () => {
     assert.ok(tickMs < turnMs * 1.1 + 5 * writeTickMs, `${tickMs} ms instead of ${turnMs}`);
   });
 
-  for (const pace of ['tick', 'turn'] as const) {
-    it(`do not hide a later record with the pace ${pace} from a search by time`, async () => {
+  for (const timing of ['tick', 'turn'] as const) {
+    it(`do not hide a later record with the timing ${timing} from a search by time`, async () => {
       const { simulator, log, appendDensely, pass, settle } = await start();
       await appendDensely();
       await pass(3);
-      const [wallMs, sequence] = [simulator.wallMs(), log.append(record, pace)];
+      const [wallMs, sequence] = [simulator.wallMs(), log.append(record, timing)];
       assert.equal(await settle(log.findTime(wallMs)), sequence);
       await settle(log.stored());
       assert.equal(await settle(log.findTime(wallMs)), sequence);

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setImmediate as settle } from 'node:timers/promises';
 import { waitingReadsPerTurn } from '../../../src/io/transport/crowded-reads.js';
-import { paceRequests } from '../../../src/io/transport/paced-requests.js';
+import { throttleRequests } from '../../../src/io/transport/throttled-requests.js';
 import { SpentClock } from '../../spent-clock.js';
 
 const get = 'GET / HTTP/1.1\r\nhost: a\r\n\r\n';
@@ -23,7 +23,7 @@ describe('very many connections that send a request at the same moment @slow', (
     const clock = new SpentClock();
     const accepted: Socket[] = [];
     server = createServer({ keepAliveTimeout: 0 }, (_request, response) => void response.end());
-    paceRequests(server, clock, 8);
+    throttleRequests(server, clock, 8);
     server.on('upgrade', (_request, socket) =>
       socket
         .on('error', () => socket.destroy())

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
-import { writeTickMs } from '../../../src/io/storage/machine/write-pace.js';
+import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
 import { joinMs } from '../../../src/state/streams/copies/beat-join.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';

@@ -123,7 +123,7 @@ function Inputs({ files, products }: { files: readonly string[]; products: reado
         <Input name="devices" label="Only these ids" about="With commas between them." />
         <Input name="name" label="Name of the rollout" about="Product and version if it is empty." />
       </Group>
-      <Group title="Pace">
+      <Group title="Speed">
         <Input name="waves" label="Waves" about="The devices by the end of each wave." initial="1%, 10%, all" />
         <Input name="wavePause" label="Pause between waves" about="Such as 30m or 1d." initial="0s" />
         <Input name="atOnce" label="Devices at one time" about="From 1 to 1000." initial="100" type="number" />

@@ -4,7 +4,7 @@ import { FrameWriter } from './frame-writer.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { LongPayloads, longPayload } from './long-payloads.js';
 import type { EngineOptions } from './rsocket-options.js';
-import { Pace } from './pace.js';
+import { FlowWindow } from './flow-window.js';
 import { type ByteTarget, SendBuffer, type SlabPool } from './send-buffer.js';
 import type { RsocketStream } from './stream.js';
 
@@ -19,7 +19,7 @@ export class Outgoing {
   readonly #buffer: SendBuffer;
   readonly #writer: FrameWriter;
   readonly #long: LongPayloads<RsocketStream>;
-  readonly #pace: Pace;
+  readonly #flowWindow: FlowWindow;
   #waiting: RsocketStream[] = [];
   #isChoked = false;
   #isFlushDue = false;
@@ -32,18 +32,18 @@ export class Outgoing {
     this.#buffer = new SendBuffer(target, pool);
     this.#writer = new FrameWriter(this.#buffer);
     this.#long = new LongPayloads(this.#buffer, this.#writer, options.fragmentMaxBytes);
-    this.#pace = new Pace(options.longWindowBytes);
+    this.#flowWindow = new FlowWindow(options.longWindowBytes);
   }
 
   /** The peer supports the frame that announces the length of a payload, and answers probes. */
   trust(): void {
     this.#long.isAnnouncing = true;
-    this.#pace.isOn = true;
+    this.#flowWindow.isOn = true;
   }
 
   /** The peer answered a probe of long payloads. */
   onProbe(now: MonotonicMs, probe: number): void {
-    this.#pace.onAnswer(now, probe);
+    this.#flowWindow.onAnswer(now, probe);
     if (!this.#long.isEmpty && this.#mayPump()) this.#askFlush();
   }
 
@@ -84,7 +84,7 @@ export class Outgoing {
   ): void {
     if (metadata.length + data.length <= this.#options.longPayloadBytes) {
       this.#writer.request(stream.id, type, credit, prefix, metadata, data);
-      this.#pace.onShortFrame();
+      this.#flowWindow.onShortFrame();
       stream.requestEnd = this.#buffer.encodedBytes;
     } else {
       stream.requestEnd = Infinity;
@@ -98,7 +98,7 @@ export class Outgoing {
   // oxlint-disable-next-line max-params -- an options object here would be an object per request
   shortRequest(id: number, type: number, prefix: number, metadata: Uint8Array, data: Uint8Array): number {
     this.#writer.request(id, type, 0, prefix, metadata, data);
-    this.#pace.onShortFrame();
+    this.#flowWindow.onShortFrame();
     this.#written();
     return this.#buffer.encodedBytes;
   }
@@ -113,7 +113,7 @@ export class Outgoing {
       this.#long.add(stream, longPayload({ type: typePayload, flags, credit: 0, metadata, data }));
     } else {
       this.#writer.payload(stream.id, flags, metadata, data);
-      this.#pace.onShortFrame();
+      this.#flowWindow.onShortFrame();
     }
     this.#written();
   }
@@ -181,7 +181,7 @@ export class Outgoing {
     if (!this.#long.isEmpty) this.#pump(now, whenSent);
     this.#buffer.flush();
     this.#isChoked = this.#target.bufferedBytes > this.#options.highWaterBytes;
-    if (!this.#long.isEmpty && this.#target.bufferedBytes === 0 && this.#pace.isOpen) this.#askFlush();
+    if (!this.#long.isEmpty && this.#target.bufferedBytes === 0 && this.#flowWindow.isOpen) this.#askFlush();
     if (!this.#isChoked && this.#waiting.length > 0) this.#relieve();
   }
 
@@ -205,14 +205,14 @@ export class Outgoing {
     while (!this.#long.isEmpty && this.#buffer.encodedBytes < endBytes && this.#mayPump()) {
       const before = this.#buffer.encodedBytes;
       const sent = this.#long.writeOne();
-      const probe = this.#pace.onWritten(now, this.#buffer.encodedBytes - before);
+      const probe = this.#flowWindow.onWritten(now, this.#buffer.encodedBytes - before);
       if (probe > 0) this.#writer.keepAlive(flagRespond, probeBytes(probe));
       if (sent !== undefined) whenSent(sent);
     }
   }
 
   #mayPump(): boolean {
-    return this.#pace.isOpen && this.#target.bufferedBytes < this.#options.turnMaxBytes;
+    return this.#flowWindow.isOpen && this.#target.bufferedBytes < this.#options.turnMaxBytes;
   }
 
   #relieve(): void {

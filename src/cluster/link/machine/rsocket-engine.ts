@@ -388,7 +388,7 @@ export interface EngineDeps {
   readonly now: MonotonicMs;
 }
 
-/** Name of the capability in hello: the node reads announced lengths of payloads in fragments, and answers probes (see `pace.ts`). */
+/** Name of the capability in hello: the node reads announced lengths of payloads in fragments, and answers probes (see `flow-window.ts`). */
 export const longCapability = 'rsocket-long';
 
 const noCapabilities: ReadonlySet<string> = new Set();

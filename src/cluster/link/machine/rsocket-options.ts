@@ -20,7 +20,7 @@ export interface EngineOptions {
   readonly fragmentMaxBytes: number;
   /** Fragment bytes written in one turn of the event loop. @defaultValue 262144 */
   readonly turnMaxBytes: number;
-  /** Smallest window for long payloads while short frames use the connection too; see `pace.ts`. @defaultValue 262144 */
+  /** Smallest window for long payloads while short frames use the connection too; see `flow-window.ts`. @defaultValue 262144 */
   readonly longWindowBytes: number;
   /** When more bytes than this wait, `credit` of every stream is 0. @defaultValue 1048576 */
   readonly highWaterBytes: number;

@@ -5,14 +5,14 @@ import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
 import type { AskedRights, FilterWish } from './asked-rights.js';
-import type { MessagePace } from './message-pace.js';
+import type { MessageThrottle } from './message-throttle.js';
 import type { TopicMount } from '../topic-mount.js';
 
 /** What an `AskingConnection` needs. */
 export interface AskingDeps {
   readonly connection: PacketConnection;
   readonly asked: AskedRights | undefined;
-  readonly pace: MessagePace | undefined;
+  readonly throttle: MessageThrottle | undefined;
   readonly level: MqttLevel;
   readonly topicAliasMax: number;
   /** The filters of one SUBSCRIBE that the broker carries out. */
@@ -59,7 +59,7 @@ export class AskingConnection implements PacketConnection {
   #heldBytes = 0;
   #client: AskingClient | undefined;
   /** `waiting`: the client takes no packet before `proceed`. */
-  #state: 'ready' | 'pacing' | 'asking' | 'waiting' | 'over' = 'ready';
+  #state: 'ready' | 'throttled' | 'asking' | 'waiting' | 'over' = 'ready';
   #onDone: (() => void) | undefined;
 
   constructor(deps: AskingDeps) {
@@ -92,14 +92,14 @@ export class AskingConnection implements PacketConnection {
   /** Takes a packet, or the start of one that is too large. */
   take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     if (this.#state === 'over') return 'stop';
-    const { asked, pace } = this.#deps;
-    const pong = isLarge ? undefined : pace?.answerPing(bytes);
+    const { asked, throttle } = this.#deps;
+    const pong = isLarge ? undefined : throttle?.answerPing(bytes);
     if (pong !== undefined) {
       this.send(pong);
       return 'more';
     }
     // Reading cannot pause behind a packet that is too large.
-    if (isLarge && this.#state === 'pacing' && this.#heldBytes >= heldBytesMax) {
+    if (isLarge && this.#state === 'throttled' && this.#heldBytes >= heldBytesMax) {
       this.#client?.handlers.onFault('too-large');
       return 'stop';
     }
@@ -116,19 +116,19 @@ export class AskingConnection implements PacketConnection {
   finish(onDone: () => void): void {
     this.#onDone = onDone;
     // The listener no longer counts this connection, so only the heap guard limits how many of them keep their bytes.
-    if (this.#held.length > 0 && this.#deps.pace !== undefined) this.#deps.count(this.#heldBytes);
+    if (this.#held.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#heldBytes);
     this.#settle();
   }
 
   /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit. */
   skipTurns(cause: 'takeover' | 'stop'): void {
-    this.#deps.pace?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
+    this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
   }
 
   /** Ends a closed connection that still waits for the rate. */
   endWait(cause: 'takeover' | 'stop'): void {
     this.skipTurns(cause);
-    if (this.#state === 'pacing') this.#giveUp();
+    if (this.#state === 'throttled') this.#giveUp();
   }
 
   admit(limits: PacketLimits): void {
@@ -158,13 +158,13 @@ export class AskingConnection implements PacketConnection {
   }
 
   get #hasRoom(): boolean {
-    if (this.#held.length > 0 && this.#deps.pace?.hasRoom === false) return false;
+    if (this.#held.length > 0 && this.#deps.throttle?.hasRoom === false) return false;
     return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
   }
 
   #stop(): void {
     this.#state = 'over';
-    this.#deps.pace?.drop(this.#held);
+    this.#deps.throttle?.drop(this.#held);
     this.#deps.count(-heldCost * this.#held.length);
     this.#held.length = 0;
     this.#settle();
@@ -172,8 +172,8 @@ export class AskingConnection implements PacketConnection {
 
   /** Returns false if the packet must wait for the rate. */
   #count(bytes: Uint8Array): boolean {
-    if (this.#deps.pace?.admit(bytes, this.#onDue) !== false) return true;
-    this.#state = 'pacing';
+    if (this.#deps.throttle?.admit(bytes, this.#onDue) !== false) return true;
+    this.#state = 'throttled';
     this.excuseSilence(true);
     return false;
   }
@@ -202,7 +202,7 @@ export class AskingConnection implements PacketConnection {
 
   #settle(): void {
     const onDone = this.#onDone;
-    if (onDone !== undefined && this.#deps.pace?.isFarBehind === true) return this.#giveUp();
+    if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#giveUp();
     if (this.#held.length > 0) return;
     this.#onDone = undefined;
     onDone?.();

@@ -96,7 +96,7 @@ export class ClientGate {
   }
 
   /** Calls `proceed` at once, or later if the client connects too often. */
-  pace({ clientId, user, remote }: ConnectAttempt, proceed: () => void): void {
+  throttle({ clientId, user, remote }: ConnectAttempt, proceed: () => void): void {
     const { clock, counters } = this.#deps;
     const delayMs = this.#delays.take(toClusterName(findClaimedTenant(user), clientId), remote, clock.now());
     if (delayMs === 0) return proceed();

@@ -7,7 +7,7 @@ import { matches, type ScopedFilter, type StateEvent, toSentFilter } from './dev
 import { findStateName } from './device-name.js';
 import { type OwnerCalls, type Owners, statesPerPage } from './directory-calls.js';
 import type { DirectoryContext } from './directory-context.js';
-import { forEachAtOnce } from './pacer.js';
+import { forEachAtOnce } from './work-throttle.js';
 import { forgetS } from './record-sweeper.js';
 import { Rounds } from './rounds.js';
 
@@ -153,7 +153,7 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       });
       if (page.states === undefined) return;
       digest ??= page.digest;
-      await this.#context.pacer.take(page.states.length / 8);
+      await this.#context.throttle.take(page.states.length / 8);
       for (const event of page.states) {
         const watched = this.#slots.get(slot)?.get(event.device);
         if (this.#isMistaken(event, watched)) continue;

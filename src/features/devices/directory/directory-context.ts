@@ -7,7 +7,7 @@ import type { DataKeys } from '../../../host/data-keys.js';
 import type { HistoryNotes } from '../api/history-notes.js';
 import type { MessageHold } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
-import type { Pacer } from './pacer.js';
+import type { WorkThrottle } from './work-throttle.js';
 
 /** What all parts of the directory on one node share. */
 export interface DirectoryContext {
@@ -16,7 +16,7 @@ export interface DirectoryContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly products: Pick<Products, 'find' | 'changes'>;
-  readonly pacer: Pacer;
+  readonly throttle: WorkThrottle;
   readonly notes: HistoryNotes;
   readonly hold: Pick<MessageHold, 'isUpdating'>;
   readonly dataKeys: DataKeys;

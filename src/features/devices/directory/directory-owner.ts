@@ -18,7 +18,7 @@ import { roleName } from './idle-records.js';
 import { KeptCommands } from './kept/kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
-import { bytesPerDevice, forEachAtOnce } from './pacer.js';
+import { bytesPerDevice, forEachAtOnce } from './work-throttle.js';
 import { openEntry, unmarkChange } from './sealed-secrets.js';
 import { RecentRefusals } from './recent-refusals.js';
 import { RecordIndex } from './record-index.js';
@@ -79,7 +79,7 @@ export class DirectoryOwner implements Owners {
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: async ({ key, body }, command) => {
       // The command is checked and encoded twice.
-      await this.#context.pacer.take((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
+      await this.#context.throttle.take((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
       return this.#kept.keep(key, command);
     },
     cancel: ({ key }, id) => this.#kept.cancel(key, id),
@@ -119,7 +119,7 @@ export class DirectoryOwner implements Owners {
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
     this.#refusals = new RecentRefusals(context.clock);
-    this.queries = new SlotQueries(this.#records, context.pacer, wanted, this.#refusals);
+    this.queries = new SlotQueries(this.#records, context.throttle, wanted, this.#refusals);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, {
       onKept: (name) => this.#kept.wake(name),
@@ -152,7 +152,7 @@ export class DirectoryOwner implements Owners {
     const key = typeof target === 'string' ? target : (this.#slotKeys.get(target) ?? '');
     const body = wire.encode([kind, input]);
     // This turn has parsed, checked and encoded the command, and this node may be its owner too.
-    if (kind === 'keep') this.#context.pacer.spend((4 * body.length) / bytesPerDevice);
+    if (kind === 'keep') this.#context.throttle.spend((4 * body.length) / bytesPerDevice);
     // Every call is idempotent.
     return wire.decode(await placement.call({ role: roleName, key, body, repeat: true }));
   }
@@ -169,7 +169,7 @@ export class DirectoryOwner implements Owners {
 
   async #handle(call: OwnedCall): Promise<CallResult> {
     const { wire } = this.#deps;
-    await this.#context.pacer.take(0.5 + call.body.length / bytesPerDevice + this.#records.weigh(call.key));
+    await this.#context.throttle.take(0.5 + call.body.length / bytesPerDevice + this.#records.weigh(call.key));
     return {
       answer: wire.encode(
         await this.#dispatch(call, wire.decode<[keyof OwnerCalls, OwnerCalls[keyof OwnerCalls][0]]>(call.body)),
@@ -258,7 +258,7 @@ export class DirectoryOwner implements Owners {
     const evictions: Eviction[] = [];
     const parts = splitUpdates(updates, (name) => this.#records.weigh(name));
     await forEachAtOnce(parts, parts.length, async (part) => {
-      await this.#context.pacer.take(part.updates.length + part.weight);
+      await this.#context.throttle.take(part.updates.length + part.weight);
       await this.#writeUpdates(part.updates, evictions);
     });
     return evictions;

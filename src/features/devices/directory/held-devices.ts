@@ -14,7 +14,7 @@ import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { UpdateOutbox } from './update-outbox.js';
-import { forEachAtOnce } from './pacer.js';
+import { forEachAtOnce } from './work-throttle.js';
 import { Rounds } from './rounds.js';
 import { toOwnName } from '../../../core/tenant-names.js';
 
@@ -332,7 +332,7 @@ export class HeldDevices {
   }
 
   #watchSilence(held: HeldDevice): void {
-    const { clock, pacer } = this.#context;
+    const { clock, throttle } = this.#context;
     const { quietMs, heardAt } = held;
     if (quietMs === undefined) return;
     const check = (): void => {
@@ -341,7 +341,7 @@ export class HeldDevices {
       else if (held.onlineForMs === undefined) this.#change(held, 'silent');
       else this.#drop(held, 'silent');
     };
-    held.cancelTimer = clock.setTimer(after(heardAt, quietMs), () => void pacer.take(0.5).then(check));
+    held.cancelTimer = clock.setTimer(after(heardAt, quietMs), () => void throttle.take(0.5).then(check));
   }
 
   /** The device stays connected, so `online` and `offline` say nothing. */
@@ -423,8 +423,8 @@ export class HeldDevices {
 
   /** Records can be lost, or changed by an owner that missed this node. A digest finds that with one small call for each slot. */
   async #compare(slot: number, devices: ReadonlyMap<string, HeldDevice>): Promise<void> {
-    const { pacer, self, count } = this.#context;
-    await pacer.take(1 + devices.size / 50);
+    const { throttle, self, count } = this.#context;
+    await throttle.take(1 + devices.size / 50);
     const asked = new Map(Array.from(devices, ([name, { version }]) => [name, hashVersion(name, version)]));
     const unsent = new Set([...asked.keys()].filter((name) => this.outbox.hasClaim(name)));
     const digest = [...asked.values()].reduce((sum, hash) => sum + hash, 0);
@@ -433,7 +433,7 @@ export class HeldDevices {
     const stored = new Map(answer);
     for (const name of new Set([...asked.keys(), ...stored.keys()])) {
       if (asked.get(name) === stored.get(name) || unsent.has(name)) continue;
-      await pacer.take(1);
+      await throttle.take(1);
       const held = devices.get(name);
       if (this.outbox.hasClaim(name) || asked.get(name) !== (held && hashVersion(name, held.version))) continue;
       count('repaired');

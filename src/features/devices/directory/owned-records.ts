@@ -5,7 +5,7 @@ import { toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
 import { type DeviceRecord, type DirectoryWire, readHead, type RecordHead } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
-import { bytesPerDevice } from './pacer.js';
+import { bytesPerDevice } from './work-throttle.js';
 import { SortedNames } from './lists/sorted-names.js';
 import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
 import { findTenant, toOwnName } from '../../../core/tenant-names.js';
@@ -103,7 +103,7 @@ export class OwnedRecords {
       visited += 1;
       return visited % headsPerDevice === 0;
     };
-    for (const _ of this.role.records(slot, needsPause)) await this.#context.pacer.take(1);
+    for (const _ of this.role.records(slot, needsPause)) await this.#context.throttle.take(1);
   }
 
   /** Changes records of one slot at once. When that is confirmed, it tells the watchers and resolves. */
@@ -120,7 +120,7 @@ export class OwnedRecords {
     const writing = this.role.writeSlot(slot, changes);
     this.#count(slot, updates, 1);
     await writing;
-    await context.pacer.take(updates.length / 2);
+    await context.throttle.take(updates.length / 2);
     for (const { name, before, after } of revised) {
       if (!isChanged(before, after) && !hasOtherWanted(before, after)) continue;
       context.count('changed');

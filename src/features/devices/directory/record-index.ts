@@ -7,7 +7,7 @@ import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { forEachAtOnce } from './pacer.js';
+import { forEachAtOnce } from './work-throttle.js';
 import { openEntry, secretNamesOf } from './sealed-secrets.js';
 
 /** A record that has one of the keys of a question. */
@@ -111,7 +111,7 @@ export class RecordIndex {
     for (const [name, bytes] of this.#records.role.records(slot)) {
       this.#add(name, this.#records.wire.readRecord(bytes));
       const weight = this.#records.weigh(name) + (visited % 8 === 0 ? 2 : 0);
-      if (weight > 0) await this.#context.pacer.take(weight);
+      if (weight > 0) await this.#context.throttle.take(weight);
       visited += 1;
     }
   }

@@ -5,7 +5,7 @@ import { addLine } from './activity.js';
 import { hashHolder, readHead, type RecordHead } from './device-record.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
-import { devicesPerTurn, forEachAtOnce } from './pacer.js';
+import { devicesPerTurn, forEachAtOnce } from './work-throttle.js';
 import { Rounds } from './rounds.js';
 
 /** Time for claims that waited for a new owner, so that a device that has reconnected is not reported offline. */
@@ -70,8 +70,8 @@ export class RecordSweeper {
   }
 
   async #sweep(slot: number): Promise<void> {
-    const { clock, pacer } = this.#context;
-    await pacer.take(0.5);
+    const { clock, throttle } = this.#context;
+    await throttle.take(0.5);
     this.#records.recount(slot);
     const lost: string[] = [];
     const old: string[] = [];
@@ -87,10 +87,10 @@ export class RecordSweeper {
     while (lost.length > 0) {
       const names = lost.splice(-devicesPerTurn / 4);
       // Each of them is a record and an event.
-      await pacer.take(1.5 * names.length);
+      await throttle.take(1.5 * names.length);
       await this.#records.write(names.flatMap((name) => this.#lose(name)));
     }
-    for (const name of old) await pacer.take(1).then(() => this.#forget(name, oldS));
+    for (const name of old) await throttle.take(1).then(() => this.#forget(name, oldS));
   }
 
   #lose(name: string): readonly RecordUpdate[] {

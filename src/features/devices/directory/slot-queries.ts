@@ -7,7 +7,7 @@ import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
-import type { Pacer } from './pacer.js';
+import type { WorkThrottle } from './work-throttle.js';
 import type { RecentRefusals } from './recent-refusals.js';
 import { NameSearch } from './lists/name-search.js';
 import { RecordSieve } from './lists/record-sieve.js';
@@ -22,16 +22,16 @@ const foundMax = 4096;
 /** Answers questions about all devices of one slot that this node owns, or of all these slots. */
 export class SlotQueries {
   readonly #records: OwnedRecords;
-  readonly #pacer: Pacer;
+  readonly #throttle: WorkThrottle;
   readonly #wanted: WantedGate;
   readonly #refusals: RecentRefusals;
   #scanned = 0;
 
-  constructor(records: OwnedRecords, pacer: Pacer, wanted: WantedGate, refusals: RecentRefusals) {
+  constructor(records: OwnedRecords, throttle: WorkThrottle, wanted: WantedGate, refusals: RecentRefusals) {
     this.#refusals = refusals;
     this.#wanted = wanted;
     this.#records = records;
-    this.#pacer = pacer;
+    this.#throttle = throttle;
   }
 
   /** True if each owned record has its present desired state. Until then, a filter by that state decodes records. */
@@ -89,14 +89,14 @@ export class SlotQueries {
       const items = await this.#listRefused(slots, { query, after, limit });
       return { slots, items, next: items[limit - 1]?.device };
     }
-    const search = new NameSearch(this.#records, this.#pacer, new RecordSieve(query), this.#servedSlots());
+    const search = new NameSearch(this.#records, this.#throttle, new RecordSieve(query), this.#servedSlots());
     const items: DeviceInfo[] = [];
     let visited = 0;
     // A name that has passed the sieve may not match, so each further search takes more.
     for (let start = after, count = limit; ; count = Math.min(4 * count, foundMax)) {
       const found = await search.findFirst(start, count);
       for (const name of found.items) {
-        await this.#pacer.take(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
+        await this.#throttle.take(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
         const info = role.owns(name) ? this.#findInfo(query, name) : search.leaveOut(role.slotOf(name));
         if (info !== undefined && items.push(info) === limit) return { slots: search.slots, items, next: name };
       }
@@ -144,10 +144,10 @@ export class SlotQueries {
     const { state: _state, ...filter } = query;
     const asked = new Set(slots);
     const names = this.#refusals.listNames();
-    await this.#pacer.take(names.length / namesPerStep);
+    await this.#throttle.take(names.length / namesPerStep);
     const infos: DeviceInfo[] = [];
     for (const name of names.filter((one) => one > after && asked.has(this.#records.role.slotOf(one))).toSorted()) {
-      await this.#pacer.take(0.5 + this.#records.weigh(name));
+      await this.#throttle.take(0.5 + this.#records.weigh(name));
       if (!this.#records.role.owns(name)) continue;
       const record = this.#records.read(name);
       if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit) {
@@ -189,7 +189,7 @@ export class SlotQueries {
   async #scan(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
-      if (visited % namesPerStep === 0) await this.#pacer.take(2);
+      if (visited % namesPerStep === 0) await this.#throttle.take(2);
       visited += 1;
       this.#scanned += 1;
       visit(name, bytes);
@@ -213,14 +213,14 @@ export class SlotQueries {
       return sieve.isTired;
     };
     // The questions for many small slots arrive together.
-    await this.#pacer.take(0.25 + sieve.takeWork());
-    for (const _ of this.#records.role.records(slot, visit)) await this.#pacer.take(sieve.takeWork());
-    await this.#pacer.take(sieve.takeWork() + names.length / namesPerStep);
+    await this.#throttle.take(0.25 + sieve.takeWork());
+    for (const _ of this.#records.role.records(slot, visit)) await this.#throttle.take(sieve.takeWork());
+    await this.#throttle.take(sieve.takeWork() + names.length / namesPerStep);
     for (const [index, name] of names.toSorted().entries()) {
-      if (index % 8 === 4) await this.#pacer.take(4);
+      if (index % 8 === 4) await this.#throttle.take(4);
       const weight = this.#records.weigh(name);
       // The goal of the device before may have used up the turn.
-      if (weight > 0 || this.#records.reviewer !== undefined) await this.#pacer.take(weight);
+      if (weight > 0 || this.#records.reviewer !== undefined) await this.#throttle.take(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = this.#findState(query, name, record);

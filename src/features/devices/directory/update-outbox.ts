@@ -28,7 +28,7 @@ import { DelayedNames } from './delayed-names.js';
 import type { DirectoryUpdate, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { OutboxRoom, type Weighed } from './outbox-room.js';
-import { devicesPerTurn } from './pacer.js';
+import { devicesPerTurn } from './work-throttle.js';
 import type { ValueBackups } from './backups/value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
@@ -242,7 +242,7 @@ export class UpdateOutbox {
   async listUnstored(): Promise<readonly DirectoryUpdate[]> {
     const updates: DirectoryUpdate[] = [];
     for (const name of this.#unsent.keys()) {
-      await this.#context.pacer.take(0.1);
+      await this.#context.throttle.take(0.1);
       const found = this.findUnstored(name);
       if (found !== undefined) updates.push({ ...found, claim: this.#unsent.get(name)?.earlier });
     }
@@ -328,11 +328,11 @@ export class UpdateOutbox {
   }
 
   async #sendSlot(slot: number, names: Set<string>): Promise<void> {
-    const { pacer, clock } = this.#context;
+    const { throttle, clock } = this.#context;
     this.#due.set(slot, names);
     while (names.size > 0 && !this.#isStopped) {
-      await pacer.take(1);
-      await pacer.take(Math.min(names.size, devicesPerTurn) / 2);
+      await throttle.take(1);
+      await throttle.take(Math.min(names.size, devicesPerTurn) / 2);
       const updates = this.#take(slot, names);
       try {
         const evictions = await this.#owners.call(slot, 'tell', updates);

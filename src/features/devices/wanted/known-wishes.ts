@@ -9,7 +9,7 @@ import { fitsLimits, sizeOfValue } from '../directory/activity.js';
 import { nameToRef } from '../directory/device-name.js';
 import type { DeviceRecord, DirectoryWire } from '../directory/device-record.js';
 import type { DirectoryContext } from '../directory/directory-context.js';
-import { bytesPerDevice, type Pacer } from '../directory/pacer.js';
+import { bytesPerDevice, type WorkThrottle } from '../directory/work-throttle.js';
 import type { Goal } from './machine/device-sync.js';
 import { hasValues, noWish, optionsOf, type Wish } from './machine/wish.js';
 import { hasProperty } from './wish-checks.js';
@@ -27,7 +27,7 @@ const cachedMax = 256;
 /** This node's copy of the wishes for products and labels, and what follows from them for a device. They stay encoded, which takes far less memory. */
 export class KnownWishes {
   readonly #products: DirectoryContext['products'];
-  readonly #pacer: Pacer;
+  readonly #throttle: WorkThrottle;
   readonly #wire: DirectoryWire;
   /** With the removed ones. */
   #rows: ReadonlyMap<string, Uint8Array> = new Map();
@@ -35,8 +35,8 @@ export class KnownWishes {
   /** Devices with the same product and labels share one goal. */
   readonly #goals = new Map<string, { readonly product: Product | undefined; readonly goal: Goal | undefined }>();
 
-  constructor({ products, pacer }: Pick<DirectoryContext, 'products' | 'pacer'>, wire: DirectoryWire) {
-    this.#pacer = pacer;
+  constructor({ products, throttle }: Pick<DirectoryContext, 'products' | 'throttle'>, wire: DirectoryWire) {
+    this.#throttle = throttle;
     this.#products = products;
     this.#wire = wire;
   }
@@ -96,7 +96,7 @@ export class KnownWishes {
     const labels = targets.filter(isLabelSelector);
     const used = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
     // The wishes can be far larger than the record, by which the caller has weighed this device.
-    this.#pacer.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
+    this.#throttle.spend(used.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice);
     const layers = [
       ...(own === undefined ? [] : [{ wish: own, isOfLabel: false }]),
       ...used.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),

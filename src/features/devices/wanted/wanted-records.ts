@@ -7,7 +7,7 @@ import { type DirectoryContext, reportRetry } from '../directory/directory-conte
 import type { DirectoryOwner } from '../directory/directory-owner.js';
 import type { Holders } from '../directory/holders.js';
 import type { OwnedRecords, RecordReviewer } from '../directory/owned-records.js';
-import { devicesPerTurn } from '../directory/pacer.js';
+import { devicesPerTurn } from '../directory/work-throttle.js';
 import type { KnownWishes } from './known-wishes.js';
 import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
 import { DueNames } from './machine/due-names.js';
@@ -225,7 +225,7 @@ export class WantedRecords implements RecordReviewer {
       taken.push(name);
       weight += 1 + 2 * records.weigh(name);
     }
-    await this.#context.pacer.take(weight);
+    await this.#context.throttle.take(weight);
     const updates = taken.flatMap((name) => {
       const before = records.read(name);
       const after = this.revise(name, before);

@@ -10,7 +10,7 @@ import { clientCertificates } from '../../../io/tls/tls-options.js';
 import { connectionToDuplex } from '../../../io/transport/connection-duplex.js';
 import type { Connection, Connections } from '../../../io/transport/connections.js';
 import { LayeredListener } from '../../../io/transport/layered-listener.js';
-import { paceRequests } from '../../../io/transport/paced-requests.js';
+import { throttleRequests } from '../../../io/transport/throttled-requests.js';
 import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
 import type { FilesHostOptions } from '../options.js';
@@ -91,7 +91,7 @@ class FileFront {
   constructor({ parts }: FeatureHost, contents: SignedContents) {
     this.#strangers = new StrangerLimit(parts, strangerLimits);
     this.#answers = new FileAnswers(parts, contents);
-    paceRequests(this.#server, parts.clock, 1);
+    throttleRequests(this.#server, parts.clock, 1);
     this.#server.on('request', (request, response) => {
       const client = this.#clients.get(request.socket);
       if (client !== undefined) client.answering = client.answering.then(() => this.#answer(client, request, response));

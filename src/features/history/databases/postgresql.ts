@@ -141,7 +141,7 @@ class Postgresql implements HistoryDatabase {
         const sql = `WITH gone AS (DELETE FROM ${table} WHERE time < $1 AND ctid = ANY (ARRAY(${old})) RETURNING 1) SELECT count(*) FROM gone`;
         return readNumber((await this.#run(sql, before))[0]?.['count']) < rows;
       };
-      for (let isDone = false; !isDone;) isDone = await this.#pace(step);
+      for (let isDone = false; !isDone;) isDone = await this.#throttle(step);
     }
   }
 
@@ -236,7 +236,7 @@ class Postgresql implements HistoryDatabase {
 
   /** Resolves with true if no row is left. A step ends at a time, because a compressed row of TimescaleDB has no `ctid`. */
   #removeStep(table: string, { where, values: given }: Pick<Conditions, 'where' | 'values'>): Promise<boolean> {
-    return this.#pace(async (rows) => {
+    return this.#throttle(async (rows) => {
       const nth = `SELECT time FROM ${table} WHERE ${where} ORDER BY time OFFSET ${rows - 1} LIMIT 1`;
       const [last] = await this.#run(`SELECT to_json(time) #>> '{}' AS time FROM (${nth}) nth`, ...given);
       const values = [...given, last === undefined ? 'infinity' : readText(last['time'])];
@@ -248,7 +248,7 @@ class Postgresql implements HistoryDatabase {
   }
 
   /** Runs a step that says whether it was the last one. A step that is too slow is rolled back, so the next one gets fewer rows. */
-  async #pace(step: (rows: number) => Promise<boolean>): Promise<boolean> {
+  async #throttle(step: (rows: number) => Promise<boolean>): Promise<boolean> {
     const [rows, beganMs] = [this.#stepRows, this.#clock.now()];
     try {
       const isLast = await step(rows);

@@ -34,7 +34,7 @@ import { type JobParts, runJob } from './run-job.js';
 import { StoreView } from './store-view.js';
 import { measureWrites, type WriterParts } from './table-writer.js';
 
-/** Compaction must keep pace on a busy node, so it gets longer slices than questions. */
+/** Compaction must keep up on a busy node, so it gets longer slices than questions. */
 const sliceMs = 4;
 
 /** The state for which a job was planned. */

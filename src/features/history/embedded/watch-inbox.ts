@@ -4,7 +4,7 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { HistoryStreams } from './history-streams.js';
 
 const periodMs = 5000;
-/** A leader that keeps pace has at most two quarters of the inbox in its memory. */
+/** A leader that keeps up has at most two quarters of the inbox in its memory. */
 const warnShare = 0.75;
 
 /** Raises a concern at the leader of an inbox before it is full. The result ends the watch. */

@@ -5,7 +5,7 @@ import { falls, isRising, SteadyRun, stepsKnown, sumFallen } from './steady-run.
 import { meterStep, replacedText, type Summary } from './summary.js';
 
 /** Within an hour, a meter is not expected to run more than this many times faster than before. */
-const paceFactorMax = 10;
+const throttleFactorMax = 10;
 
 /** Counts the use of one meter for each period. A wrong reading is taken back in the period that had counted it. */
 export class MeterCounter {
@@ -157,7 +157,7 @@ function staysHigh({ firstNumber, lastNumber, min }: Summary, meter: Meter | und
   // A meter that ends far below its start may have started again, however small its last steps were.
   if (lastNumber > 0 && lastNumber < start && !isNear(start, Number(lastNumber))) return false;
   const steps = [meter?.step ?? 0, meter?.earlierStep ?? 0].filter((step) => step > 0);
-  if (min > paceFactorMax * Math.min(...steps)) return true;
+  if (min > throttleFactorMax * Math.min(...steps)) return true;
   const known = [meter?.from ?? 0, firstNumber, lastNumber];
   return steps.length === 0 && min > 0 && known.filter((one) => isNear(Number(min), Number(one))).length > 1;
 }
@@ -170,6 +170,6 @@ function seemsToRestartOften(summary: Summary, step = 0): boolean {
   // A meter that is at its peak at both ends has rather had wrong readings.
   const endsAtPeak = [firstNumber, lastNumber].every((end) => end <= 0 || isNear(max, Number(end)));
   if (lastMs - firstMs >= hourMs) return !(endsAtPeak && isNear(max, sum / numbers));
-  const isTooSlow = step > 0 && paceFactorMax * step * numbers < max;
+  const isTooSlow = step > 0 && throttleFactorMax * step * numbers < max;
   return !endsAtPeak && !isTooSlow && sumFallen(summary) > 1.5 * max;
 }

@@ -6,7 +6,7 @@ import { Pending } from '../../../core/pending.js';
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
-import { NodeTurn } from '../pace/node-turn.js';
+import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { KnownDevice } from './known-device.js';

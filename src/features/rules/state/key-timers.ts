@@ -1,7 +1,7 @@
 import { shareRetryMs } from '../../../expression/budget.js';
-import type { KeyLine } from '../pace/key-line.js';
-import { keyCostBytes } from '../pace/load-line.js';
-import type { RulePacer } from '../pace/rule-pacer.js';
+import type { KeyLine } from '../scheduling/key-line.js';
+import { keyCostBytes } from '../scheduling/load-line.js';
+import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import type { KeyStore, KeyStoreDeps } from './key-store.js';
 import type { Outbox } from './outbox.js';
 
@@ -10,7 +10,7 @@ export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | '
   readonly store: KeyStore;
   readonly outbox: Pick<Outbox, 'fill'>;
   /** Both only for a rule of the operator. */
-  readonly pacer?: RulePacer | undefined;
+  readonly scheduler?: RuleScheduler | undefined;
   readonly line?: Pick<KeyLine, 'oldestMs'> | undefined;
   isPaused(): boolean;
   /** A timer has changed its key. */
@@ -40,13 +40,13 @@ export class KeyTimers {
 
   /** Ends the timers that are due at `nowMs`, until it has read about `bytesMax`. Returns what it has read. */
   endSome(nowMs: number, bytesMax: number): number {
-    const { store, pacer } = this.#deps;
-    const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? pacer?.sharedSteps : undefined;
+    const { store, scheduler } = this.#deps;
+    const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? scheduler?.sharedSteps : undefined;
     if (lateSteps !== undefined && bytesMax > 0) this.#yieldedMs = Infinity;
     let bytes = 0;
     while (bytes < bytesMax && this.#findDueMs() <= nowMs) {
       const { readBytes } = store;
-      this.#wakeKey(store.wakes.take(), nowMs, lateSteps !== pacer?.sharedSteps);
+      this.#wakeKey(store.wakes.take(), nowMs, lateSteps !== scheduler?.sharedSteps);
       bytes += keyCostBytes + store.readBytes - readBytes;
     }
     this.#isBehind = bytes >= bytesMax;
@@ -54,7 +54,7 @@ export class KeyTimers {
   }
 
   #wakeKey(key: string, nowMs: number, mayYield: boolean): void {
-    const { store, placed, slots, pacer } = this.#deps;
+    const { store, placed, slots, scheduler } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
     if (slot?.phase !== 'loaded') return;
     if (!placed.isServing(slot.index) || placed.isBehind?.(slot.index) === true) {
@@ -68,18 +68,18 @@ export class KeyTimers {
     const state = store.find(slot, key);
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
     state.wakeMs = undefined;
-    pacer?.open();
+    scheduler?.open();
     store.machine.advance(state, Math.min(nowMs, this.#oldestEventMs()));
-    pacer?.close();
+    scheduler?.close();
     store.save(slot, state);
     this.#deps.changed(nowMs);
   }
 
   /** How long a timer must wait for steps. */
   #findWaitMs(nowMs: number, mayYield: boolean): number {
-    const { share, pacer } = this.#deps;
+    const { share, scheduler } = this.#deps;
     if (share !== undefined) return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
-    if (!mayYield || pacer?.mustYield !== true) return 0;
+    if (!mayYield || scheduler?.mustYield !== true) return 0;
     this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
     return 1;
   }

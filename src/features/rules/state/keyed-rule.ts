@@ -10,7 +10,7 @@ import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placem
 import type { SinkRole } from '../../../state/sinks/api.js';
 import type { ReportOrder } from '../../../core/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
-import { KeyLine } from '../pace/key-line.js';
+import { KeyLine } from '../scheduling/key-line.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
@@ -454,11 +454,11 @@ export class KeyedRule {
 
   /** Takes the events that came before an event with an id. Returns why that must be refused. */
   #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
-    const { share, pacer } = this.#deps;
+    const { share, scheduler } = this.#deps;
     // If events of the key are left, the rule must yield.
     this.#line?.takeSome(key, slot);
     // The share of a tenant, and the steps of a turn, can run low within one call.
-    return isFirst || share !== undefined || pacer?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
+    return isFirst || share !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
 
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
@@ -484,7 +484,7 @@ export class KeyedRule {
     try {
       this.state.checkRoom(fillMax);
       this.#deps.share?.budget.checkRoom('work');
-      if (this.#deps.pacer?.mustYield === true) return 'the rules of the node are busy';
+      if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
       return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
     } catch (error) {
       if (readField(error, 'code') !== 'overloaded') throw error;

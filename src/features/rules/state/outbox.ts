@@ -6,9 +6,9 @@ import { shareRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
-import type { LoadLine } from '../pace/load-line.js';
-import { NodeTurn } from '../pace/node-turn.js';
-import type { RulePacer } from '../pace/rule-pacer.js';
+import type { LoadLine } from '../scheduling/load-line.js';
+import { NodeTurn } from '../scheduling/node-turn.js';
+import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { TenantShare } from '../share/tenant-share.js';
 import { type DelayedOutput, DelayedOutputs } from './delayed-outputs.js';
@@ -24,7 +24,7 @@ export interface OutboxDeps {
   /** The share of a tenant. Outputs and timers wait while it is low. */
   readonly share?: TenantShare | undefined;
   /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
-  readonly outputPacer?: RulePacer | undefined;
+  readonly outputScheduler?: RuleScheduler | undefined;
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
@@ -48,7 +48,7 @@ const pauseRetryMs = 2;
 /** Running actions get more room than waiting ones, because a lack of it delays an output. */
 const begunFactor = 4;
 /** In a fuller outbox no output waits for its turn to be decoded, because events would soon find no room. */
-const pacedFillMax = 0.75;
+const slicedFillMax = 0.75;
 /** Timers stop at half of the room, and must not wait for delayed outputs. */
 const delayedFillMax = 0.4;
 const pendingMax = 100_000;
@@ -206,9 +206,9 @@ export class Outbox {
   }
 
   #mustWait(): boolean {
-    const { share, outputPacer, isHeld } = this.#deps;
+    const { share, outputScheduler, isHeld } = this.#deps;
     if (isHeld?.() === true || share?.suspension.isOn === true) return true;
-    if (outputPacer !== undefined) return outputPacer.isPausing;
+    if (outputScheduler !== undefined) return outputScheduler.isPausing;
     return share !== undefined && (share.budget.isLowFor('work') || (this.#runningCount > 0 && share.hasBusySteps));
   }
 
@@ -228,12 +228,12 @@ export class Outbox {
         break;
       }
       if (pending.output instanceof Uint8Array) {
-        if (bytes >= bytesMax && this.fill < pacedFillMax) break;
+        if (bytes >= bytesMax && this.fill < slicedFillMax) break;
         bytes += pending.output.length;
       }
       this.#queue.shift();
       if (pending.slot.phase === 'released') continue;
-      this.#deps.outputPacer?.beginEvent();
+      this.#deps.outputScheduler?.beginEvent();
       const outputs = this.#deps.createOutputs?.();
       const output = this.#takeOutput(pending);
       const running = this.#deps.run(outputs?.attach(output) ?? output);
@@ -245,9 +245,9 @@ export class Outbox {
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;
-    const { clock, outputPacer } = this.#deps;
+    const { clock, outputScheduler } = this.#deps;
     this.#isRetryPlanned = true;
-    clock.setTimer(after(clock.now(), outputPacer === undefined ? shareRetryMs : pauseRetryMs), () => {
+    clock.setTimer(after(clock.now(), outputScheduler === undefined ? shareRetryMs : pauseRetryMs), () => {
       this.#isRetryPlanned = false;
       this.#runNext();
     });

@@ -8,10 +8,10 @@ import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
-import type { KeyLine } from '../pace/key-line.js';
-import { keyCostBytes } from '../pace/load-line.js';
-import { NodeTurn } from '../pace/node-turn.js';
-import type { RulePacer } from '../pace/rule-pacer.js';
+import type { KeyLine } from '../scheduling/key-line.js';
+import { keyCostBytes } from '../scheduling/load-line.js';
+import { NodeTurn } from '../scheduling/node-turn.js';
+import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { stateKeyOf } from './alarm-topic.js';
 import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
@@ -34,10 +34,10 @@ export interface RuleStateDeps
   extends
     KeyStoreDeps,
     Pick<RuleEffects, 'findMute' | 'findDevice'>,
-    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer' | 'isHeld'> {
+    Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputScheduler' | 'isHeld'> {
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
-  readonly pacer?: RulePacer | undefined;
+  readonly scheduler?: RuleScheduler | undefined;
   readonly line?: Pick<KeyLine, 'has' | 'oldestMs'> | undefined;
   /** See `RuleHost.readReports`. It resolves with `undefined` if the directory is out of reach. */
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
@@ -142,7 +142,7 @@ export class RuleState {
   /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkRoom`. */
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
     const { store } = this;
-    const { monitor, codec, pacer } = this.#deps;
+    const { monitor, codec, scheduler } = this.#deps;
     if (this.isJudgedLater?.(event) === true) return monitor.ended('filtered', event);
     let state: KeyState | undefined;
     let before: KeyState | undefined;
@@ -151,12 +151,12 @@ export class RuleState {
       state = this.#open(slot, key, event, takenMs);
       if (this.#mayStay(slot, state, takenMs)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
-      pacer?.open();
+      scheduler?.open();
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
-      pacer?.close();
+      scheduler?.close();
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
-      pacer?.close();
+      scheduler?.close();
       monitor.failed(error, event, store.machine.plan.alarm !== undefined);
     }
     if (state !== undefined) {
@@ -181,16 +181,16 @@ export class RuleState {
   /** Gives a key for which `lacksPresent` is true an event from before the rule, which no counter of events gets. Throws if that fails. */
   begin(key: string, event: RuleEvent): void {
     const { store } = this;
-    const { placed, pacer, monitor } = this.#deps;
+    const { placed, scheduler, monitor } = this.#deps;
     const slot = must(this.slot(placed.slotOf(key)), 'the slot of a key that this node serves');
     const nowMs = this.time.now();
     const state = this.#open(slot, key, event, nowMs);
     store.memory?.hold(slot, messageToHeapBytes(event));
-    pacer?.open();
+    scheduler?.open();
     try {
       if (store.machine.take(state, event, nowMs) === 'out') monitor.fired(this.#lastOutput ?? event);
     } finally {
-      pacer?.close();
+      scheduler?.close();
       store.onTaken(state, event.value);
       this.#noteReading(slot, state);
       store.save(slot, state);
@@ -201,35 +201,35 @@ export class RuleState {
 
   /** True for a report that would change its alarm, while an earlier owner of the key may have judged a newer one. It must wait for `recall`. */
   mustRecall(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
-    const { readReports, pacer, share } = this.#deps;
+    const { readReports, scheduler, share } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
     if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
     const nowMs = this.time.now();
     if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
-    if (pacer?.mustYield === true || share?.budget.isLowFor('work') === true) return true;
+    if (scheduler?.mustYield === true || share?.budget.isLowFor('work') === true) return true;
     const state = this.#copy(slot, key);
-    pacer?.open();
+    scheduler?.open();
     const turns = this.#useDryRun().turns(state, event, Math.max(nowMs, state.usedMs));
-    pacer?.close();
+    scheduler?.close();
     return turns;
   }
 
   /** Learns the newest reading of a key from the latest values of its device. It never rejects. */
   async recall(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
-    const { readReports, isOfKey, clock, pacer } = this.#deps;
+    const { readReports, isOfKey, clock, scheduler } = this.#deps;
     const reading = Promise.resolve(readReports?.(event.topic));
     const reports = (await endsInTime(clock, recallMsMax, reading)) ? await reading : undefined;
     if (reports === undefined || slot.phase === 'released') return;
     const nowMs = this.time.now();
     const own = findOrder(event, nowMs);
     let found;
-    pacer?.open();
+    scheduler?.open();
     for (const report of reports) {
       const earlier = { ...event, ...report };
       if (follows(findOrder(earlier, nowMs), own) || isOfKey?.(earlier, key) === false) continue;
       found ??= this.#useDryRun().findReading(key, earlier, nowMs);
     }
-    pacer?.close();
+    scheduler?.close();
     this.readings.adopt(slot, this.#copy(slot, key), found);
   }
 
@@ -246,16 +246,16 @@ export class RuleState {
 
   #judge({ key, event }: ForwardedEvent): QuietOutcome | null {
     const { store } = this;
-    const { pacer } = this.#deps;
+    const { scheduler } = this.#deps;
     const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     const nowMs = this.time.now();
     if (state.isStored && !store.mayOmitUse(state, nowMs)) return null;
     this.#restoreReading(slot, state);
-    pacer?.open();
+    scheduler?.open();
     const outcome = this.#useDryRun().judge(state, event, nowMs);
-    pacer?.close();
+    scheduler?.close();
     if (outcome !== undefined) this.#noteReading(slot, state);
     if (outcome !== undefined && state.isStored) slot.askedMs.set(key, state.usedMs);
     return outcome ?? null;
@@ -390,23 +390,23 @@ export class RuleState {
 
   /** The slot of a key, if every later owner finds the key as it is here now, and this turn has steps for a question. */
   #findConfirmed(key: string): OwnedSlot | undefined {
-    const { placed, pacer, line } = this.#deps;
+    const { placed, scheduler, line } = this.#deps;
     const slot = line?.has(key) === true ? undefined : this.slot(placed.slotOf(key));
-    if (slot === undefined || !placed.isServing(slot.index) || pacer?.mustYield === true) return undefined;
+    if (slot === undefined || !placed.isServing(slot.index) || scheduler?.mustYield === true) return undefined;
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) || slot.unread?.has(key) === true ? undefined : slot;
   }
 
   /** The key of an event. Throws `overloaded` if the rule has no room for what the event adds. */
   #open(slot: OwnedSlot, key: string, event: RuleEvent, nowMs: number): KeyState {
-    const { pacer, monitor } = this.#deps;
+    const { scheduler, monitor } = this.#deps;
     const hasRoom = this.store.makeLargeRoom(nowMs);
     const state = this.store.open(slot, key, nowMs);
     this.#restoreReading(slot, state);
     if (hasRoom) return state;
-    pacer?.open();
+    scheduler?.open();
     const grown = this.#useDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
     if (grown === undefined) {
-      pacer?.close();
+      scheduler?.close();
       return state;
     }
     if (state.heardMs !== undefined && grown.heardMs !== state.heardMs) {

@@ -15,7 +15,7 @@ export const fixedSteps: RuleSteps = { where, everyMs, to, command };
 
 /**
  * The steps that every rule can have, by the name of their field. A new step needs one file and one name here. A program's own step of that
- * name wins, so a new step breaks no program. A step can be run again from its start (see `paceFlow`), so it MUST NOT
+ * name wins, so a new step breaks no program. A step can be run again from its start (see `sliceFlow`), so it MUST NOT
  * evaluate an expression between its first effect and its first wait.
  */
 export const builtInSteps: RuleSteps = { ...fixedSteps, call, http, notify, stream, bridge, set, delay };

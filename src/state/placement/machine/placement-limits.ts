@@ -28,7 +28,7 @@ export interface PlacementLimits {
   readonly handoversMax: number;
   /** The same for slots without records, unless each needs a claim. They share messages and writes, and hold up no call. */
   readonly emptyHandoversMax: number;
-  /** Open questions of a node for background slots. The answers set the pace, so no queue grows on a node that is short of CPU. */
+  /** Open questions of a node for background slots. The answers set the rate, so no queue grows on a node that is short of CPU. */
   readonly backgroundQuestionsMax: number;
   /** Background slots of an owner that get a new copy or owner at the same time, for the same reason. */
   readonly backgroundMovesMax: number;

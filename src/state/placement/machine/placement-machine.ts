@@ -98,7 +98,7 @@ export class PlacementMachine {
     // A timer is never exact, and the question must not slip to the next tick.
     if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs - tickMs / 2) this.#askLeases(now);
     for (const role of this.roles.values()) {
-      role.context.pace.beginTick(now);
+      role.context.throttle.beginTick(now);
       role.tick(now);
     }
   }

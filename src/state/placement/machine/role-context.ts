@@ -11,7 +11,7 @@ import type { Ranking } from './ranking.js';
 import { RecordMemory } from './record-memory.js';
 import type { MergeRecords, Standing } from './record-union.js';
 import type { SlotContents } from './slot-contents.js';
-import { SlotPace, unpacedSlotsMax } from './slot-pace.js';
+import { SlotThrottle, unthrottledSlotsMax } from './slot-throttle.js';
 import { type Follower, type Ownership, SlotState } from './slot-state.js';
 import type { StrictLedger } from './strict-ledger.js';
 
@@ -69,7 +69,7 @@ export class RoleContext {
   /** Set while the role is strict. */
   ledger: StrictLedger | undefined;
   readonly memory: RecordMemory;
-  readonly pace: SlotPace = new SlotPace();
+  readonly throttle: SlotThrottle = new SlotThrottle();
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
@@ -151,9 +151,9 @@ export class RoleContext {
     return state === 'stale' || state === 'over';
   }
 
-  /** True if the work for this slot takes turns with that for the others; see `SlotPace`. */
-  isPaced(slot: number): boolean {
-    return this.ledger !== undefined && this.slots.length > unpacedSlotsMax && !this.pace.isWanted(slot);
+  /** True if the work for this slot takes turns with that for the others; see `SlotThrottle`. */
+  isThrottled(slot: number): boolean {
+    return this.ledger !== undefined && this.slots.length > unthrottledSlotsMax && !this.throttle.isWanted(slot);
   }
 
   /**
@@ -161,8 +161,8 @@ export class RoleContext {
    * normal, and repeating them would make all answers later still.
    */
   isBackground({ index, contents }: SlotState): boolean {
-    const isLarge = this.ledger === undefined && this.slots.length > unpacedSlotsMax;
-    return isLarge && contents.records.size === 0 && !this.pace.isWanted(index);
+    const isLarge = this.ledger === undefined && this.slots.length > unthrottledSlotsMax;
+    return isLarge && contents.records.size === 0 && !this.throttle.isWanted(index);
   }
 
   /** True if no other node can have taken an owned slot, as far as the role asks for that. */

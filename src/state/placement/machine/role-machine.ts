@@ -127,7 +127,7 @@ export class RoleMachine {
 
   /** A call waits for a slot, so it does not wait for its turn. */
   want(slot: SlotState): void {
-    this.context.pace.want(slot.index);
+    this.context.throttle.want(slot.index);
     this.#lookAgain(slot);
   }
 
@@ -375,11 +375,11 @@ export class RoleMachine {
     let starts = 0;
     for (const slot of slots) {
       const mayWait = this.#mayStartLater(slot);
-      const isPaced = mayWait && context.isPaced(slot.index);
-      if (isPaced ? !context.pace.mayStart() : mayWait && starts >= startsMax) this.#lookAgain(slot);
+      const isThrottled = mayWait && context.isThrottled(slot.index);
+      if (isThrottled ? !context.throttle.mayStart() : mayWait && starts >= startsMax) this.#lookAgain(slot);
       else this.#care(slot);
       if (!mayWait || slot.ownership?.quietSince !== undefined) continue;
-      if (isPaced) context.pace.started();
+      if (isThrottled) context.throttle.started();
       else starts += 1;
     }
   }
@@ -397,7 +397,7 @@ export class RoleMachine {
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
     if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
-    const mustServe = ownership.strict !== undefined && !this.context.isPaced(slot.index);
+    const mustServe = ownership.strict !== undefined && !this.context.isThrottled(slot.index);
     if (mustServe && !this.context.isSure(ownership, this.context.now)) return false;
     return ownership.waiting.length === 0 && !this.#isReplaced(slot, ownership);
   }
@@ -467,12 +467,12 @@ export class RoleMachine {
 
   /** Returns true if the slot waits for its turn, which needs no further look. Handovers have a limit of their own. */
   #takeOver(slot: SlotState): boolean {
-    const { pace, directory } = this.context;
+    const { throttle, directory } = this.context;
     // At the first start, nobody is served yet.
-    const isPaced = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isPaced(slot.index);
-    if ((isPaced && !pace.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
+    const isThrottled = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isThrottled(slot.index);
+    if ((isThrottled && !throttle.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
     if (!slot.isOffered && !this.#turns.take(slot)) return true;
-    if (isPaced) pace.started();
+    if (isThrottled) throttle.started();
     this.#takeovers.begin(slot);
     return false;
   }

@@ -1,5 +1,5 @@
 import { readField } from '../../../core/errors.js';
-import type { Durability, LogBatch, LogReader, Pace } from '../../../io/storage/log.js';
+import type { Durability, LogBatch, LogReader, WriteTiming } from '../../../io/storage/log.js';
 import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
@@ -26,8 +26,8 @@ export class ConfirmedLog extends OwnLog {
     return Math.max(this.first, this.#confirmations.next);
   }
 
-  override stored(durability?: Durability, pace?: Pace): Promise<void> {
-    const local = super.stored(durability === 'synced' ? durability : undefined, pace);
+  override stored(durability?: Durability, timing?: WriteTiming): Promise<void> {
+    const local = super.stored(durability === 'synced' ? durability : undefined, timing);
     if (this.#turn?.local !== local) this.#turn = { local, confirmed: this.#confirm(local) };
     return this.#turn.confirmed;
   }

@@ -18,7 +18,7 @@ import type { StrictEntry } from './strict-entry.js';
 
 /**
  * A node that gets the records. Receipts wait for it from `joining` on, and a `complete` one has every confirmed record. A degraded node that the
- * stream can do without stays `filling`, and follows at its own pace.
+ * stream can do without stays `filling`, and follows at its own speed.
  */
 interface Copy {
   readonly name: string;

@@ -8,7 +8,7 @@ import type {
   LogReader,
   LogRecord,
   NewBatch,
-  Pace,
+  WriteTiming,
 } from '../../../io/storage/log.js';
 import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
@@ -59,8 +59,8 @@ export class OwnLog implements Log {
     return this.#log.loss;
   }
 
-  stored(durability?: Durability, pace?: Pace): Promise<void> {
-    return this.#log.stored(durability, pace);
+  stored(durability?: Durability, timing?: WriteTiming): Promise<void> {
+    return this.#log.stored(durability, timing);
   }
 
   read(from: number): LogReader {
@@ -85,9 +85,9 @@ export class OwnLog implements Log {
     return this.#log.clean?.(from, isNeeded);
   }
 
-  append(record: LogRecord, pace?: Pace): number {
+  append(record: LogRecord, timing?: WriteTiming): number {
     try {
-      return this.#log.append(record, pace);
+      return this.#log.append(record, timing);
     } catch (error) {
       this.#trouble.note(error);
       throw error;

@@ -30,7 +30,8 @@ export async function handOverRecording(
   const markers = new Markers(marker, parts.clock);
   const { sink, subscription } = feed;
   feed.sink = {
-    record: (event, pace) => (markers.take(event) || markers.has(event.source) ? undefined : sink.record(event, pace)),
+    record: (event, timing) =>
+      markers.take(event) || markers.has(event.source) ? undefined : sink.record(event, timing),
     miss: sink.miss,
   };
   subscription.update([...(definition.topics ?? []), marker]);

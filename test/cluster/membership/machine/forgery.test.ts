@@ -9,7 +9,7 @@ describe('forged datagrams in clear text', function forgery() {
   // Thousands of datagrams take a machine that is busy otherwise more than mocha's two seconds.
   this.timeout(120_000);
 
-  it('about thousands of unknown names make a node send no more than its paces allow, whatever is forged', () => {
+  it('about thousands of unknown names make a node send no more than its rate limits allow, whatever is forged', () => {
     const victimBytes: number[] = [];
     for (const forged of [500, 4000]) {
       const bench = Bench.up(names);

@@ -6,7 +6,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import { matches, type ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
 import { RecordSieve } from '../../../../src/features/devices/directory/lists/record-sieve.js';
 import { OwnedRecords } from '../../../../src/features/devices/directory/owned-records.js';
-import { Pacer } from '../../../../src/features/devices/directory/pacer.js';
+import { WorkThrottle } from '../../../../src/features/devices/directory/work-throttle.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { WantedRecords } from '../../../../src/features/devices/wanted/wanted-records.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
@@ -120,7 +120,7 @@ describe('the search of a node for a page of devices', function search() {
     await cluster.settle(Promise.all(names.map((name) => devices.put(name))));
     const { queries } = await loadDevices(cluster.node('n3'));
     const before = await cluster.settle(queries.listOwned({ query: {}, after: '', limit: 1000 }));
-    mock.method(Pacer.prototype, 'take').mock.mockImplementationOnce(() => cluster.stop('n3'));
+    mock.method(WorkThrottle.prototype, 'take').mock.mockImplementationOnce(() => cluster.stop('n3'));
     const after = await cluster.settle(queries.listOwned({ query: {}, after: '', limit: 1000 }));
     assert.ok(before.items.length > 0);
     assert.deepEqual(after.items, []);

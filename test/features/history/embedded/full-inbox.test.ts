@@ -65,7 +65,7 @@ describe('the inbox of a history', () => {
     assert.equal((await listStored(history)).length, 100);
   });
 
-  it('takes several times its size within seconds if the leader keeps pace @slow', async () => {
+  it('takes several times its size within seconds if the leader keeps up @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 1) {
       await history.write({ device: 'pump/1', timeMs: history.todayMs + n, properties: { n, text } });

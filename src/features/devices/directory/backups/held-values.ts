@@ -3,7 +3,7 @@ import { endsInTime, sleep } from '../../../../core/time/waiting.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DirectoryUpdate, Owners } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
-import { devicesPerTurn } from '../pacer.js';
+import { devicesPerTurn } from '../work-throttle.js';
 import { type DeviceMarks, judgeOrigin } from './update-origin.js';
 import type { SavedValues } from './saved-values.js';
 
@@ -162,11 +162,11 @@ export class HeldValues {
 
   /** A slot that fails goes to the end, so that it holds back no other. */
   async #storeFrom(waiting: Waiting, queue: [slot: number, names: string[]][]): Promise<void> {
-    const { pacer, clock } = this.#context;
+    const { throttle, clock } = this.#context;
     for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
       const [slot, names] = next;
       const part = names.slice(0, devicesPerTurn);
-      await pacer.take(part.length);
+      await throttle.take(part.length);
       try {
         // A node that still runs may have stored or removed some of them meanwhile.
         const updates = part.flatMap((name) => waiting.get(name) ?? []);

@@ -46,10 +46,10 @@ export class SavedValues {
 
   /** Resolves when the values are on the disk. Rejects like `StateStore.stored`. */
   async add(updates: readonly DirectoryUpdate[]): Promise<void> {
-    const { pacer, clock, count, logger } = this.#context;
+    const { throttle, clock, count, logger } = this.#context;
     const cut: string[] = [];
     for (const { name, claim, activity = noActivity, since } of updates) {
-      await pacer.take(0.1);
+      await throttle.take(0.1);
       await this.#store.ready();
       const next = { claim, activity, since, savedMs: clock.wallMs() };
       const { parts, isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);

@@ -2,7 +2,7 @@ import type { Address } from '../../../../core/address.js';
 import { sleep } from '../../../../core/time/waiting.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
-import { paceDatagrams } from '../../../../io/transport/paced-datagrams.js';
+import { throttleDatagrams } from '../../../../io/transport/throttled-datagrams.js';
 import { ReadingShare } from '../../../../io/transport/reading-share.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
@@ -58,7 +58,7 @@ export class SocketComponent implements NetworkComponent {
     if ('datagrams' in plan) {
       const socket = await plan.datagrams.bind(plan.address);
       const service = plan.receive(accept, socket);
-      socket.listen(this.#pace(service));
+      socket.listen(this.#throttle(service));
       [this.#socket, this.#service] = [socket, service];
       return;
     }
@@ -71,13 +71,13 @@ export class SocketComponent implements NetworkComponent {
     });
   }
 
-  #pace(service: DatagramService): DatagramHandler {
+  #throttle(service: DatagramService): DatagramHandler {
     const context = this.#context;
     const handle: DatagramHandler = (from, bytes) => {
       if (this.#service === service) service.onDatagram(from, bytes);
       else context.reportDrop(from, 'the listener has stopped');
     };
-    return paceDatagrams(new ReadingShare(context.clock, deviceReading.readingMsMax), handle, (from) =>
+    return throttleDatagrams(new ReadingShare(context.clock, deviceReading.readingMsMax), handle, (from) =>
       context.reportDrop(from, 'more datagrams come than the node can handle'),
     );
   }

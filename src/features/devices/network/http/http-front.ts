@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'n
 import { addressToText } from '../../../../core/address.js';
 import { type IpRange, remoteToHost } from '../../../../core/ip-range.js';
 import { findForwardedHost } from '../../../../io/transport/forwarded-for.js';
-import { paceRequests } from '../../../../io/transport/paced-requests.js';
+import { throttleRequests } from '../../../../io/transport/throttled-requests.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import type { Credentials } from '../clients/request-clients.js';
@@ -20,7 +20,7 @@ export class HttpFront {
 
   constructor(context: ComponentContext) {
     this.#context = context;
-    paceRequests(this.server, context.clock, pipelinedMax);
+    throttleRequests(this.server, context.clock, pipelinedMax);
     this.server.on('clientError', (error, stream) => {
       if (!(stream instanceof ConnectionStream) || stream.destroyed) return;
       context.report('malformed', stream.connection.remote, error.message);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { paceDatagrams } from '../../../src/io/transport/paced-datagrams.js';
+import { throttleDatagrams } from '../../../src/io/transport/throttled-datagrams.js';
 import { ReadingShare } from '../../../src/io/transport/reading-share.js';
 import { TurnClock } from './turn-clock.js';
 
@@ -8,7 +8,7 @@ describe('datagrams that come together', () => {
     const clock = new TurnClock();
     const handled: number[] = [];
     const dropped: number[] = [];
-    const receive = paceDatagrams(
+    const receive = throttleDatagrams(
       new ReadingShare(clock, 2),
       (_from, [number = -1]) => {
         handled.push(number);

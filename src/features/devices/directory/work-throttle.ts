@@ -9,7 +9,7 @@ export const bytesPerDevice = 2000;
 const hasRoom = Promise.resolve();
 
 /** Spreads work on many devices over turns of the event loop, so that other work never waits long. */
-export class Pacer {
+export class WorkThrottle {
   readonly #clock: Clock;
   readonly #waiting = new Set<{ readonly devices: number; readonly resolve: () => void }>();
   #used = 0;

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { remoteToSource } from '../../core/ip-range.js';
-import { paceEnd } from './paced-ends.js';
+import { throttleEnd } from './throttled-ends.js';
 import { remoteOf } from './tcp-connections.js';
 
 /** One step of a handshake takes up to some milliseconds. */
@@ -17,7 +17,7 @@ const rotationMs = 2;
  *
  * @param findRemote - Names the client of a connection, where a proxy can be in between.
  */
-export function paceHandshakes(server: EventEmitter, clock: Clock, findRemote: typeof remoteOf = remoteOf): void {
+export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemote: typeof remoteOf = remoteOf): void {
   /** The address of each connection whose handshake has not ended. */
   const sources = new Map<unknown, string>();
   const reading = new Set<unknown>();
@@ -67,7 +67,7 @@ export function paceHandshakes(server: EventEmitter, clock: Clock, findRemote: t
   });
   server.prependListener('secureConnection', (secure: Socket) => {
     leave(readField(secure, '_parent'));
-    paceEnd(secure, clock);
+    throttleEnd(secure, clock);
   });
 }
 

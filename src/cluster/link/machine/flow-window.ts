@@ -10,7 +10,7 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 
 /** The window of one connection. */
-export class Pace {
+export class FlowWindow {
   /** The peer answers probes; otherwise there is no limit. */
   isOn = false;
   readonly #sharedWindowBytes: number;

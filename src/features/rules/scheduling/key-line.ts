@@ -4,14 +4,14 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { OwnedSlot } from '../state/owned-slot.js';
-import type { RulePacer } from './rule-pacer.js';
+import type { RuleScheduler } from './rule-scheduler.js';
 import { WaitingLine } from './waiting-line.js';
 
 /** What the line of a rule with state needs. */
 export interface KeyLineDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
-  readonly pacer?: RulePacer | undefined;
+  readonly scheduler?: RuleScheduler | undefined;
   /** It never throws. It gets a slot during a call or a handover, when the slot may be changed also if it does not serve. */
   run(taken: ForwardedEvent, slot?: OwnedSlot): void;
   /** `oldestMs` has changed. */
@@ -61,9 +61,9 @@ export class KeyLine {
 
   /** True if an event must be given to `add`. A small event of a rule without long work never waits for other rules. */
   mustWait({ event }: ForwardedEvent): boolean {
-    const { pacer } = this.#deps;
+    const { scheduler } = this.#deps;
     if (this.#line.size > 0) return true;
-    return pacer?.turn.stepsLeft === 0 && (pacer.isHeavy || messageToHeapBytes(event) > smallBytesMax);
+    return scheduler?.turn.stepsLeft === 0 && (scheduler.isHeavy || messageToHeapBytes(event) > smallBytesMax);
   }
 
   add(taken: ForwardedEvent, bytes: number): void {
@@ -81,7 +81,7 @@ export class KeyLine {
 
   /** The same until the rule must yield. */
   takeSome(key: string, slot: OwnedSlot): void {
-    while (this.has(key) && this.#deps.pacer?.mustYield !== true) this.#takeNext(key, slot);
+    while (this.has(key) && this.#deps.scheduler?.mustYield !== true) this.#takeNext(key, slot);
   }
 
   /** Takes the events of all keys that pass this test now. */

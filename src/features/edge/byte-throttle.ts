@@ -3,7 +3,7 @@ import { RateLimit } from '../../core/time/rate-limit.js';
 import { sleep } from '../../core/time/waiting.js';
 
 /** Limits how many bytes leave in a second, over everything that shares it. A part that is larger than a second's share goes whole, and the next ones wait for it. */
-export class Pace {
+export class ByteThrottle {
   readonly #clock: Clock;
   readonly #limit: RateLimit;
 

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readField } from '../../../src/core/errors.js';
 import { Pending } from '../../../src/core/pending.js';
-import { endsPerTurn, paceEnd } from '../../../src/io/transport/paced-ends.js';
+import { endsPerTurn, throttleEnd } from '../../../src/io/transport/throttled-ends.js';
 import { ReadingShare } from '../../../src/io/transport/reading-share.js';
 import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
 import { TurnClock } from './turn-clock.js';
@@ -14,7 +14,7 @@ const toReset = (): Error => Object.assign(new Error('read ECONNRESET'), { sysca
 function resetMany(clock: TurnClock, length: number): Socket[] {
   return Array.from({ length }, () => {
     const socket = new Socket().on('error', () => undefined);
-    paceEnd(socket, clock);
+    throttleEnd(socket, clock);
     return socket.destroy(toReset());
   });
 }
@@ -65,7 +65,7 @@ describe('sockets that the other side ends at once', () => {
       const [accepted] = (await once(server, 'connection')) as [Socket];
       try {
         const events: unknown[] = [];
-        paceEnd(accepted, clock);
+        throttleEnd(accepted, clock);
         resetMany(clock, endsPerTurn);
         accepted.on('data', (bytes) => events.push(String(bytes))).on('end', () => events.push('end'));
         accepted.on('error', (error) => events.push(readField(error, 'code')));
@@ -93,7 +93,7 @@ describe('sockets that the other side ends at once', () => {
       const [accepted] = (await once(server, 'connection')) as [Socket];
       try {
         const events: string[] = [];
-        paceEnd(accepted, clock);
+        throttleEnd(accepted, clock);
         resetMany(clock, endsPerTurn);
         const push = accepted.push.bind(accepted);
         const endRead = new Pending();

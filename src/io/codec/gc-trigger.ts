@@ -4,7 +4,7 @@
  * Their bytes lie outside the heap, so they hardly fill the young space. V8 waits until they take 32 MiB, and by then it
  * counts them as a reason to mark the whole heap, each time. Garbage in the young space brings the cheap collection first.
  */
-class HeapPace {
+class GcTrigger {
   #bytes = 0;
   /** A field, so that the compiler cannot leave the allocation out. */
   filler: unknown[] | undefined;
@@ -21,7 +21,7 @@ class HeapPace {
 }
 
 /** A process has one heap. */
-export const heapPace: Pick<HeapPace, 'count'> = new HeapPace();
+export const gcTrigger: Pick<GcTrigger, 'count'> = new GcTrigger();
 
 const shortBytesMax = 1024;
 /** A young space of 16 MiB is then full after 12 MiB. With 20 MiB the full collections come back. */

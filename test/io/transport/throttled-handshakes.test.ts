@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect as connectTls, createServer } from 'node:tls';
-import { paceHandshakes } from '../../../src/io/transport/paced-handshakes.js';
+import { throttleHandshakes } from '../../../src/io/transport/throttled-handshakes.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
@@ -13,7 +13,7 @@ describe('a TLS handshake behind eight others', () => {
   it('is not read before its turn, and gets that although the others are silent', async () => {
     const clock = new Simulator({ seed: 1 });
     const server = createServer({ cert: pem('node-a'), key: pem('node-a-key') }, (socket) => socket.pipe(socket));
-    paceHandshakes(server, clock);
+    throttleHandshakes(server, clock);
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const target = { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
     const clients: Socket[] = [];
@@ -41,7 +41,7 @@ describe('a TLS handshake behind eight others', () => {
 describe('thousands of silent connections at a TLS port', () => {
   it('delay a client of another address by one turn, and all get a turn themselves', () => {
     const [clock, server, read] = [new Simulator({ seed: 1 }), new EventEmitter(), new Set<object>()];
-    paceHandshakes(server, clock);
+    throttleHandshakes(server, clock);
     const accept = (remoteAddress: string): EventEmitter => {
       const socket = new EventEmitter();
       const handle = { readStart: () => read.add(socket), readStop: () => undefined };

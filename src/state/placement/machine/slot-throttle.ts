@@ -1,8 +1,8 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import { replicaLeaseMs } from './replica-leases.js';
 
-/** A role with up to this many slots is not paced: all of them together are little work. */
-export const unpacedSlotsMax = 256;
+/** A role with up to this many slots is not throttled: all of them together are little work. */
+export const unthrottledSlotsMax = 256;
 const startsMin = 32;
 /** Ticks come every 100 ms. A longer time between two shows that the event loop is busy. */
 const lateMs = 140;
@@ -11,7 +11,7 @@ const lateMs = 140;
  * Limits how many slots of a large strict role begin to get an owner or replicas in one tick. Each of them costs claims in the registry, which all
  * nodes process. Thousands at once would make every round trip of the cluster slow, also those of the takeovers that calls wait for.
  */
-export class SlotPace {
+export class SlotThrottle {
   /** Slots that a call has waited for since the last tick began, and in the time before. They do not wait for their turn. */
   #wanted = new Set<number>();
   #wantedBefore = new Set<number>();

@@ -7,7 +7,7 @@ import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 const length = 16_384;
 const count = 2000;
 
-describe('pace of the heap', () => {
+describe('trigger of garbage collections', () => {
   const values = {
     bytes: new Uint8Array(length),
     'bytes in an object': { data: new Uint8Array(length) },
@@ -19,7 +19,7 @@ describe('pace of the heap', () => {
       const codec = createMsgpackCodec();
       for (const bytes of [codec.encode(value), codec.createEncoder(new Set()).encode(value)]) {
         const decoder = codec.createDecoder();
-        assertPaced(() => decoder.decode(bytes, 0, bytes.length));
+        assertCollected(() => decoder.decode(bytes, 0, bytes.length));
       }
     });
   }
@@ -27,7 +27,7 @@ describe('pace of the heap', () => {
   it('fills the young space for the bytes of a raw call', () => {
     const codec = createRawCodec();
     const payload = new PayloadView().set(new Uint8Array(length), 0, 0, length);
-    assertPaced(() => decodeData(codec, payload));
+    assertCollected(() => decodeData(codec, payload));
   });
 
   it('adds nothing for a text, which is in the heap itself', () => {
@@ -37,7 +37,7 @@ describe('pace of the heap', () => {
   });
 });
 
-function assertPaced(decode: () => unknown): void {
+function assertCollected(decode: () => unknown): void {
   const heapBytes = countHeapBytes(decode);
   assert.ok(heapBytes > length / 2 && heapBytes < 2 * length, `${heapBytes} bytes of the heap for each value`);
 }

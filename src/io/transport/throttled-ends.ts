@@ -7,7 +7,7 @@ import { TurnBudget } from '../../core/time/turn-budget.js';
 /** Closing a socket, with all that its listeners do, takes 50 to 200 µs. */
 export const endsPerTurn = 128;
 
-const findPacer = perClock((clock) => createPacer(new TurnBudget(clock, endsPerTurn)));
+const findThrottle = perClock((clock) => createThrottle(new TurnBudget(clock, endsPerTurn)));
 /** The sockets whose graceful close was read, and had to wait. */
 const endedSockets = new WeakSet<Socket>();
 
@@ -15,12 +15,12 @@ const endedSockets = new WeakSet<Socket>();
  * Makes an accepted socket wait for its turn when the other side ends or resets it. Node.js alone closes all such sockets in the turn in which it
  * finds them, and one client can end thousands at once. What this side does to the socket never waits. With TLS, give the TLS socket.
  */
-export function paceEnd(socket: Socket, clock: Clock): void {
-  Object.assign(socket, findPacer(clock));
+export function throttleEnd(socket: Socket, clock: Clock): void {
+  Object.assign(socket, findThrottle(clock));
 }
 
 /** Node.js calls these two methods for what it reads. All sockets of a node share them, so a connection needs no closure. */
-function createPacer(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
+function createThrottle(budget: TurnBudget): Pick<Socket, 'push' | 'destroy'> {
   return {
     push(this: Socket, chunk: unknown, encoding?: BufferEncoding): boolean {
       if (chunk !== null || budget.take(1)) return findInherited(this).push.call(this, chunk, encoding);

@@ -9,7 +9,7 @@ const overheadBytes = 400;
  * Hands datagrams on within a share of the turn, in their order. Node reads dozens at once, and a socket for datagrams cannot be paused.
  * So the rest waits here, and `onDropped` gets the sender of each one for which there is no room.
  */
-export function paceDatagrams(
+export function throttleDatagrams(
   reading: ReadingShare,
   handle: DatagramHandler,
   onDropped: (from: string) => void,

@@ -1,38 +1,38 @@
 import assert from 'node:assert/strict';
 import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { SlotPace } from '../../../../src/state/placement/machine/slot-pace.js';
+import { SlotThrottle } from '../../../../src/state/placement/machine/slot-throttle.js';
 
 /** Returns a function that ticks after a pause, with so many slots that wait, and returns how many of them begin. */
-function createTick(pace: SlotPace): (pauseMs: number, waiting?: number) => number {
+function createTick(throttle: SlotThrottle): (pauseMs: number, waiting?: number) => number {
   let nowMs = 0;
   return (pauseMs, waiting = Infinity) => {
-    pace.beginTick(toMonotonicMs((nowMs += pauseMs)));
+    throttle.beginTick(toMonotonicMs((nowMs += pauseMs)));
     let count = 0;
-    for (; count < waiting && pace.mayStart(); count += 1) pace.started();
+    for (; count < waiting && throttle.mayStart(); count += 1) throttle.started();
     return count;
   };
 }
 
-describe('the pace of the slots of a large strict role', () => {
+describe('the throttle of the slots of a large strict role', () => {
   it('stays low for the time of a lease, grows while ticks come in time, and falls when they are late', () => {
-    const tick = createTick(new SlotPace());
+    const tick = createTick(new SlotThrottle());
     for (let count = 0; count < 16; count += 1) assert.equal(tick(100), 32);
     assert.deepEqual([tick(100), tick(100), tick(100), tick(200), tick(200), tick(200)], [48, 72, 108, 54, 32, 32]);
   });
 
   it('begins low again after all slots have had their turn', () => {
-    const tick = createTick(new SlotPace());
+    const tick = createTick(new SlotThrottle());
     for (let count = 0; count < 20; count += 1) tick(100);
     assert.deepEqual([tick(100, 100), tick(100)], [100, 32]);
   });
 
   it('forgets after two ticks that a call has waited for a slot', () => {
-    const pace = new SlotPace();
-    const tick = createTick(pace);
-    pace.want(7);
+    const throttle = new SlotThrottle();
+    const tick = createTick(throttle);
+    throttle.want(7);
     tick(100);
-    assert.deepEqual([pace.isWanted(7), pace.isWanted(8)], [true, false]);
+    assert.deepEqual([throttle.isWanted(7), throttle.isWanted(8)], [true, false]);
     tick(100);
-    assert.equal(pace.isWanted(7), false);
+    assert.equal(throttle.isWanted(7), false);
   });
 });

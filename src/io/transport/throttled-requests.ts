@@ -19,7 +19,7 @@ const lineFeed = 10;
  * which can be thousands of requests for each connection, and goes on after the connection is closed.
  * A connection with more than `openMax` unanswered requests is not read until an answer has left. Call it before the first connection.
  */
-export function paceRequests(server: Server, clock: Clock, openMax: number): void {
+export function throttleRequests(server: Server, clock: Clock, openMax: number): void {
   const budget = new TurnBudget(clock, linesPerTurn);
   const reads = new CrowdedReads(clock);
   const feeds = new WeakMap<Duplex, ParserFeed>();

@@ -3,19 +3,19 @@ import { once } from 'node:events';
 import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { Duplex } from 'node:stream';
 import { setImmediate as settle } from 'node:timers/promises';
-import { paceRequests } from '../../../src/io/transport/paced-requests.js';
+import { throttleRequests } from '../../../src/io/transport/throttled-requests.js';
 import { TurnClock } from './turn-clock.js';
 
 const get = 'GET / HTTP/1.1\r\nhost: a\r\n\r\n';
 
-describe('paced requests', () => {
+describe('throttled requests', () => {
   let clock: TurnClock;
   let server: Server;
 
   function serve(listener: RequestListener): void {
     clock = new TurnClock();
     server = createServer({ keepAliveTimeout: 0 }, listener);
-    paceRequests(server, clock, 8);
+    throttleRequests(server, clock, 8);
   }
 
   function send(...parts: readonly string[]): Duplex {

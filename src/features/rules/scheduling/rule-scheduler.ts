@@ -9,8 +9,8 @@ import { packResult } from './pack-result.js';
 /** The steps that each event has for itself. So a usual event never waits, however many arrive in one turn. */
 const eventSteps = 5000;
 
-/** What a pacer needs. */
-export interface RulePacerDeps {
+/** What a scheduler needs. */
+export interface RuleSchedulerDeps {
   readonly clock: Clock;
   readonly cancel: CancelToken;
   /** No work of the rule pauses any more. */
@@ -36,18 +36,18 @@ class Paused {
 type Attempt<Result> = Result | Promise<Result> | Paused;
 
 /** Spreads the work of one rule of the operator over the turns of the event loop. */
-export class RulePacer {
+export class RuleScheduler {
   readonly turn: NodeTurn;
   /** That of the version which runs. */
   meter: WorkMeter;
-  readonly #deps: RulePacerDeps;
+  readonly #deps: RuleSchedulerDeps;
   #ownSteps = eventSteps;
   #pausedCount = 0;
   /** Paused works that have no result yet. */
   #unfinishedCount = 0;
   #sharedSteps = 0;
 
-  constructor(deps: RulePacerDeps, meter: WorkMeter) {
+  constructor(deps: RuleSchedulerDeps, meter: WorkMeter) {
     this.#deps = deps;
     this.meter = meter;
     this.turn = NodeTurn.of(deps.clock);
@@ -88,7 +88,7 @@ export class RulePacer {
   }
 
   /** Returns the work, which gives a promise if it must pause. `meter` is that of its expressions. */
-  pace<First, Second, Result>(
+  runSlice<First, Second, Result>(
     meter: WorkMeter,
     work: Repeatable<First, Second, Result>,
   ): (first: First, second: Second) => Result | Promise<Result> {
@@ -116,7 +116,7 @@ export class RulePacer {
     };
   }
 
-  /** Counts the work of a step of the program, whose expressions cannot pause. Use it inside `pace`. */
+  /** Counts the work of a step of the program, whose expressions cannot pause. Use it inside `runSlice`. */
   runOnce<Result>(meter: WorkMeter, run: () => Result): Result {
     meter.open();
     try {

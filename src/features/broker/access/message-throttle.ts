@@ -4,8 +4,8 @@ import { after, type CancelTimer } from '../../../core/clock.js';
 import { pingresp } from '../../../io/mqtt/machine/write-packet.js';
 import type { BrokerContext } from '../broker-context.js';
 
-/** What the pace of a client needs. */
-export interface PaceDeps {
+/** What the throttle of a client needs. */
+export interface ThrottleDeps {
   readonly context: Pick<BrokerContext, 'clock' | 'reports' | 'traffic'>;
   readonly holding: Holding;
   readonly clientId: string;
@@ -21,8 +21,8 @@ const freePingMs = 500;
 const closedWaitMsMax = 30_000;
 
 /** Says when `messagesPerSecondMax` and the turn of its tenant let the next packet of a client pass. A packet waits before it is carried out, because a new connection would escape a pause after it. */
-export class MessagePace {
-  readonly #deps: PaceDeps;
+export class MessageThrottle {
+  readonly #deps: ThrottleDeps;
   /** Only a wait for the turn has `pass`. */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
   /** Up to so many deliveries in a turn, packets pass although their tenant has used up its turn. */
@@ -30,15 +30,15 @@ export class MessagePace {
   #pausesOwed = 0;
   #pingAtMs = -Infinity;
 
-  constructor(deps: PaceDeps) {
+  constructor(deps: ThrottleDeps) {
     this.#deps = deps;
   }
 
   /** `undefined` for a login that has neither that quota nor a tenant. */
-  static find(deps: PaceDeps): MessagePace | undefined {
+  static find(deps: ThrottleDeps): MessageThrottle | undefined {
     const { quotas, part } = deps.holding.payer;
     const perSecond = quotas.messagesPerSecondMax ?? part?.quotas.messagesPerSecondMax;
-    return perSecond === undefined && deps.tenant === undefined ? undefined : new MessagePace(deps);
+    return perSecond === undefined && deps.tenant === undefined ? undefined : new MessageThrottle(deps);
   }
 
   /** The packet would wait too long for a connection that has closed. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { packResult } from '../../../../src/features/rules/pace/pack-result.js';
+import { packResult } from '../../../../src/features/rules/scheduling/pack-result.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 
 describe('the heavy result of an expression that is an object of a program', () => {

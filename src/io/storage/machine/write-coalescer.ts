@@ -11,7 +11,7 @@ const restMaxMs = 2000;
  * A program may publish each event only when it has read the one before. That looks dense too, but it stops as soon as a record waits. So waiting
  * ends when the second half of a tick has brought nothing, and begins later after each such failure.
  */
-export class WritePace {
+export class WriteCoalescer {
   #isWaiting = false;
   #countFromMs = -Infinity;
   #turnCount = 0;

@@ -8,13 +8,13 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { cutBatch, type Transfer } from '../../state/streams/api/engine.js';
 
 /** Gives the parts of a transfer when they may be stored. */
-export type RecordPace = (transfer: Transfer) => AsyncIterable<Transfer>;
+export type RecordThrottle = (transfer: Transfer) => AsyncIterable<Transfer>;
 
 /**
  * Slows all records of one edge down to its rate, and refuses none. A live event cannot wait, so records are taken in small steps that leave half of the
  * burst free. Returns nothing for an edge without a rate.
  */
-export function createRecordPace(usage: Usage, payer: Payer, clock: Clock): RecordPace | undefined {
+export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): RecordThrottle | undefined {
   const perSecond = payer.quotas.messagesPerSecondMax;
   if (perSecond === undefined) return undefined;
   const inTurn = createSerializer();

@@ -1,55 +1,55 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { toMonotonicMs } from '../../../../src/core/clock.js';
-import { Pace } from '../../../../src/cluster/link/machine/pace.js';
+import { FlowWindow } from '../../../../src/cluster/link/machine/flow-window.js';
 
 const kiB = 1024;
 const windowBytes = 256 * kiB;
 const fragment = 64 * kiB;
 const at = toMonotonicMs;
 
-describe('pace of long payloads', () => {
+describe('flow window of long payloads', () => {
   it('has no limit for a peer that does not answer probes', () => {
-    const pace = new Pace(windowBytes);
-    for (let count = 0; count < 1000; count += 1) assert.equal(pace.onWritten(at(0), fragment), 0);
-    assert.ok(pace.isOpen);
+    const flowWindow = new FlowWindow(windowBytes);
+    for (let count = 0; count < 1000; count += 1) assert.equal(flowWindow.onWritten(at(0), fragment), 0);
+    assert.ok(flowWindow.isOpen);
   });
 
   it('stops after a short window while short frames are sent, and goes on with an answer', () => {
-    const pace = makePace();
-    pace.onShortFrame();
-    const probes = fill(pace, 0);
+    const flowWindow = makeWindow();
+    flowWindow.onShortFrame();
+    const probes = fill(flowWindow, 0);
     assert.equal(probes.length, windowBytes / fragment);
-    pace.onAnswer(at(1), probes[1] ?? 0);
-    assert.ok(pace.isOpen);
-    assert.equal(fill(pace, 1).length, 2);
+    flowWindow.onAnswer(at(1), probes[1] ?? 0);
+    assert.ok(flowWindow.isOpen);
+    assert.equal(fill(flowWindow, 1).length, 2);
   });
 
   it('has a longer window some megabytes after the last short frame', () => {
-    const pace = makePace();
-    pace.onShortFrame();
+    const flowWindow = makeWindow();
+    flowWindow.onShortFrame();
     let written = 0;
-    while (pace.windowBytes === windowBytes) {
-      for (const probe of fill(pace, 0)) {
+    while (flowWindow.windowBytes === windowBytes) {
+      for (const probe of fill(flowWindow, 0)) {
         written += fragment;
-        pace.onAnswer(at(0), probe);
+        flowWindow.onAnswer(at(0), probe);
       }
     }
     assert.ok(written >= 4 * kiB * kiB && written <= 5 * kiB * kiB, `${written}`);
-    pace.onShortFrame();
-    assert.equal(pace.windowBytes, windowBytes);
+    flowWindow.onShortFrame();
+    assert.equal(flowWindow.windowBytes, windowBytes);
   });
 
   it('ignores unknown, repeated and late answers', () => {
-    const pace = makePace();
-    pace.onShortFrame();
-    const [first = 0] = fill(pace, 0);
-    for (const forged of [0, -1, 99, 0x7fff_ffff, -0x8000_0000]) pace.onAnswer(at(1), forged);
-    assert.ok(!pace.isOpen);
-    pace.onAnswer(at(1), first);
-    assert.equal(fill(pace, 1).length, 1);
-    pace.onAnswer(at(2), first);
-    assert.ok(!pace.isOpen);
+    const flowWindow = makeWindow();
+    flowWindow.onShortFrame();
+    const [first = 0] = fill(flowWindow, 0);
+    for (const forged of [0, -1, 99, 0x7fff_ffff, -0x8000_0000]) flowWindow.onAnswer(at(1), forged);
+    assert.ok(!flowWindow.isOpen);
+    flowWindow.onAnswer(at(1), first);
+    assert.equal(fill(flowWindow, 1).length, 1);
+    flowWindow.onAnswer(at(2), first);
+    assert.ok(!flowWindow.isOpen);
   });
 
   it('gives a distant peer its full rate, and a near one the smallest window', () => {
@@ -68,13 +68,13 @@ describe('pace of long payloads', () => {
           maxLength: 200,
         }),
         (steps) => {
-          const pace = makePace();
+          const flowWindow = makeWindow();
           let last = 0;
           for (const { bytes, isShort } of steps) {
-            if (isShort) pace.onShortFrame();
-            if (!pace.isOpen) pace.onAnswer(at(0), last);
-            assert.ok(pace.isOpen);
-            last = pace.onWritten(at(0), bytes) || last;
+            if (isShort) flowWindow.onShortFrame();
+            if (!flowWindow.isOpen) flowWindow.onAnswer(at(0), last);
+            assert.ok(flowWindow.isOpen);
+            last = flowWindow.onWritten(at(0), bytes) || last;
           }
         },
       ),
@@ -82,17 +82,17 @@ describe('pace of long payloads', () => {
   });
 });
 
-function makePace(): Pace {
-  const pace = new Pace(windowBytes);
-  pace.isOn = true;
-  return pace;
+function makeWindow(): FlowWindow {
+  const flowWindow = new FlowWindow(windowBytes);
+  flowWindow.isOn = true;
+  return flowWindow;
 }
 
 /** Writes until the window is full. Returns the probes that were sent. */
-function fill(pace: Pace, now: number): number[] {
+function fill(flowWindow: FlowWindow, now: number): number[] {
   const probes: number[] = [];
-  while (pace.isOpen) {
-    const probe = pace.onWritten(at(now), fragment);
+  while (flowWindow.isOpen) {
+    const probe = flowWindow.onWritten(at(now), fragment);
     if (probe > 0) probes.push(probe);
   }
   return probes;
@@ -100,22 +100,22 @@ function fill(pace: Pace, now: number): number[] {
 
 /** The window after 64 MiB beside short frames, on a path with the given round-trip time and bandwidth. */
 function pathOf(roundTripMs: number, bytesPerMs: number): number {
-  const pace = makePace();
+  const flowWindow = makeWindow();
   const onWay: { readonly probe: number; readonly dueMs: number }[] = [];
   let freeAt = 0;
   let now = 0;
   for (let written = 0; written < 64 * kiB * kiB;) {
-    pace.onShortFrame();
-    while (pace.isOpen) {
+    flowWindow.onShortFrame();
+    while (flowWindow.isOpen) {
       written += fragment;
       freeAt = Math.max(freeAt, now) + fragment / bytesPerMs;
-      const probe = pace.onWritten(at(now), fragment);
+      const probe = flowWindow.onWritten(at(now), fragment);
       if (probe > 0) onWay.push({ probe, dueMs: freeAt + roundTripMs });
     }
     const next = onWay.shift();
     assert.ok(next !== undefined, 'closed with no probe on its way');
     now = Math.max(now, next.dueMs);
-    pace.onAnswer(at(now), next.probe);
+    flowWindow.onAnswer(at(now), next.probe);
   }
-  return pace.windowBytes;
+  return flowWindow.windowBytes;
 }

@@ -5,7 +5,7 @@ import type { Clock } from '../../../core/clock.js';
 import type { WorkMeter } from '../../../expression/work-meter.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
-import { RulePacer } from './rule-pacer.js';
+import { RuleScheduler } from './rule-scheduler.js';
 import { WaitingLine } from './waiting-line.js';
 
 /** What a gate needs. */
@@ -27,19 +27,19 @@ interface Waiting {
 
 /** Keeps the order of the events of a rule of the operator, while the work for one of them pauses. */
 export class EventGate {
-  readonly pacer: RulePacer;
+  readonly scheduler: RuleScheduler;
   /** For the outputs of a rule with state. Its outbox keeps their order, so no event waits for them. */
-  readonly outputPacer: RulePacer;
+  readonly outputScheduler: RuleScheduler;
   readonly #deps: EventGateDeps;
   readonly #line: WaitingLine<Waiting>;
 
   constructor(deps: EventGateDeps, meter: WorkMeter) {
     this.#deps = deps;
-    this.pacer = new RulePacer({ ...deps, resumed: () => this.wake() }, meter);
-    this.outputPacer = new RulePacer({ ...deps, resumed: () => undefined }, meter);
+    this.scheduler = new RuleScheduler({ ...deps, resumed: () => this.wake() }, meter);
+    this.outputScheduler = new RuleScheduler({ ...deps, resumed: () => undefined }, meter);
     this.#line = new WaitingLine({
       ...deps,
-      isBlocked: () => this.pacer.isPausing || deps.isFull(),
+      isBlocked: () => this.scheduler.isPausing || deps.isFull(),
       run: ({ run }) => run(),
       refuse: ({ reject }, error) => {
         reject?.(error);
@@ -50,7 +50,7 @@ export class EventGate {
 
   /** True if the rule has events that it has not finished, because work pauses. */
   get isBusy(): boolean {
-    return this.#line.size > 0 || this.pacer.isPausing;
+    return this.#line.size > 0 || this.scheduler.isPausing;
   }
 
   /** Gives an event to the rule, now or when its turn comes. */
@@ -58,13 +58,13 @@ export class EventGate {
     return this.isBusy ? this.#takeLater(event, id, isOwn) : this.#takeNow(event, id, isOwn);
   }
 
-  /** Returns the pacer, which counts for this version of the rule from now on. */
-  use({ meter }: { readonly meter: WorkMeter | undefined }): RulePacer {
+  /** Returns the scheduler, which counts for this version of the rule from now on. */
+  use({ meter }: { readonly meter: WorkMeter | undefined }): RuleScheduler {
     const used = must(meter, 'the meter of a rule');
     const { monitor } = this.#deps;
     used.warn = () => monitor.warnOfLongWork(used.stepsMax);
-    this.pacer.meter = used;
-    return this.pacer;
+    this.scheduler.meter = used;
+    return this.scheduler;
   }
 
   wake(): void {
@@ -73,11 +73,11 @@ export class EventGate {
 
   /** Waits up to this time for the events and the work that pauses, and drops the other events. */
   drain(waitMs: number): Promise<void> {
-    return this.#line.drain(waitMs, () => this.pacer.isPausing);
+    return this.#line.drain(waitMs, () => this.scheduler.isPausing);
   }
 
   #takeNow(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
-    this.pacer.beginEvent();
+    this.scheduler.beginEvent();
     return this.#deps.take(event, id, isOwn);
   }
 

@@ -1,0 +1,48 @@
+import type { WorkMeter } from '../../../expression/work-meter.js';
+import type { RuleMessage, RuleNode } from '../api.js';
+import type { FlowPlan, StepPlan, StepWork } from '../flow/flow-plan.js';
+import type { RuleScheduler } from './rule-scheduler.js';
+
+type Output = Parameters<RuleNode['handle']>[1];
+
+/** What an action and a condition cost besides their expressions. `forEach` repeats also those that have none. */
+const actionSteps = 200;
+const conditionSteps = 50;
+
+/** Makes the steps of a rule of the operator pause when they have used up the steps of a turn. */
+export function sliceFlow(flow: FlowPlan, scheduler: RuleScheduler, meter: WorkMeter): FlowPlan {
+  const sliceValue = <Value>(run: (message: RuleMessage) => Value | Promise<Value>) => {
+    const sliced = scheduler.runSlice<RuleMessage, undefined, Value>(meter, { steps: conditionSteps, run });
+    return (message: RuleMessage): Value | Promise<Value> => sliced(message, undefined);
+  };
+  const sliceList = (steps: readonly StepPlan[]): StepPlan[] => steps.map(sliceStep);
+  const sliceStep = (step: StepPlan): StepPlan => ({
+    ...step,
+    work:
+      'steps' in step.work
+        ? { ...step.work, steps: sliceList(step.work.steps) }
+        : sliceWork(step.work, scheduler, meter),
+    condition: step.condition && sliceValue(step.condition),
+    items: step.items && sliceValue(step.items),
+    otherwise: step.otherwise && sliceList(step.otherwise),
+    onFailure: step.onFailure && sliceList(step.onFailure),
+  });
+  return { ...flow, actions: sliceList(flow.actions), onFailure: flow.onFailure && sliceList(flow.onFailure) };
+}
+
+function sliceWork(work: Exclude<StepWork, { steps: unknown }>, scheduler: RuleScheduler, meter: WorkMeter): StepWork {
+  return {
+    ...work,
+    create: (context) => {
+      const node = work.create(context);
+      const run: RuleNode['handle'] =
+        work.isOfProgram === true
+          ? (message, output) => scheduler.runOnce(meter, () => node.handle(message, output))
+          : (message, output) => node.handle(message, output);
+      return {
+        kind: node.kind,
+        handle: scheduler.runSlice<RuleMessage, Output, void>(meter, { steps: actionSteps, run }),
+      };
+    },
+  };
+}
