@@ -18,7 +18,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { InstanceEvent, ServiceInstance } from './api.js';
 import type { SharedTable, Tables } from '../table/api.js';
 import { CallScope, isBackgroundService } from './call-scope.js';
-import type { ActiveCall } from './calling/call-line.js';
+import type { ActiveCall } from './calling/call-queue.js';
 import { checkClientOptions, checkContract, checkService, checkWaitOptions } from './calling/call-options.js';
 import type { CallingContext, CallRoutes } from './calling/calling-context.js';
 import { LinkRoutes } from './calling/link-routes.js';

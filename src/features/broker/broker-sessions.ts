@@ -274,7 +274,7 @@ function toWillRecord(will: WillFields, publisher: string): WillRecord {
   return { message: messageToBytes({ ...will, properties, expiresAt, publisher }, 0), delayMs: willDelay * 1000 };
 }
 
-/** A client on a bad line replaces its own dead connection now and then. More takeovers in the period point to two clients with one id. */
+/** A client on a bad network replaces its own dead connection now and then. More takeovers in the period point to two clients with one id. */
 const usualTakeoversMax = 2;
 const takeoverPeriodMs = 300_000;
 

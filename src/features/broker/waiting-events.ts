@@ -58,7 +58,7 @@ export class WaitingEvents {
   readonly #lastOfPublisher = new Map<string, Waiting>();
   readonly #refusals = new WeakMap<BusEvent, Taken>();
   readonly #bytes = { long: 0, ready: 0 };
-  /** Messages until the next pause. New ones add to it, so the line gets shorter also while a publisher is fast. */
+  /** Messages until the next pause. New ones add to it, so the queue gets shorter also while a publisher is fast. */
   #messagesLeft = 0;
   #isStopped = false;
 

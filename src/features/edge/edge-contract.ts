@@ -15,7 +15,7 @@ export interface LiveStart {
 }
 
 /** What an edge sends on the way of one log. The first message opens it. */
-export type LineMessage =
+export type ChannelMessage =
   | { readonly kind: 'open'; readonly stream: string; readonly log: string }
   | ({ readonly kind: 'part' } & SentPart);
 
@@ -66,7 +66,7 @@ export const edgeContract = defineService('scalebus.edge', {
     calls: channel<CallMessage, CallMessage>(),
     devices: channel<unknown, true | ValuesRequest>(),
     position: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),
-    send: channel<LineMessage, number>(),
+    send: channel<ChannelMessage, number>(),
     find: call<NamedStream, FoundLog>({ idempotent: true }),
     follow: stream<FollowRequest, Uint8Array>(),
     followed: call<FollowedPosition>({ idempotent: true }),

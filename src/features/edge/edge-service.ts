@@ -75,7 +75,7 @@ export function edgeHandlers(
   // Readers of records generate code, which a node may forbid.
   const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
   const pack: Preparation = (message) => packMessage(message, hasRecords);
-  // A change of an account makes a new principal, and ends the lines of the old one.
+  // A change of an account makes a new principal, and ends the channels of the old one.
   const rooms = new WeakMap<Principal, Pick<StorePartsDeps, 'room' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {

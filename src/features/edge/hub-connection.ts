@@ -35,7 +35,7 @@ export interface SentPart {
 }
 
 /** Parts of one log on their way to one stream of the hub. They are stored in the order in which they were sent. */
-export interface PartLine {
+export interface PartChannel {
   send(part: SentPart): void;
   /**
    * Yields the position that the hub has reached, after each step: everything before it is as safe there as the stream's own records. Rejects
@@ -54,6 +54,6 @@ export interface HubConnection {
   /** The next sequence of one life of a log that the hub's stream has not. */
   position(target: string, life: string): Promise<number>;
   /** Begins to send one life of a log. */
-  open(wanted: WantedStream, life: string): PartLine;
+  open(wanted: WantedStream, life: string): PartChannel;
   close(): void;
 }

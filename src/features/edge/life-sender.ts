@@ -1,19 +1,19 @@
 import { ClusterError } from '../../core/errors.js';
 import { chunkToBytes, type Transfer } from '../../state/streams/api/engine.js';
-import type { PartLine } from './hub-connection.js';
+import type { PartChannel } from './hub-connection.js';
 import type { Packer } from './packer.js';
 import { SendWindow } from './send-window.js';
 
 /** What a sender needs. */
 export interface LifeSenderParts {
-  readonly line: PartLine;
+  readonly channel: PartChannel;
   readonly packer: Packer | undefined;
   /** The hub has everything before the position, which completes parts of these bytes. If it throws, the sender fails. */
   readonly onStored: (position: number, bytes: number) => void;
   readonly onFailure: () => void;
 }
 
-/** Sends the records of one life of a log over one line, several parts at once. */
+/** Sends the records of one life of a log over one channel, several parts at once. */
 export class LifeSender {
   readonly life: string;
   readonly #parts: LifeSenderParts;
@@ -27,22 +27,22 @@ export class LifeSender {
     this.#receive().catch((error: unknown) => this.#fail(error));
   }
 
-  /** Why the line has ended; `undefined` while it works, and after `close`. */
+  /** Why the channel has ended; `undefined` while it works, and after `close`. */
   get failure(): ClusterError | undefined {
     return this.#failure;
   }
 
-  /** Resolves when the transfer is on its way. Rejects when the line has ended. */
+  /** Resolves when the transfer is on its way. Rejects when the channel has ended. */
   async send(transfer: Transfer): Promise<void> {
-    const { line, packer } = this.#parts;
+    const { channel, packer } = this.#parts;
     const bytes = chunkToBytes(transfer);
     const part = packer === undefined ? { chunk: bytes } : await packer.pack(bytes);
     if (this.#window.isEmpty) packer?.begin();
     if (!(await this.#window.enter(transfer.next, part.chunk.length))) throw this.#endError();
-    line.send({ from: transfer.from, ...part });
+    channel.send({ from: transfer.from, ...part });
   }
 
-  /** Closes the line when the hub has stored everything. Rejects when the line ends before. */
+  /** Closes the channel when the hub has stored everything. Rejects when the channel ends before. */
   async finish(): Promise<void> {
     if (!(await this.#window.emptied())) throw this.#endError();
     this.close();
@@ -51,12 +51,12 @@ export class LifeSender {
   close(): void {
     this.#isClosed = true;
     this.#window.close();
-    this.#parts.line.close();
+    this.#parts.channel.close();
   }
 
   async #receive(): Promise<void> {
-    const { line, packer, onStored } = this.#parts;
-    for await (const position of line.positions) {
+    const { channel, packer, onStored } = this.#parts;
+    for await (const position of channel.positions) {
       if (this.#isClosed) return;
       const bytes = this.#window.leave(position);
       onStored(position, bytes);
@@ -66,7 +66,7 @@ export class LifeSender {
   }
 
   #fail(error: unknown): void {
-    // Closing ends the line with an error of its own.
+    // Closing ends the channel with an error of its own.
     if (this.#isClosed) return;
     this.#failure = ClusterError.from(error, 'link-lost');
     this.close();

@@ -19,7 +19,7 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { type FirstHolds, OwnStreams, type StoredPlan } from './edge-streams.js';
 import { deflate } from '../../io/nodejs/deflate.js';
 import type { HubPort } from './hub-port.js';
-import { openLine } from './part-lines.js';
+import { openChannel } from './part-channel.js';
 import type { SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { createGroupFinder } from './topic-groups.js';
@@ -124,7 +124,7 @@ async function dialHub(
     hub: link.hub,
     plan: (offered, signal) => client.plan({ offered }, { signal }),
     position: (target, log) => client.position({ stream: target, log }),
-    open: (wanted, log) => openLine(client, wanted.target, { log, throttle }),
+    open: (wanted, log) => openChannel(client, wanted.target, { log, throttle }),
     close,
   };
 }

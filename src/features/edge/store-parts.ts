@@ -1,7 +1,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
-import type { LineMessage } from './edge-contract.js';
+import type { ChannelMessage } from './edge-contract.js';
 import type { EdgeRoom } from './limits/edge-room.js';
 import type { RecordThrottle } from './record-throttle.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
@@ -15,15 +15,15 @@ const itemsMax = 65_536;
 const objectBytes = 64;
 /** The heap that a batch takes. A record becomes one if its neighbours are left out. */
 const itemHeapBytes = 256;
-/** Bytes of one line that wait for the disk of the hub. The edge sends no more until they are stored. */
+/** Bytes of one channel that wait for the disk of the hub. The edge sends no more until they are stored. */
 const waitingBytesMax = 4 * 1024 * 1024;
 
-/** What the receiving side of a line needs. */
+/** What the receiving side of a channel needs. */
 export interface StorePartsDeps {
   /** Returns what stores parts in this stream. Throws when the edge may not write to it. */
   readonly open: (stream: string, log: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
-  /** That of the edge, which all its lines share. */
+  /** That of the edge, which all its channels share. */
   readonly room: EdgeRoom;
   /** They share this too. Without it, parts are stored at once. */
   readonly throttle?: RecordThrottle | undefined;
@@ -39,7 +39,7 @@ interface WaitingPart {
 
 /** Stores the parts that an edge sends, and yields the position after each step. What comes while the disk works is stored together. */
 export async function* storeParts(
-  messages: AsyncIterable<LineMessage>,
+  messages: AsyncIterable<ChannelMessage>,
   { open, compressor, room, throttle }: StorePartsDeps,
 ): AsyncGenerator<number, undefined> {
   const iterator = messages[Symbol.asyncIterator]();
@@ -67,7 +67,7 @@ export async function* storeParts(
 }
 
 async function receive(
-  messages: AsyncIterator<LineMessage>,
+  messages: AsyncIterator<ChannelMessage>,
   {
     log,
     waiting,
@@ -140,7 +140,7 @@ class WaitingParts {
     if (this.#parts.length === 1) this.#signals.push(true);
   }
 
-  /** Resolves when this line may bring the next part. */
+  /** Resolves when this channel may bring the next part. */
   async whenFree(): Promise<void> {
     while (this.#bytes > waitingBytesMax && !this.#isEnded) {
       await new Promise<void>((resolve) => {

@@ -155,13 +155,13 @@ export class Upstream {
         this.#stoppage.end();
         metrics.sentBytes.add(bytes);
       };
-      return new LifeSender(life, { line: hub.open(this.#wanted, life), packer, onStored, onFailure: close });
+      return new LifeSender(life, { channel: hub.open(this.#wanted, life), packer, onStored, onFailure: close });
     };
     this.#close = close;
     const cancelChecks = this.#checkWhileIdle(hub, round);
     try {
       for await (const transfer of readTransfers(reader, lives, this.#position)) {
-        // Two lines have no order, so the hub gets a life when it has stored the one before.
+        // Two channels have no order, so the hub gets a life when it has stored the one before.
         if (sender?.life !== transfer.log) await sender?.finish();
         if (round !== this.#round) return;
         if (sender?.life !== transfer.log) sender = open(transfer.log);

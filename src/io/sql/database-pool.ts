@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { within } from '../../core/time/waiting.js';
-import type { ConnectionHandle } from './database-line.js';
+import type { ConnectionHandle } from './database-sockets.js';
 
 /** An open connection of a pool. */
 export interface PooledConnection {

@@ -4,7 +4,13 @@ import type { Connection as CallbackConnection } from 'mysql2';
 import type { Connection, ConnectionOptions, FieldPacket, RowDataPacket } from 'mysql2/promise';
 import { readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
-import { closedError, type DatabaseLine, type DatabaseLogin, databasePorts, uncheckedTls } from './database-line.js';
+import {
+  closedError,
+  type DatabaseSockets,
+  type DatabaseLogin,
+  databasePorts,
+  uncheckedTls,
+} from './database-sockets.js';
 
 /** One connection to MySQL or MariaDB. */
 export interface MysqlClient {
@@ -20,7 +26,7 @@ export interface MysqlClient {
 /** Logs in with the function of the driver. */
 export async function connectMysql(
   create: (options: ConnectionOptions) => Promise<Connection>,
-  line: DatabaseLine,
+  sockets: DatabaseSockets,
   login: DatabaseLogin,
   onError: (error: unknown) => void,
 ): Promise<MysqlClient> {
@@ -37,19 +43,19 @@ export async function connectMysql(
     socket.resume();
     return connecting;
   };
-  const client = await open(line.nextSocket()).catch((error: unknown) => {
+  const client = await open(sockets.nextSocket()).catch((error: unknown) => {
     // An old server may offer only versions of TLS that Node.js refuses.
     if (!triesTls || readField(error, 'code') !== 'HANDSHAKE_SSL_ERROR') throw error;
     [triesTls, tls] = [false, false];
-    return open(line.nextSocket());
+    return open(sockets.nextSocket());
   });
   client.on('error', onError);
   // The number of a connection is not enough: behind a proxy or after a failover, it can belong to another program.
   const tag = `/* scalebus ${randomUUID()} */ `;
-  line.opened(async (socket) => killTagged(await open(socket), client.threadId, tag));
+  sockets.opened(async (socket) => killTagged(await open(socket), client.threadId, tag));
   return {
-    query: (sql, values) => line.run(() => client.query(tag + sql, values)),
-    execute: (sql, values) => line.run(() => client.execute(tag + sql, values)),
+    query: (sql, values) => sockets.run(() => client.query(tag + sql, values)),
+    execute: (sql, values) => sockets.run(() => client.execute(tag + sql, values)),
     escape: (value) => client.escape(value),
     end: () => client.end(),
   };

@@ -7,7 +7,7 @@ import { must } from '../../core/assert.js';
 import { errorText, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { createSerializer } from '../../core/time/serializer.js';
-import { type DatabaseLine, type DatabaseLogin, uncheckedTls } from './database-line.js';
+import { type DatabaseSockets, type DatabaseLogin, uncheckedTls } from './database-sockets.js';
 
 /** A statement, with `$1` for its first value. */
 export type PostgresqlStatement = QueryConfig<unknown[]> & { readonly rowMode?: 'array' };
@@ -29,16 +29,16 @@ export interface PostgresqlClient {
 /** Logs in with a client of the driver, which is not connected yet. */
 export async function connectPostgresql(
   create: (options: ClientConfig) => Client,
-  line: DatabaseLine,
+  sockets: DatabaseSockets,
   login: DatabaseLogin,
   onError: (error: unknown) => void,
 ): Promise<PostgresqlClient> {
-  const client = (await logIn(create, line, login)).on('error', onError);
-  line.opened((socket) => requestCancel(client, socket));
+  const client = (await logIn(create, sockets, login)).on('error', onError);
+  sockets.opened((socket) => requestCancel(client, socket));
   const setSchema =
     login.schema === undefined ? '' : `SELECT set_config('search_path', ${client.escapeLiteral(login.schema)}, true);`;
   const send = async <Row extends QueryResultRow>(statement: PostgresqlStatement): Promise<QueryResult<Row>> =>
-    must([await line.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
+    must([await sockets.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
   const inOrder = createSerializer();
   const query = async <Row extends QueryResultRow>(statement: PostgresqlStatement, first: string) => {
     // The statements of one text are one transaction. With values, a text can have only one.
@@ -66,12 +66,12 @@ const finalStates = /^(?:28P01|3D000|5[37]...)$/;
 /** As libpq does, `prefer` and `allow` try the other way if the server answers and refuses the first. */
 async function logIn(
   create: (options: ClientConfig) => Client,
-  line: DatabaseLine,
+  sockets: DatabaseSockets,
   login: DatabaseLogin,
 ): Promise<Client> {
   let hasAnswered = false;
   const attempt = async (tls: DatabaseLogin['tls']): Promise<Client> => {
-    const socket = line.nextSocket().once('connect', () => (hasAnswered = true));
+    const socket = sockets.nextSocket().once('connect', () => (hasAnswered = true));
     const client = create({ ...toOptions({ ...login, tls }), stream: () => socket });
     // `connect` rejects with the same error.
     await client.on('error', () => undefined).connect();

@@ -2,7 +2,7 @@
 import type { ConnectionOptions } from 'mysql2/promise';
 import type { ClientConfig } from 'pg';
 import { loadPeer } from '../nodejs/optional-peers.js';
-import { type ConnectionHandle, DatabaseLine, type DatabaseLogin, databasePorts } from './database-line.js';
+import { type ConnectionHandle, DatabaseSockets, type DatabaseLogin, databasePorts } from './database-sockets.js';
 import type { DatabaseKind } from './database-kind.js';
 import type { PooledConnection } from './database-pool.js';
 import { connectMysql, type MysqlClient, waitForLogin } from './mysql-client.js';
@@ -22,8 +22,8 @@ export type Connect<Options, Result> = (
 export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionOptions, MysqlClient>> {
   const { createConnection } = await loadPeer('mysql', user);
   return (login, handle, onError, options) => {
-    const line = new DatabaseLine(handle, login);
-    return connectMysql((own) => waitForLogin(createConnection({ ...own, ...options })), line, login, onError);
+    const sockets = new DatabaseSockets(handle, login);
+    return connectMysql((own) => waitForLogin(createConnection({ ...own, ...options })), sockets, login, onError);
   };
 }
 
@@ -33,8 +33,8 @@ export async function loadPostgresqlDriver(user: string): Promise<Connect<Client
   return (login, handle, onError, options) => {
     // Only an address that is left to the driver may take its port from the environment.
     const port = login.driverUrl === undefined ? { port: databasePorts.postgresql } : {};
-    const line = new DatabaseLine(handle, login);
-    return connectPostgresql((own) => new Client({ ...port, ...own, ...options }), line, login, onError);
+    const sockets = new DatabaseSockets(handle, login);
+    return connectPostgresql((own) => new Client({ ...port, ...own, ...options }), sockets, login, onError);
   };
 }
 

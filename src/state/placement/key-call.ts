@@ -10,7 +10,7 @@ import type { KeyCall as KeyCallRequest } from './api.js';
 import { findMissingMethod } from './api/missing-method.js';
 import type { ArrivedCall, CallId } from './arrived-call.js';
 import { faultToError, findSizeFault, isRefusal } from './call-faults.js';
-import type { CallLine, LineCall } from './call-line.js';
+import type { CallQueue, QueuedCall } from './call-queue.js';
 import { callId, readOwner, writeCallHead, takeData } from './call-wire.js';
 
 /** Where a call goes: to this node, over a link, or nowhere for now. `no-role`: no node has the role. */
@@ -30,26 +30,26 @@ export interface KeyCallOwner {
   /** A number that is higher each time. */
   nextSequence(): number;
   /** Finds the owner. `hint` is the node that another one named. */
-  findTarget(line: CallLine, hint: string | undefined): CallTarget;
+  findTarget(queue: CallQueue, hint: string | undefined): CallTarget;
   /** A node whose version of the role has this method. */
   findNodeWith(role: string, method: string): string | undefined;
-  /** Resumes the line of the call when the owner may be known. Returns false if too many calls are open. */
+  /** Resumes the queue of the call when the owner may be known. Returns false if too many calls are open. */
   wait(call: KeyCall): boolean;
-  /** Takes the call out of its line, and returns the line of those calls to its key that wait for another version of the role. */
-  putAside(call: KeyCall): CallLine;
+  /** Takes the call out of its queue, and returns the queue of those calls to its key that wait for another version of the role. */
+  putAside(call: KeyCall): CallQueue;
   /** The call has ended. */
   ended(call: KeyCall): void;
 }
 
 /** One call to the owner of a key, wherever that is. It is the receiver of its answer and its own deadline. */
-export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
+export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry {
   readonly request: KeyCallRequest;
   readonly deadlineAt: MonotonicMs;
   /** See `CallHead.number`. */
   readonly number: number;
   readonly sequence: number;
-  /** A call that is not ordered has a line of its own. */
-  line: CallLine;
+  /** A call that is not ordered has a queue of its own. */
+  queue: CallQueue;
   isOver = false;
   wheelNext: WheelEntry | undefined = undefined;
   wheelPrevious: WheelEntry | undefined = undefined;
@@ -74,11 +74,11 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
   #missing: { readonly owner: string | undefined; readonly error: ClusterError; readonly method: string } | undefined =
     undefined;
 
-  constructor(owner: KeyCallOwner, request: KeyCallRequest, number: number, line: CallLine) {
+  constructor(owner: KeyCallOwner, request: KeyCallRequest, number: number, queue: CallQueue) {
     this.#owner = owner;
     this.request = request;
     this.number = number;
-    this.line = line;
+    this.queue = queue;
     this.sequence = owner.nextSequence();
     this.#timeoutMs = request.timeoutMs ?? timeoutMsDefault;
     this.deadlineAt = after(owner.clock.now(), this.#timeoutMs);
@@ -111,8 +111,8 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
 
   /** Sends the call to the owner, as far as this node knows it. */
   attempt(hint: string | undefined): void {
-    const { request, line } = this;
-    const target = this.#owner.findTarget(line, hint);
+    const { request, queue } = this;
+    const target = this.#owner.findTarget(queue, hint);
     if (target.kind === 'no-role' && !this.#wasLost && !this.#isYoung) {
       this.#end(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
       return;
@@ -121,9 +121,9 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
       this.#wait();
       return;
     }
-    if (line.sent === 0 && request.ordered === true) line.series = this.#owner.nextSequence();
-    line.route = target.route;
-    line.sent += 1;
+    if (queue.sent === 0 && request.ordered === true) queue.series = this.#owner.nextSequence();
+    queue.route = target.route;
+    queue.sent += 1;
     this.#at = target.owner;
     if (target.kind === 'here') target.route.serve(this);
     else this.#send(target.route, target.owner);
@@ -162,11 +162,11 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
   moved(owner: string | undefined): void {
     if (this.isOver) return;
     this.#moves += 1;
-    this.line.hint = owner;
+    this.queue.hint = owner;
     this.#wait();
     const { clock } = this.#owner;
-    if (this.#moves < movesMax) this.#resumeLine();
-    else if (this.#moves < 4 * movesMax) clock.setTimer(after(clock.now(), this.#moves), () => this.line.resume());
+    if (this.#moves < movesMax) this.#resumeQueue();
+    else if (this.#moves < 4 * movesMax) clock.setTimer(after(clock.now(), this.#moves), () => this.queue.resume());
   }
 
   fail(error: ClusterError, ran: boolean): void {
@@ -227,29 +227,29 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
     if (method === undefined) return false;
     if (!this.#isYoung && this.#owner.findNodeWith(this.request.role, method) === undefined) return false;
     this.#missing = { owner: this.#at, error, method };
-    if (this.request.ordered === true && !this.line.isAside) this.#stepAside();
+    if (this.request.ordered === true && !this.queue.isAside) this.#stepAside();
     return true;
   }
 
   /** False if the call could overtake an earlier one, or if the owner would have to keep too many answers. */
   #mayTake({ owner, route }: { readonly owner: string; readonly route: unknown }): boolean {
-    const { line } = this;
-    if (line.hasWaiting) return false;
+    const { queue } = this;
+    if (queue.hasWaiting) return false;
     // If the refusal came after the deadline, the caller could not know that the call has not run.
     if (owner === this.#missing?.owner && this.#remainingMs < updateWaitMs) return false;
-    return line.sent === 0 || (line.route === route && (this.number === 0 || line.sent < repeatableMax));
+    return queue.sent === 0 || (queue.route === route && (this.number === 0 || queue.sent < repeatableMax));
   }
 
   #send(link: Link, owner: string): void {
-    const { request, line, number } = this;
+    const { request, queue, number } = this;
     const metadata = writeCallHead({
       role: request.role,
       key: request.key,
       remainingMs: this.#remainingMs,
       number,
       oldestOpen: number === 0 ? 0 : this.#owner.oldestOpen,
-      series: line.series,
-      follows: line.sent > 1,
+      series: queue.series,
+      follows: queue.sent > 1,
       relay: owner === link.peer.name ? undefined : { owner, caller: this.#owner.self },
     });
     const tooLarge = findSizeFault(link, metadata.length + request.body.length, false);
@@ -267,13 +267,13 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
   }
 
   #wait(): void {
-    if (this.#at !== undefined) this.line.sent -= 1;
+    if (this.#at !== undefined) this.queue.sent -= 1;
     this.#at = undefined;
     this.#stream = undefined;
     this.#mayRun = false;
     this.#hasWaited = true;
     if (this.#owner.wait(this)) {
-      this.line.hold(this);
+      this.queue.hold(this);
       return;
     }
     const text = `too many calls wait for owners of role ${this.request.role}`;
@@ -282,15 +282,15 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
 
   /** The wait can last as long as a deploy, so later calls go first. */
   #stepAside(): void {
-    if (this.#at !== undefined) this.line.sent -= 1;
+    if (this.#at !== undefined) this.queue.sent -= 1;
     this.#at = undefined;
-    if (this.line.hasWaiting) this.#resumeLine();
-    this.line = this.#owner.putAside(this);
+    if (this.queue.hasWaiting) this.#resumeQueue();
+    this.queue = this.#owner.putAside(this);
   }
 
-  #resumeLine(): void {
-    const { line } = this;
-    if (line.sent === 0) this.#owner.clock.afterTurn(() => line.resume());
+  #resumeQueue(): void {
+    const { queue } = this;
+    if (queue.sent === 0) this.#owner.clock.afterTurn(() => queue.resume());
   }
 
   #end(error: ClusterError): void {
@@ -306,8 +306,8 @@ export class KeyCall implements ArrivedCall, LineCall, StreamSink, WheelEntry {
     this.#unlisten?.();
     this.#owner.ended(this);
     if (this.#at === undefined) return true;
-    this.line.sent -= 1;
-    if (this.line.hasWaiting) this.#resumeLine();
+    this.queue.sent -= 1;
+    if (this.queue.hasWaiting) this.#resumeQueue();
     return true;
   }
 }

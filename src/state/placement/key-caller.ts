@@ -6,7 +6,7 @@ import { unthrottledSlotsMax } from './machine/slot-throttle.js';
 import type { Link, Links } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';
-import { CallLine, CallLines } from './call-line.js';
+import { CallQueue, CallQueues } from './call-queue.js';
 import { type CallTarget, KeyCall, type KeyCallOwner } from './key-call.js';
 import { listsMethod, methodsKey, slotsMax } from './placement-rows.js';
 import type { HostedRole } from './hosted-role.js';
@@ -31,9 +31,9 @@ export class KeyCaller implements KeyCallOwner {
   isStopped = false;
   readonly #deps: KeyCallerDeps;
   readonly #deadlines: TimerWheel;
-  readonly #waiting = new Map<string, Set<CallLine>>();
+  readonly #waiting = new Map<string, Set<CallQueue>>();
   /** Created by the first ordered call. */
-  #lines: CallLines | undefined;
+  #queues: CallQueues | undefined;
   /** Numbers of the open calls that may be repeated. */
   readonly #repeatable = new Set<number>();
   /** Since when owners have no link to this node. */
@@ -58,12 +58,12 @@ export class KeyCaller implements KeyCallOwner {
     if (number > 0) this.#repeatable.add(number);
     const { role, key } = request;
     const hash = keyToSlot(key, slotsMax);
-    const line =
+    const queue =
       request.ordered === true
-        ? (this.#lines ??= new CallLines()).lineOf(role, key, hash)
-        : new CallLine(role, key, hash);
-    line.open += 1;
-    const call = new KeyCall(this, request, number, line);
+        ? (this.#queues ??= new CallQueues()).queueOf(role, key, hash)
+        : new CallQueue(role, key, hash);
+    queue.open += 1;
+    const call = new KeyCall(this, request, number, queue);
     this.#deadlines.set(call, call.deadlineAt);
     return call.begin();
   }
@@ -107,7 +107,7 @@ export class KeyCaller implements KeyCallOwner {
     this.#deadlines.expireAll();
   }
 
-  findTarget({ role, key, hash }: CallLine, hint: string | undefined): CallTarget {
+  findTarget({ role, key, hash }: CallQueue, hint: string | undefined): CallTarget {
     const { findHosted, findView, links } = this.#deps;
     const hosted = findHosted(role);
     const view = findView(role);
@@ -127,26 +127,26 @@ export class KeyCaller implements KeyCallOwner {
     return table.nodes().find((node) => listsMethod(table.rowsOf(node).get(methodsKey(role)), method))?.name;
   }
 
-  wait({ request: { role }, line }: KeyCall): boolean {
+  wait({ request: { role }, queue }: KeyCall): boolean {
     if (this.#deadlines.size > openMax) return false;
-    this.#waiting.set(role, (this.#waiting.get(role) ?? new Set<CallLine>()).add(line));
+    this.#waiting.set(role, (this.#waiting.get(role) ?? new Set<CallQueue>()).add(queue));
     return true;
   }
 
-  putAside({ line }: KeyCall): CallLine {
-    const lines = (this.#lines ??= new CallLines());
-    line.open -= 1;
-    if (line.open === 0) lines.remove(line);
-    const aside = lines.lineOf(line.role, line.key, line.hash, true);
+  putAside({ queue }: KeyCall): CallQueue {
+    const queues = (this.#queues ??= new CallQueues());
+    queue.open -= 1;
+    if (queue.open === 0) queues.remove(queue);
+    const aside = queues.queueOf(queue.role, queue.key, queue.hash, true);
     aside.open += 1;
     return aside;
   }
 
   ended(call: KeyCall): void {
-    const { request, line, number } = call;
+    const { request, queue, number } = call;
     this.#deadlines.cancel(call);
-    line.open -= 1;
-    if (line.open === 0 && request.ordered === true) this.#lines?.remove(line);
+    queue.open -= 1;
+    if (queue.open === 0 && request.ordered === true) this.#queues?.remove(queue);
     if (number > 0) {
       this.#repeatable.delete(number);
       while (this.oldestOpen <= this.#lastNumber && !this.#repeatable.has(this.oldestOpen)) this.oldestOpen += 1;
@@ -184,10 +184,10 @@ export class KeyCaller implements KeyCallOwner {
   }
 
   #retry(role: string): void {
-    const lines = this.#waiting.get(role);
-    if (lines === undefined) return;
+    const queues = this.#waiting.get(role);
+    if (queues === undefined) return;
     this.#waiting.delete(role);
-    for (const line of lines) line.resume();
+    for (const queue of queues) queue.resume();
   }
 }
 

@@ -1,6 +1,6 @@
 import type { Concern } from '../../host/concerns.js';
 import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
-import type { Silence } from './sink-line.js';
+import type { Silence } from './sink-queue.js';
 
 const namesMax = 5;
 

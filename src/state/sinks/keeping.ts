@@ -2,7 +2,7 @@ import type { ConfirmReport, Receipt } from '../../cluster/bus/api.js';
 import { ClusterError } from '../../core/errors.js';
 import { Pending } from '../../core/pending.js';
 import type { KeepOutcome } from './api.js';
-import { isFinal } from './sink-line.js';
+import { isFinal } from './sink-queue.js';
 
 /** Joins the answers for one event. A passing failure counts more than a final one, because some sink still lacks the event. */
 export class Keeping {

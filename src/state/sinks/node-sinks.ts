@@ -39,7 +39,7 @@ import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
 import { OwnSinks } from './own-sinks.js';
 import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
-import { Delivery, type Silence, SinkLine } from './sink-line.js';
+import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
 import { leaseMs, SinkList } from './sink-list.js';
 import { SinkMemory } from './sink-memory.js';
 import { sinksContract } from './sinks-contract.js';
@@ -67,13 +67,13 @@ interface Kept {
   readonly isUnchecked: boolean;
 }
 
-/** The sinks of the cluster as one node knows them, and its lines to them. */
+/** The sinks of the cluster as one node knows them, and its queues to them. */
 export class NodeSinks implements Sinks, SinkDirectory {
   readonly #host: FeatureHost;
   readonly #list: SinkList;
   readonly #unchecked: UncheckedEvents;
   readonly #own: OwnSinks;
-  readonly #lines = new Map<string, SinkLine>();
+  readonly #queues = new Map<string, SinkQueue>();
   /** Each report needs the ids of its sinks, and a new text must be hashed again. */
   readonly #ids = new WeakMap<SinkEntry, string>();
   readonly #beat: Beat;
@@ -181,8 +181,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   stop(): void {
     this.#isStopped = true;
     for (const end of this.#ends) end();
-    for (const line of this.#lines.values()) line.end(this.#stopped());
-    this.#lines.clear();
+    for (const queue of this.#queues.values()) queue.end(this.#stopped());
+    this.#queues.clear();
     this.#unchecked.settle(Infinity);
     this.#memory?.stop();
     this.#own.stop();
@@ -293,7 +293,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       const delivery = deliveries[at];
       if (sink === undefined || delivery === undefined) continue;
       keeping.expect();
-      this.#lineOf(sink).add(delivery, later);
+      this.#queueOf(sink).add(delivery, later);
     }
     if (!(sent instanceof Promise)) return keeping.published(sent, false);
     sent.then(
@@ -326,14 +326,14 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return id;
   }
 
-  #lineOf(sink: SinkEntry): SinkLine {
+  #queueOf(sink: SinkEntry): SinkQueue {
     const id = this.#idOf(sink);
-    return this.#lines.get(id) ?? this.#openLine(id, sink);
+    return this.#queues.get(id) ?? this.#openQueue(id, sink);
   }
 
-  #openLine(id: string, sink: SinkEntry): SinkLine {
+  #openQueue(id: string, sink: SinkEntry): SinkQueue {
     const host = this.#host;
-    const line = new SinkLine({
+    const queue = new SinkQueue({
       id,
       clock: host.environment.clock,
       concerns: concernsOf(host),
@@ -341,8 +341,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
       send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
     });
-    this.#lines.set(id, line);
-    return line;
+    this.#queues.set(id, queue);
+    return queue;
   }
 
   #explain(sink: SinkEntry): Silence {
@@ -446,10 +446,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#loaded.resolve();
     this.#memory?.saveSoon();
     this.#showAwaited();
-    for (const [id, line] of this.#lines) {
+    for (const [id, queue] of this.#queues) {
       if (this.#list.newest.has(id)) continue;
-      this.#lines.delete(id);
-      line.end();
+      this.#queues.delete(id);
+      queue.end();
     }
     this.#changes.tell(undefined);
   }

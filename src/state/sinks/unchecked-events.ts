@@ -1,6 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
 import { sinkId } from './sink-entry.js';
-import type { OnDelivered } from './sink-line.js';
+import type { OnDelivered } from './sink-queue.js';
 import type { SinkList, TopicSinks } from './sink-list.js';
 
 /** An event that was published after the lease of the list had ended. */

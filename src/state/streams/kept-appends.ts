@@ -1,14 +1,14 @@
 import type { ServedStreams } from '../sinks/api.js';
-import { AppendLine } from './append-line.js';
+import { AppendQueue } from './append-queue.js';
 import type { NodeStreamParts } from './stream-context.js';
 
 /** Appends the events that wait for their acknowledgement on this node. They become the same records as recorded ones, and have an id. */
 export function createKeptAppends(parts: NodeStreamParts): ServedStreams['append'] {
-  const lines = new Map<string, AppendLine>();
+  const queues = new Map<string, AppendQueue>();
   return (stream, { topic, value, headers, source, id }, isOnBeat) => {
-    const line = lines.get(stream) ?? new AppendLine(stream, parts);
-    lines.set(stream, line);
+    const queue = queues.get(stream) ?? new AppendQueue(stream, parts);
+    queues.set(stream, queue);
     const head = { source, headers, id, key: undefined, edge: parts.edge, missed: undefined };
-    return line.append({ topic, head, value: parts.codec.encode(value) }, isOnBeat);
+    return queue.append({ topic, head, value: parts.codec.encode(value) }, isOnBeat);
   };
 }

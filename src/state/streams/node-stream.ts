@@ -13,7 +13,7 @@ import type {
   StreamReading,
 } from './api.js';
 import { messagingAttributes } from '../../io/metrics/tracing.js';
-import { AppendLine } from './append-line.js';
+import { AppendQueue } from './append-queue.js';
 import { checkAppendOptions } from './append-options.js';
 import { toSettings } from './consumers/consumer-options.js';
 import { checkStreamName } from './definition.js';
@@ -31,7 +31,7 @@ import type { ChunkSource, NewRecord } from './stream-host.js';
 export class NodeStream implements EventStream {
   readonly name: string;
   readonly #parts: NodeStreamParts;
-  #line: AppendLine | undefined;
+  #queue: AppendQueue | undefined;
   #past: PastReadings | undefined;
 
   constructor(name: string, parts: NodeStreamParts) {
@@ -41,11 +41,11 @@ export class NodeStream implements EventStream {
 
   append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
     try {
-      this.#line ??= new AppendLine(this.name, this.#parts);
+      this.#queue ??= new AppendQueue(this.name, this.#parts);
       const record = this.#toRecord(value, options);
       return this.#parts.bus?.tracing === undefined
-        ? this.#line.append(record)
-        : this.#appendTraced(this.#line, record);
+        ? this.#queue.append(record)
+        : this.#appendTraced(this.#queue, record);
     } catch (error) {
       return Promise.reject(ClusterError.from(error, 'invalid-value'));
     }
@@ -92,7 +92,7 @@ export class NodeStream implements EventStream {
     return this.#parts.hostOf(this.name).info(this.name);
   }
 
-  #appendTraced(line: AppendLine, record: NewRecord): Promise<AppendReceipt> {
+  #appendTraced(queue: AppendQueue, record: NewRecord): Promise<AppendReceipt> {
     const { topic, head } = record;
     const attributes = messagingAttributes('send', 'append', this.name);
     const span = this.#parts.bus?.tracing?.start({
@@ -102,8 +102,8 @@ export class NodeStream implements EventStream {
       headers: head.headers,
       attributes,
     });
-    if (span === undefined) return line.append(record);
-    return span.run(() => line.append({ ...record, head: { ...head, headers: span.headers } }));
+    if (span === undefined) return queue.append(record);
+    return span.run(() => queue.append({ ...record, head: { ...head, headers: span.headers } }));
   }
 
   #toRecord(value: unknown, options: AppendOptions): NewRecord {

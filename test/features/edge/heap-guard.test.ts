@@ -4,7 +4,7 @@ import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { PushQueue } from '../../../src/core/collections/push-queue.js';
 import { readField } from '../../../src/core/errors.js';
-import type { EdgeMethods, LineMessage } from '../../../src/features/edge/edge-contract.js';
+import type { EdgeMethods, ChannelMessage } from '../../../src/features/edge/edge-contract.js';
 import { EdgeRoom } from '../../../src/features/edge/limits/edge-room.js';
 import { HubPort } from '../../../src/features/edge/hub-port.js';
 import { usageOf } from '../../../src/host/node-usage.js';
@@ -90,7 +90,7 @@ describe('what an edge makes its hub hold', () => {
     await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'kept' }] });
     const padding = Array.from({ length: 4000 }, () => ({}));
     const part = { kind: 'part', from: 1, chunk: Uint8Array.of(1), padding } as const;
-    const messages = new PushQueue<LineMessage>();
+    const messages = new PushQueue<ChannelMessage>();
     messages.push({ kind: 'open', stream: 'all', log: 'l' });
     const positions = client.send(messages)[Symbol.asyncIterator]();
     for (let count = 0; count < 6; count += 1) {

@@ -3,26 +3,26 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
 import { deflate, deflateAtOnce } from '../../../src/io/nodejs/deflate.js';
-import type { LineMessage } from '../../../src/features/edge/edge-contract.js';
+import type { ChannelMessage } from '../../../src/features/edge/edge-contract.js';
 import { EdgeRoom } from '../../../src/features/edge/limits/edge-room.js';
 import { storeParts } from '../../../src/features/edge/store-parts.js';
 import type { Transfer } from '../../../src/state/streams/stream-host.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
 
-async function* messagesOf(parts: readonly LineMessage[]): AsyncGenerator<LineMessage, undefined> {
+async function* messagesOf(parts: readonly ChannelMessage[]): AsyncGenerator<ChannelMessage, undefined> {
   await Promise.resolve();
   yield* parts;
   return undefined;
 }
 
-const opening: LineMessage = { kind: 'open', stream: 'all', log: 'l' };
+const opening: ChannelMessage = { kind: 'open', stream: 'all', log: 'l' };
 
-function part(from: number, next: number): LineMessage {
+function part(from: number, next: number): ChannelMessage {
   return { kind: 'part', from, chunk: chunkToBytes({ batches: [], next }) };
 }
 
 /** A part with one batch of empty records, or with one large record. */
-function recordsPart(count: number, valueBytes = 0): LineMessage {
+function recordsPart(count: number, valueBytes = 0): ChannelMessage {
   const body = new Uint8Array(12 * count + valueBytes);
   new DataView(body.buffer).setUint32(0, valueBytes, true);
   const batch = { kind: 'records', first: 1, next: 1 + count, count, life: 1, timeMs: 1, body } as const;
@@ -30,7 +30,7 @@ function recordsPart(count: number, valueBytes = 0): LineMessage {
 }
 
 /** Stores parts and returns what was stored together. */
-async function store(messages: readonly LineMessage[]): Promise<readonly Transfer[]> {
+async function store(messages: readonly ChannelMessage[]): Promise<readonly Transfer[]> {
   const stored: Transfer[] = [];
   const open = (): ((transfer: Transfer) => Promise<number>) => async (transfer) => {
     await new Promise(setImmediate);
@@ -83,7 +83,7 @@ describe('the parts that a hub gets', () => {
       [opening, { kind: 'part', from: 1, chunk }],
       [opening, { kind: 'part', from: 1, chunk, packed: 'deflate' }],
       [opening, { kind: 'part', from: 1, chunk: good, packed: 'other' }],
-    ] satisfies LineMessage[][]) {
+    ] satisfies ChannelMessage[][]) {
       await assert.rejects(store(messages), { code: 'protocol' });
     }
   });
@@ -112,12 +112,12 @@ describe('the parts that a hub gets', () => {
     await fc.assert(property, fuzzRuns());
   });
 
-  it('take the room of their edge, however many lines it opens, and give it back', async () => {
+  it('take the room of their edge, however many channels it opens, and give it back', async () => {
     const ends: (() => void)[] = [];
     const open = () => (): Promise<number> => new Promise((resolve) => void ends.push(() => resolve(2)));
     const deps = { open, compressor: deflate, room: new EdgeRoom() };
     const messages = [opening, recordsPart(1, 12 * 1024 * 1024)];
-    const lines = Array.from({ length: 7 }, async () => {
+    const channels = Array.from({ length: 7 }, async () => {
       for await (const position of storeParts(messagesOf(messages), deps)) assert.equal(position, 2);
     });
     for (const count of [3, 3, 1]) {
@@ -125,7 +125,7 @@ describe('the parts that a hub gets', () => {
       assert.equal(ends.length, count);
       for (const end of ends.splice(0)) end();
     }
-    await Promise.all(lines);
+    await Promise.all(channels);
   });
 
   it('are unpacked up to a limit', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import type { ConnectionHandle } from '../../../src/io/sql/database-line.js';
+import type { ConnectionHandle } from '../../../src/io/sql/database-sockets.js';
 import { DatabasePool } from '../../../src/io/sql/database-pool.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, Socket } from 'node:net';
 import type { Connection } from 'mysql2/promise';
-import { DatabaseLine } from '../../../src/io/sql/database-line.js';
+import { DatabaseSockets } from '../../../src/io/sql/database-sockets.js';
 import { readDatabaseUrl } from '../../../src/io/sql/database-url.js';
 import { connectMysql } from '../../../src/io/sql/mysql-client.js';
 
@@ -24,7 +24,7 @@ async function listKills(listedId: number): Promise<string[]> {
     },
   };
   const create = (): Promise<Connection> => Promise.resolve(client as unknown as Connection);
-  const own = await connectMysql(create, new DatabaseLine(handle, login), login, assert.ifError);
+  const own = await connectMysql(create, new DatabaseSockets(handle, login), login, assert.ifError);
   const statement = own.execute('SELECT 1', []);
   const closed = new Promise((resolve) => server.once('connection', () => server.close(resolve)));
   handle.destroy();

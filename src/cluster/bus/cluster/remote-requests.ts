@@ -15,7 +15,7 @@ import {
 import type { PayloadView } from '../../../core/payload-view.js';
 import { findTopicFault } from '../../../core/topic.js';
 import type { LaneCodec } from '../../../io/codec/api.js';
-import { isLongInput, isLongValue, LongValueLine, toLineDecoder } from '../../../io/codec/long-value-line.js';
+import { isLongInput, isLongValue, LongValueQueue, toQueueDecoder } from '../../../io/codec/long-value-queue.js';
 import { takePackedPart } from '../../../io/codec/packed-parts.js';
 import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.js';
 import { noHeaders } from '../event.js';
@@ -38,14 +38,14 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
     return noAnswers;
   }
   /** From the first long answer on. */
-  let line: LongValueLine | undefined;
+  let queue: LongValueQueue | undefined;
   const take = (value: unknown): void => sink.onAnswer(value, noHeaders);
   const fail = (error: unknown): void => {
     sink.onEnd(ClusterError.from(error, 'protocol'));
     cancel();
   };
   const end = (error?: ClusterError): void =>
-    line === undefined ? sink.onEnd(error) : line.after(() => sink.onEnd(error));
+    queue === undefined ? sink.onEnd(error) : queue.after(() => sink.onEnd(error));
   const stream = link.open(
     {
       kind: 'bus',
@@ -56,10 +56,10 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
     },
     {
       onNext: (payload) => {
-        if (isLongValue(payload)) line ??= new LongValueLine(clock, toLineDecoder(codec), { take, fail });
+        if (isLongValue(payload)) queue ??= new LongValueQueue(clock, toQueueDecoder(codec), { take, fail });
         try {
-          if (line === undefined) take(codec.decode(payload.data()));
-          else line.add(payload);
+          if (queue === undefined) take(codec.decode(payload.data()));
+          else queue.add(payload);
         } catch (error) {
           fail(error);
         }
@@ -76,7 +76,7 @@ export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: 
     return noAnswers;
   }
   const cancel = (): void => {
-    line?.close();
+    queue?.close();
     stream.cancel();
   };
   return { request: (count) => stream.request(count), cancel };
@@ -128,21 +128,21 @@ function beginLater(
   fail: () => void,
 ): StreamSink {
   let sink = ignoringSink;
-  const line = new LongValueLine(host.clock, toLineDecoder(host.codec), {
+  const queue = new LongValueQueue(host.clock, toQueueDecoder(host.codec), {
     take: (value) => (sink = begin(value)),
     fail,
   });
-  line.add(payload);
+  queue.add(payload);
   return {
     onNext: () => undefined,
     onComplete: () => undefined,
     onCredit: () => sink.onCredit(),
     onFail: (fault) => {
-      line.close();
+      queue.close();
       sink.onFail(fault);
     },
     onCancel: () => {
-      line.close();
+      queue.close();
       sink.onCancel();
     },
   };

@@ -15,7 +15,7 @@ import type { CallScope } from '../call-scope.js';
 import { withoutMeta } from '../context-meta.js';
 import type { LinkValues } from '../link-values.js';
 import type { NodeContexts } from '../node-contexts.js';
-import type { ActiveCall, CallLine } from './call-line.js';
+import type { ActiveCall, CallQueue } from './call-queue.js';
 import type { LiveList } from '../../../core/collections/live-list.js';
 import type { ServerEnd } from '../remote-error.js';
 import type { CallCounters } from '../rpc-metrics.js';
@@ -79,8 +79,8 @@ export interface CallPlan {
   readonly timeoutMs: number;
   readonly depth: number;
   readonly headers: Readonly<Record<string, string>> | undefined;
-  /** The line of calls with this timeout; `undefined` for a call that needs a line of its own. */
-  readonly line: CallLine | undefined;
+  /** The queue of calls with this timeout; `undefined` for a call that needs a queue of its own. */
+  readonly queue: CallQueue | undefined;
   /** Listens to the signal of the caller. */
   readonly abort: AbortListener | undefined;
 }
@@ -135,15 +135,15 @@ function planBelow(
   const wrong = options.headers === undefined ? undefined : findHeaderFault(options.headers);
   if (wrong !== undefined) return new ClusterError('too-large', wrong);
   const headers = method.shared.scope.inject(options.headers);
-  const line = timeoutMs === method.timeoutMs ? method.plain.line : undefined;
+  const queue = timeoutMs === method.timeoutMs ? method.plain.queue : undefined;
   const abort = options.signal === undefined ? undefined : new AbortListener(options.signal);
-  return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, line, abort };
+  return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, queue, abort };
 }
 
 function planOf({ plain }: ClientMethod, options: CallOptions): CallPlan {
   if (options === plain.options) return plain;
-  const { timeoutMs, depth, headers, line } = plain;
-  return { options, timeoutMs, depth, headers, line, abort: undefined };
+  const { timeoutMs, depth, headers, queue } = plain;
+  return { options, timeoutMs, depth, headers, queue, abort: undefined };
 }
 
 /** Says whether a call has no option that changes its plan, and no trace to carry. */

@@ -18,7 +18,7 @@ import type { ClientOptions, IncompatibleInstance } from '../rpc-manager.js';
 import { read } from '../../../config/read.js';
 import { callRetryField, type ResolvedRpcOptions } from '../rpc-options.js';
 import type { ServiceClient } from '../service-types.js';
-import { CallLine } from './call-line.js';
+import { CallQueue } from './call-queue.js';
 import type { ServerEnd } from '../remote-error.js';
 import { noCallOptions } from './call-options.js';
 import type { CallingContext, ClientMethod } from './calling-context.js';
@@ -200,7 +200,7 @@ export class RpcClients implements PoolContext {
     if (description === undefined) throw new ClusterError('not-found', `${wanted.name} has no method ${name}`);
     const timeoutMs = parts.timeoutMs ?? this.#options.timeoutMs;
     const { shared } = this;
-    const line = new CallLine(shared);
+    const queue = new CallQueue(shared);
     const codec = description.raw ? this.#rawCodec : this.#deps.codec;
     return {
       service: wanted.name,
@@ -213,7 +213,7 @@ export class RpcClients implements PoolContext {
       retry: parts.retry,
       select: parts.select ?? this.#options.select,
       timeoutMs,
-      plain: { options: noCallOptions, timeoutMs, depth: 1, headers: undefined, line, abort: undefined },
+      plain: { options: noCallOptions, timeoutMs, depth: 1, headers: undefined, queue, abort: undefined },
       shared,
     };
   }

@@ -4,7 +4,7 @@ import type { ErrorOrigin } from '../../../core/error-body.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { isLongValue, LongValueLine } from '../../../io/codec/long-value-line.js';
+import { isLongValue, LongValueQueue } from '../../../io/codec/long-value-queue.js';
 import type { Stream, StreamFault, StreamSink } from '../../link/api.js';
 import { LinkCodec } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
@@ -51,7 +51,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   readonly #node: string;
   readonly #shared: AttemptContext;
   /** From the first long item on. */
-  #line: LongValueLine | undefined;
+  #queue: LongValueQueue | undefined;
   /** Set once, right after the stream was opened. */
   stream: Stream | undefined;
 
@@ -82,21 +82,21 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   fail(error: ClusterError): void {
-    this.#line?.close();
+    this.#queue?.close();
     const { code, data } = writeError(error, true, this.#shared.origin);
     this.stream?.fail(code, data);
   }
 
   cancel(): void {
-    this.#line?.close();
+    this.#queue?.close();
     this.stream?.cancel();
     this.stream?.complete();
   }
 
   onNext(payload: PayloadView): void {
     const codec = this.#codec;
-    if (isLongValue(payload) && codec instanceof LinkCodec) this.#line ??= this.#openLine(codec);
-    if (this.#line !== undefined) return this.#line.add(payload);
+    if (isLongValue(payload) && codec instanceof LinkCodec) this.#queue ??= this.#openQueue(codec);
+    if (this.#queue !== undefined) return this.#queue.add(payload);
     try {
       this.#listener.value(decodeData(codec, payload));
     } catch (cause) {
@@ -105,14 +105,14 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   onComplete(): void {
-    if (this.#line === undefined) this.#end();
-    else this.#line.after(() => this.#end());
+    if (this.#queue === undefined) this.#end();
+    else this.#queue.after(() => this.#end());
   }
 
   onFail(fault: StreamFault): void {
     const failure = readFault(fault, this.#node, this.#shared.findServerEnd?.());
-    if (this.#line === undefined) this.#listener.failed(failure);
-    else this.#line.after(() => this.#listener.failed(failure));
+    if (this.#queue === undefined) this.#listener.failed(failure);
+    else this.#queue.after(() => this.#listener.failed(failure));
   }
 
   onCredit(): void {
@@ -123,7 +123,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
     this.#listener.stopped();
   }
 
-  #openLine(codec: LinkCodec): LongValueLine {
+  #openQueue(codec: LinkCodec): LongValueQueue {
     const take = (value: unknown): void => {
       try {
         this.#listener.value(value);
@@ -131,7 +131,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
         this.#refuse(cause);
       }
     };
-    return new LongValueLine(this.#shared.clock, codec, { take, fail: (cause) => this.#refuse(cause) });
+    return new LongValueQueue(this.#shared.clock, codec, { take, fail: (cause) => this.#refuse(cause) });
   }
 
   #end(): void {

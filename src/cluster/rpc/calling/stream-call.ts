@@ -3,7 +3,7 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import { releaseSource } from '../../../core/release-source.js';
 import type { WheelEntry } from '../../../core/time/timer-wheel.js';
-import type { ActiveCall } from './call-line.js';
+import type { ActiveCall } from './call-queue.js';
 import { nameCall, rejectAtCaller } from './caller-stack.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
 import { LocalAttempt } from './local-attempt.js';
@@ -273,7 +273,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);
-      // A refusal by this node is mostly made inside the caller's own call, and has its line already.
+      // A refusal by this node is mostly made inside the caller's own call, and has its queue already.
       this.#tellFailure(error, !notExecuted || error.node !== undefined);
       return;
     }

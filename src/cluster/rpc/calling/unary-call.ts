@@ -3,7 +3,7 @@ import { after, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { isLongValue, LongValueLine, type ValueReceiver } from '../../../io/codec/long-value-line.js';
+import { isLongValue, LongValueQueue, type ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { Timing } from '../../../io/metrics/latency.js';
 import {
   type Link,
@@ -14,7 +14,7 @@ import {
   type StreamSink,
 } from '../../link/api.js';
 import { rejectAtCaller } from './caller-stack.js';
-import { CallLine, type LinedCall } from './call-line.js';
+import { CallQueue, type QueuedCall } from './call-queue.js';
 import type { CallPlan, ClientMethod } from './calling-context.js';
 import { cancelledError } from './calling-context.js';
 import { LinkCodec } from '../link-values.js';
@@ -25,10 +25,10 @@ import type { AnswerPort, ServedCall } from '../serving/served-call.js';
 import type { Target } from './target.js';
 
 /**
- * One call with one answer or none. The object implements four interfaces: the request of a stream, its sink, an entry of a `CallLine` and the
+ * One call with one answer or none. The object implements four interfaces: the request of a stream, its sink, an entry of a `CallQueue` and the
  * port of a local answer. So a call allocates one object and one promise, no closures and no timer.
  */
-export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCall {
+export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedCall {
   readonly #method: ClientMethod;
   readonly #input: unknown;
   readonly #plan: CallPlan;
@@ -36,9 +36,9 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   /** The start of the time until the deadline. */
   #begunAt: MonotonicMs;
   /** Set from `begin` until the call has its result. */
-  line: CallLine | undefined;
-  lineNext: LinedCall | undefined;
-  linePrevious: LinedCall | undefined;
+  queue: CallQueue | undefined;
+  queueNext: QueuedCall | undefined;
+  queuePrevious: QueuedCall | undefined;
   metadata: Uint8Array = emptyBytes;
   data: Uint8Array = emptyBytes;
   /** The codec that encoded `data`. */
@@ -72,7 +72,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     const { shared, retry, kind } = this.#method;
     shared.counters.calls.add();
     if (kind === 'call') this.#timing = shared.counters.latency.begin(shared.clock, this.#begunAt);
-    (this.#plan.line ?? new CallLine(shared)).add(this);
+    (this.#plan.queue ?? new CallQueue(shared)).add(this);
     this.#plan.abort?.start((reason) => this.#giveUp(cancelledError(reason), false));
     retry.earn();
     this.#try(this.#begunAt);
@@ -99,7 +99,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   }
 
   onNext(payload: PayloadView): void {
-    if (this.line === undefined) return;
+    if (this.queue === undefined) return;
     this.#markKnown();
     const codec = this.#codec ?? this.#method.codec;
     if (isLongValue(payload) && codec instanceof LinkCodec) return this.#readLong(payload, codec);
@@ -113,11 +113,11 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   }
 
   onComplete(): void {
-    if (this.line !== undefined && this.#current !== undefined && !this.#isDecoding) this.#succeed(undefined);
+    if (this.queue !== undefined && this.#current !== undefined && !this.#isDecoding) this.#succeed(undefined);
   }
 
   onFail(fault: StreamFault): void {
-    if (this.line === undefined) return;
+    if (this.queue === undefined) return;
     const end = this.#method.shared.findServerEnd?.();
     const { error, notExecuted, peerFailed } = readFault(fault, this.#target?.node ?? '', end);
     if (fault.kind === 'remote' && !notExecuted) this.#markKnown();
@@ -154,7 +154,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
 
   /** A handler of this node answers. */
   answer(value: unknown): void {
-    if (this.line === undefined) return;
+    if (this.queue === undefined) return;
     this.#method.local.checkAnswer(value);
     this.#succeed(value);
   }
@@ -168,7 +168,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   }
 
   fail(error: ClusterError, ran: boolean): void {
-    if (this.line === undefined) return;
+    if (this.queue === undefined) return;
     // Written and read as for a link, so that an error looks the same wherever the handler ran.
     const { origin } = this.#method.shared;
     this.#failed(readError(writeError(error, ran, origin), origin.node), !ran, false);
@@ -230,7 +230,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
     this.#current = served;
     // Later, so that a handler never runs inside the caller's own call, as with other nodes.
     void resolved.then(() => served.start(this.#input));
-    if (kind === 'one-way' && this.line !== undefined) this.#succeed(undefined);
+    if (kind === 'one-way' && this.queue !== undefined) this.#succeed(undefined);
   }
 
   /** The metadata of the request. */
@@ -274,13 +274,13 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   #readLong(payload: PayloadView, codec: LinkCodec): void {
     this.#isDecoding = true;
     const receiver: ValueReceiver = {
-      take: (value) => this.line !== undefined && this.#succeed(value),
+      take: (value) => this.queue !== undefined && this.#succeed(value),
       fail: (error) => {
         this.#isDecoding = false;
-        if (this.line !== undefined) this.#failed(error, false, false);
+        if (this.queue !== undefined) this.#failed(error, false, false);
       },
     };
-    new LongValueLine(this.#method.shared.clock, codec, receiver).add(payload);
+    new LongValueQueue(this.#method.shared.clock, codec, receiver).add(payload);
   }
 
   /** The link of an earlier attempt may still send the input. */
@@ -317,7 +317,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
       this.#settle();
       // A refusal speaks only for the last attempt.
       const told = notExecuted ? (past?.mayHaveRun ?? error) : error;
-      // A refusal by this node is mostly made inside the caller's own call, and has its line already.
+      // A refusal by this node is mostly made inside the caller's own call, and has its queue already.
       this.#reject(told, !notExecuted || told.node !== undefined);
       return;
     }
@@ -330,13 +330,13 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
       retriedAt: undefined,
     };
     shared.clock.setTimer(retryAt, () => {
-      if (this.line !== undefined) this.#try(shared.turn.now());
+      if (this.queue !== undefined) this.#try(shared.turn.now());
     });
   }
 
   /** Ends the call from this side and cancels it at the other. */
   #giveUp(reason: ClusterError, peerFailed: boolean): void {
-    if (this.line === undefined) return;
+    if (this.queue === undefined) return;
     const current = this.#current;
     const error = this.#mayHaveRun() ? reason : notRun(reason);
     this.#leaveTarget(peerFailed);
@@ -363,7 +363,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   #settle(): void {
     this.#timing?.end();
     this.#current = undefined;
-    this.line?.delete(this);
+    this.queue?.delete(this);
     this.#plan.abort?.stop();
   }
 

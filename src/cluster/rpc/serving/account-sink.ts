@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
-import type { ValueLine, ValueReceiver } from '../../../io/codec/long-value-line.js';
+import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { StreamFault, StreamSink } from '../../link/api.js';
 import type { AccountCall } from './link-accounts.js';
 import type { ServedCall } from './served-call.js';
@@ -15,25 +15,25 @@ export class AccountSink implements StreamSink, ValueReceiver {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
   readonly #counted: AccountCall | undefined;
-  readonly #line: ValueLine;
+  readonly #queue: ValueQueue;
   #state: 'new' | 'started' | 'refused' = 'new';
 
   constructor(
     port: StreamSink,
     call: ServedCall,
     counted: AccountCall | undefined,
-    openLine: (receiver: ValueReceiver) => ValueLine,
+    openQueue: (receiver: ValueReceiver) => ValueQueue,
   ) {
     this.#counted = counted;
     this.#port = port;
     this.#call = call;
-    this.#line = openLine(this);
+    this.#queue = openQueue(this);
   }
 
   /** A channel may begin without an item. */
   start(payload: PayloadView | undefined): void {
     if (payload === undefined) this.take(undefined);
-    else this.#line.add(payload);
+    else this.#queue.add(payload);
   }
 
   take(value: unknown): void {
@@ -52,21 +52,21 @@ export class AccountSink implements StreamSink, ValueReceiver {
   fail(error: ClusterError): void {
     const isCounted = this.#state === 'started' && error.code !== 'protocol';
     this.#state = 'refused';
-    this.#line.close();
+    this.#queue.close();
     if (isCounted) this.#call.fail(error);
     else this.#call.refuse(error);
   }
 
   onNext(payload: PayloadView): void {
-    if (this.#state !== 'refused') this.#line.add(payload);
+    if (this.#state !== 'refused') this.#queue.add(payload);
   }
 
   onComplete(): void {
-    this.#line.after(() => this.#port.onComplete());
+    this.#queue.after(() => this.#port.onComplete());
   }
 
   onFail(fault: StreamFault): void {
-    this.#line.close();
+    this.#queue.close();
     this.#port.onFail(fault);
   }
 
@@ -75,7 +75,7 @@ export class AccountSink implements StreamSink, ValueReceiver {
   }
 
   onCancel(): void {
-    this.#line.close();
+    this.#queue.close();
     this.#port.onCancel();
   }
 }

@@ -3,7 +3,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
-import type { ValueLine, ValueReceiver } from '../../../io/codec/long-value-line.js';
+import type { ValueQueue, ValueReceiver } from '../../../io/codec/long-value-queue.js';
 import type { LinkCodec } from '../link-values.js';
 
 /** A shorter value is decoded in one step, by the fastest way. */
@@ -38,7 +38,7 @@ export class LongInputs {
     this.#queue = new SliceQueue(clock);
   }
 
-  open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueLine {
+  open(account: string, codec: LinkCodec, receiver: ValueReceiver, prepare?: Preparation): ValueQueue {
     /** Each takes one value out of the queue. */
     const waiting = new Set<() => void>();
     let last: (() => void) | undefined;

@@ -4,7 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { isLongInput, LongValueLine } from '../../../io/codec/long-value-line.js';
+import { isLongInput, LongValueQueue } from '../../../io/codec/long-value-queue.js';
 import {
   type IncomingStream,
   type Interaction,
@@ -210,7 +210,7 @@ export class RpcServer {
         port,
         port.call,
         undefined,
-        (receiver) => new LongValueLine(shared.clock, codec, receiver),
+        (receiver) => new LongValueQueue(shared.clock, codec, receiver),
       );
       sink.start(payload);
       return sink;

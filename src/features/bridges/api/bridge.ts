@@ -152,7 +152,7 @@ export interface WaitingRetained {
 export interface BridgeLink {
   /** Calls of `send` that may run together. Above 1, the server MUST get the batches in the order of the calls. @defaultValue 1 */
   readonly batchesMax?: number;
-  /** The link itself notices a silent server, so `send` may take longer than `sendTimeoutMs` on a slow line. @defaultValue false */
+  /** The link itself notices a silent server, so `send` may take longer than `sendTimeoutMs` on a slow network. @defaultValue false */
   readonly hasDeadlines?: boolean;
   /**
    * Sends messages in order. Resolves when the server has confirmed them, with those that it did not take. A rejection means that the server or

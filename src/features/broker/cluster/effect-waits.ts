@@ -29,7 +29,7 @@ interface Wait {
 
 /**
  * Waits for an effect of a slot. It asks the owner of the slot again and again.
- * The owner cannot hold back its answer instead: the commands of the effect may stand in line behind that request.
+ * The owner cannot hold back its answer instead: the commands of the effect may be queued behind that request.
  */
 export class EffectWaits {
   readonly #deps: EffectWaitsDeps;

@@ -167,7 +167,7 @@ export class MessageRoutes {
   }
 }
 
-/** A job that gave up its place in the line of a sink would be overtaken by later ones. */
+/** A job that gave up its place in the queue of a sink would be overtaken by later ones. */
 const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];
 

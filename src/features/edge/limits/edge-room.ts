@@ -1,9 +1,9 @@
 import { createSerializer } from '../../../core/time/serializer.js';
 
-/** Estimated bytes of memory that the parts of all lines of one edge may take while they wait for the disk. */
+/** Estimated bytes of memory that the parts of all channels of one edge may take while they wait for the disk. */
 const heldBytesMax = 32 * 1024 * 1024;
 
-/** Limits what one edge makes a hub hold, however many lines it opens. A few packed bytes can become 17 MiB, so its parts are opened one at a time. */
+/** Limits what one edge makes a hub hold, however many channels it opens. A few packed bytes can become 17 MiB, so its parts are opened one at a time. */
 export class EdgeRoom {
   readonly #inTurn = createSerializer();
   #heldBytes = 0;

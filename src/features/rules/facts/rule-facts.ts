@@ -17,7 +17,7 @@ import type { KeyedRule } from '../state/keyed-rule.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import type { FactsLease } from './device-cache.js';
 import { findTopicDevice, hasFacts, reportEnd } from './fact-names.js';
-import { FactsLine } from './facts-line.js';
+import { FactsQueue } from './facts-queue.js';
 import { type KnownDevice, toFacts } from './known-device.js';
 
 /** Gives an event to a rule. Only an event with an id makes it throw or reject. */
@@ -28,7 +28,7 @@ export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'l
   readonly monitor: RuleMonitor;
   readonly share: TenantShare | undefined;
   readonly lease: FactsLease;
-  /** See `FactsLineDeps`. */
+  /** See `FactsQueueDeps`. */
   isFull(): boolean;
 }
 
@@ -44,7 +44,7 @@ type Next<Message> = (message: Message) => void | Promise<void>;
 export class RuleFacts {
   readonly #deps: RuleFactsDeps;
   /** Each stage has its own order: new events, events of an earlier version, and outputs. */
-  readonly #lines: readonly [FactsLine, FactsLine, FactsLine];
+  readonly #queues: readonly [FactsQueue, FactsQueue, FactsQueue];
   #name = '';
   #names: readonly string[] = [];
   #needsValues = false;
@@ -56,14 +56,18 @@ export class RuleFacts {
   constructor(deps: RuleFactsDeps) {
     this.#deps = deps;
     const load = (device: string): Promise<KnownDevice> => this.#load(device);
-    const create = (isFull: () => boolean): FactsLine =>
-      new FactsLine({ ...deps, account: deps.share?.events, load, isFull });
-    this.#lines = [create(() => deps.isFull() || this.#lacksSteps()), create(() => deps.isFull()), create(() => false)];
+    const create = (isFull: () => boolean): FactsQueue =>
+      new FactsQueue({ ...deps, account: deps.share?.events, load, isFull });
+    this.#queues = [
+      create(() => deps.isFull() || this.#lacksSteps()),
+      create(() => deps.isFull()),
+      create(() => false),
+    ];
   }
 
   /** True while events that the rule has taken wait for their facts. The state of a key then says nothing about a later event. */
   get holdsTaken(): boolean {
-    return !this.#lines[1].isEmpty;
+    return !this.#queues[1].isEmpty;
   }
 
   /** Works for this version of the rule from now on. It MUST NOT get the events that wait for other topics. */
@@ -71,7 +75,7 @@ export class RuleFacts {
     const { names, reports } = rule.facts;
     [this.#name, this.#names] = [rule.name, names];
     this.#needsValues = names.includes('latest');
-    if (!hasSameTopics) for (const line of this.#lines.slice(0, 2)) line.drop();
+    if (!hasSameTopics) for (const queue of this.#queues.slice(0, 2)) queue.drop();
     this.#ready = Promise.all([this.#deps.lease.ready(), this.#follow(this.#needsValues ? reports : [])]);
   }
 
@@ -84,16 +88,16 @@ export class RuleFacts {
   admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
-    return this.#pass(this.#lines[0], copy, id !== undefined, (one) => take(one, id, isOwn));
+    return this.#pass(this.#queues[0], copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
   /** The same for an event that has waited in the rule, perhaps since an earlier version. */
   complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
-    const line = this.#lines[1];
-    if (line.isEmpty && hasFacts(event, this.#names)) return take(event, id, isOwn);
+    const queue = this.#queues[1];
+    if (queue.isEmpty && hasFacts(event, this.#names)) return take(event, id, isOwn);
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
-    return this.#pass(line, copy, id !== undefined, (one) => take(one, id, isOwn));
+    return this.#pass(queue, copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
   /**
@@ -102,24 +106,24 @@ export class RuleFacts {
    */
   completeForwarded(taken: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = taken;
-    const line = this.#lines[1];
-    const device = line.isEmpty && hasFacts(event, this.#names) ? undefined : this.#findDevice(event);
+    const queue = this.#queues[1];
+    const device = queue.isEmpty && hasFacts(event, this.#names) ? undefined : this.#findDevice(event);
     if (device === undefined) return event;
     const known = this.#find(device);
-    if (!line.has(device) && hasFacts(event, this.#names)) return event;
-    if (!line.has(device) && known !== undefined) return this.#attach(event, known);
-    if (id === undefined) void this.#pass(line, event, false, (one) => keyed.take(taken.key, one));
+    if (!queue.has(device) && hasFacts(event, this.#names)) return event;
+    if (!queue.has(device) && known !== undefined) return this.#attach(event, known);
+    if (id === undefined) void this.#pass(queue, event, false, (one) => keyed.take(taken.key, one));
     else void this.#ready.then(() => this.#deps.lease.cache.prepare(device, this.#needsValues));
     return undefined;
   }
 
   /** Runs the actions for an output. One without an event, or of an earlier version, gets the present facts. If those cannot be read, only the actions that need them fail. */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
-    const line = this.#lines[2];
-    if (line.isEmpty && hasFacts(output, this.#names)) return run(output);
+    const queue = this.#queues[2];
+    if (queue.isEmpty && hasFacts(output, this.#names)) return run(output);
     const device = this.#findDevice(output) ?? findDevice();
     const running =
-      device === undefined ? run(output) : this.#passAs(device, line, { message: output, isAwaited: true }, run);
+      device === undefined ? run(output) : this.#passAs(device, queue, { message: output, isAwaited: true }, run);
     return running?.catch(() => (this.#isClosed ? undefined : run(output)));
   }
 
@@ -127,7 +131,7 @@ export class RuleFacts {
   runKept(event: RuleMessage, run: RunActions): Promise<void> | undefined {
     const device = this.#findDevice(event);
     if (device === undefined) return run(event);
-    return this.#passAs(device, this.#lines[2], { message: event, isAwaited: true }, run)?.catch(async () => {
+    return this.#passAs(device, this.#queues[2], { message: event, isAwaited: true }, run)?.catch(async () => {
       if (!this.#isClosed) await sleep(this.#deps.clock, retryMs);
       if (!this.#isClosed) await this.runKept(event, run);
     });
@@ -136,14 +140,14 @@ export class RuleFacts {
   /** Waits up to this time for the events, and drops the rest. */
   async drain(waitMs: number): Promise<void> {
     const { clock } = this.#deps;
-    const isEmpty = (): boolean => this.#lines.every((line) => line.isEmpty);
+    const isEmpty = (): boolean => this.#queues.every((queue) => queue.isEmpty);
     await waitUntil(clock, waitMs, isEmpty, (check) => every(clock, 10, check));
-    for (const line of this.#lines.slice(0, 2)) line.drop();
+    for (const queue of this.#queues.slice(0, 2)) queue.drop();
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const line of this.#lines) line.drop();
+    for (const queue of this.#queues) queue.drop();
     void this.#follow([]);
     this.#deps.lease.close();
   }
@@ -168,32 +172,32 @@ export class RuleFacts {
   }
 
   #pass<Message extends RuleMessage>(
-    line: FactsLine,
+    queue: FactsQueue,
     message: Message,
     isAwaited: boolean,
     next: Next<Message>,
   ): void | Promise<void> {
     const device = this.#findDevice(message);
     if (device === undefined) return next(message);
-    const passed = this.#passAs(device, line, { message, isAwaited }, next);
+    const passed = this.#passAs(device, queue, { message, isAwaited }, next);
     // The subscription to the reports may get this one later, or has got it before its reading began.
-    if (this.#needsValues && line === this.#lines[0]) this.#onReport(device, message);
+    if (this.#needsValues && queue === this.#queues[0]) this.#onReport(device, message);
     return passed;
   }
 
   #passAs<Message extends RuleMessage>(
     device: string,
-    line: FactsLine,
+    queue: FactsQueue,
     { message, isAwaited }: { readonly message: Message; readonly isAwaited: boolean },
     next: Next<Message>,
   ): Promise<void> | undefined {
     const isComplete = hasFacts(message, this.#names);
-    if (isComplete && !line.has(device)) return next(message) ?? undefined;
+    if (isComplete && !queue.has(device)) return next(message) ?? undefined;
     const known = this.#find(device);
-    const mustWait = line.has(device) || (line === this.#lines[0] && this.#lacksSteps());
+    const mustWait = queue.has(device) || (queue === this.#queues[0] && this.#lacksSteps());
     if (known !== undefined && !mustWait) return next(this.#attach(message, known)) ?? undefined;
     const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
-    return line.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
+    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known, run });
   }
 
   /** A tenant pays for joining the latest values of each event. */

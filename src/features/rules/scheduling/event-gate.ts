@@ -6,7 +6,7 @@ import type { WorkMeter } from '../../../expression/work-meter.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { RuleScheduler } from './rule-scheduler.js';
-import { WaitingLine } from './waiting-line.js';
+import { WaitingQueue } from './waiting-queue.js';
 
 /** What a gate needs. */
 export interface EventGateDeps {
@@ -31,13 +31,13 @@ export class EventGate {
   /** For the outputs of a rule with state. Its outbox keeps their order, so no event waits for them. */
   readonly outputScheduler: RuleScheduler;
   readonly #deps: EventGateDeps;
-  readonly #line: WaitingLine<Waiting>;
+  readonly #queue: WaitingQueue<Waiting>;
 
   constructor(deps: EventGateDeps, meter: WorkMeter) {
     this.#deps = deps;
     this.scheduler = new RuleScheduler({ ...deps, resumed: () => this.wake() }, meter);
     this.outputScheduler = new RuleScheduler({ ...deps, resumed: () => undefined }, meter);
-    this.#line = new WaitingLine({
+    this.#queue = new WaitingQueue({
       ...deps,
       isBlocked: () => this.scheduler.isPausing || deps.isFull(),
       run: ({ run }) => run(),
@@ -50,7 +50,7 @@ export class EventGate {
 
   /** True if the rule has events that it has not finished, because work pauses. */
   get isBusy(): boolean {
-    return this.#line.size > 0 || this.scheduler.isPausing;
+    return this.#queue.size > 0 || this.scheduler.isPausing;
   }
 
   /** Gives an event to the rule, now or when its turn comes. */
@@ -68,12 +68,12 @@ export class EventGate {
   }
 
   wake(): void {
-    this.#line.wake();
+    this.#queue.wake();
   }
 
   /** Waits up to this time for the events and the work that pauses, and drops the other events. */
   drain(waitMs: number): Promise<void> {
-    return this.#line.drain(waitMs, () => this.scheduler.isPausing);
+    return this.#queue.drain(waitMs, () => this.scheduler.isPausing);
   }
 
   #takeNow(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
@@ -81,11 +81,11 @@ export class EventGate {
     return this.#deps.take(event, id, isOwn);
   }
 
-  /** The bus does not wait for such an event, because only the line knows its bytes. */
+  /** The bus does not wait for such an event, because only the queue knows its bytes. */
   #takeLater(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
     const bytes = messageToHeapBytes(event);
     const take = async (): Promise<void> => this.#takeNow(event, id, isOwn);
-    if (id === undefined) return void this.#line.add({ run: () => void take() }, bytes);
-    return new Promise((resolve, reject) => void this.#line.add({ run: () => resolve(take()), reject }, bytes));
+    if (id === undefined) return void this.#queue.add({ run: () => void take() }, bytes);
+    return new Promise((resolve, reject) => void this.#queue.add({ run: () => resolve(take()), reject }, bytes));
   }
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../core/clock.js';
 import { endTurnWith, SliceQueue } from '../../../core/time/slices.js';
-import { LoadLine } from './load-line.js';
+import { LoadQueue } from './load-queue.js';
 
 /** The steps that the rules of the operator may take together in one turn of the event loop, before their work pauses. */
 export const turnSteps = 200_000;
@@ -11,14 +11,14 @@ export class NodeTurn {
   /** Work that has paused. Only one has unfinished results in memory. */
   readonly slices: SliceQueue;
   /** Reads keys and latest values after a start or a change. Also for the rules of tenants. */
-  readonly loads: LoadLine;
+  readonly loads: LoadQueue;
   /** The same for the records of timers and outputs that are due, which do not wait for `loads`. */
-  readonly due: LoadLine;
-  /** Of the events that wait in all lines. */
+  readonly due: LoadQueue;
+  /** Of the events that wait in all queues. */
   waitingBytes = 0;
   readonly #clock: Clock;
   /** In the order in which they get steps. */
-  readonly #lines = new Set<() => void>();
+  readonly #queues = new Set<() => void>();
   #isPlanned = false;
   #hasSkipped = false;
   #used = 0;
@@ -26,8 +26,8 @@ export class NodeTurn {
   private constructor(clock: Clock) {
     this.#clock = clock;
     this.slices = new SliceQueue(clock);
-    this.loads = new LoadLine(clock, 512 * 1024);
-    this.due = new LoadLine(clock, 256 * 1024);
+    this.loads = new LoadQueue(clock, 512 * 1024);
+    this.due = new LoadQueue(clock, 256 * 1024);
   }
 
   static of(clock: Clock): NodeTurn {
@@ -50,30 +50,30 @@ export class NodeTurn {
     this.#used += steps;
   }
 
-  /** Runs a line once in a later turn, after the lines that have waited longer. Idempotent until then. */
-  plan(runLine: () => void): void {
-    this.#lines.add(runLine);
-    this.#planLines();
+  /** Runs a queue once in a later turn, after the queues that have waited longer. Idempotent until then. */
+  plan(runQueue: () => void): void {
+    this.#queues.add(runQueue);
+    this.#planQueues();
   }
 
-  #planLines(): void {
-    if (this.#isPlanned || this.#lines.size === 0) return;
+  #planQueues(): void {
+    if (this.#isPlanned || this.#queues.size === 0) return;
     this.#isPlanned = true;
-    endTurnWith(this.#clock, () => this.#runLines());
+    endTurnWith(this.#clock, () => this.#runQueues());
   }
 
-  /** New events may use up every turn, so the first line is skipped only once. */
-  #runLines(): void {
+  /** New events may use up every turn, so the first queue is skipped only once. */
+  #runQueues(): void {
     this.#hasSkipped = this.stepsLeft === 0 && !this.#hasSkipped;
     try {
-      for (const runLine of this.#hasSkipped ? [] : [...this.#lines]) {
-        this.#lines.delete(runLine);
-        runLine();
+      for (const runQueue of this.#hasSkipped ? [] : [...this.#queues]) {
+        this.#queues.delete(runQueue);
+        runQueue();
         if (this.stepsLeft === 0) break;
       }
     } finally {
       this.#isPlanned = false;
-      this.#planLines();
+      this.#planQueues();
     }
   }
 

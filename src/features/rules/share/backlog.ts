@@ -17,7 +17,7 @@ export interface BacklogDeps<Item> {
   run(item: Item): void;
 }
 
-interface Line {
+interface Queue {
   readonly size: number;
   runOne(): boolean;
 }
@@ -29,10 +29,10 @@ const retryMs = 20;
 const itemWeight = 0.5;
 
 /** The backlogs of each tenant that have items, in the order of their turns. */
-const waitingLines = new WeakMap<TenantShare, Set<Line>>();
+const waitingQueues = new WeakMap<TenantShare, Set<Queue>>();
 
 /** The events of one rule that wait for the steps of their tenant, in order. The rules of a tenant take turns. */
-export class Backlog<Item> implements Line {
+export class Backlog<Item> implements Queue {
   readonly #deps: BacklogDeps<Item>;
   readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
   /** To report a loss is far more work than to count it. */
@@ -61,9 +61,9 @@ export class Backlog<Item> implements Line {
     }
     share.events.bytes += bytes;
     this.#queue.push([item, bytes]);
-    const lines = waitingLines.get(share);
-    if (lines !== undefined) return void lines.add(this);
-    waitingLines.set(share, new Set([this]));
+    const queues = waitingQueues.get(share);
+    if (queues !== undefined) return void queues.add(this);
+    waitingQueues.set(share, new Set([this]));
     return runLater(clock, share);
   }
 
@@ -100,20 +100,20 @@ function runInTurn(clock: Clock, share: TenantShare): void {
   const turns = tenantTurnsOf(clock);
   const { tenant } = share.budget;
   turns.run(tenant, () => {
-    const lines = waitingLines.get(share) ?? new Set();
-    const blocked: Line[] = [];
-    // A line that has run goes to the end of the set, so this loop meets it again.
-    for (const line of lines) {
+    const queues = waitingQueues.get(share) ?? new Set();
+    const blocked: Queue[] = [];
+    // A queue that has run goes to the end of the set, so this loop meets it again.
+    for (const queue of queues) {
       if (turns.isFull(tenant)) break;
-      lines.delete(line);
-      if (line.runOne()) {
+      queues.delete(queue);
+      if (queue.runOne()) {
         turns.count(tenant, itemWeight);
-        lines.add(line);
-      } else if (line.size > 0) blocked.push(line);
+        queues.add(queue);
+      } else if (queue.size > 0) blocked.push(queue);
     }
-    const next = new Set([...blocked, ...lines]);
-    if (next.size === 0) return void waitingLines.delete(share);
-    waitingLines.set(share, next);
-    return lines.size > 0 ? runInTurn(clock, share) : runLater(clock, share);
+    const next = new Set([...blocked, ...queues]);
+    if (next.size === 0) return void waitingQueues.delete(share);
+    waitingQueues.set(share, next);
+    return queues.size > 0 ? runInTurn(clock, share) : runLater(clock, share);
   });
 }

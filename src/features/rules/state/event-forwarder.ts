@@ -36,7 +36,7 @@ interface Batch {
 }
 
 /** The events for one slot. All its calls go to one key, which keeps them in order. */
-interface Line {
+interface Queue {
   readonly slot: number;
   readonly key: string;
   readonly batches: Batch[];
@@ -48,7 +48,7 @@ interface Line {
 /** Sends events to the owners of their keys. Events collect while a call is on its way. Each of them counts once, also if the owner dies. */
 export class EventForwarder {
   readonly #deps: ForwarderDeps;
-  readonly #lines = new Map<number, Line>();
+  readonly #queues = new Map<number, Queue>();
   #isTimerSet = false;
   #bytes = 0;
   /** Events wait here until it resolves. */
@@ -59,7 +59,7 @@ export class EventForwarder {
   }
 
   get isIdle(): boolean {
-    return this.#lines.size === 0;
+    return this.#queues.size === 0;
   }
 
   /** Lets events wait until this work and that of earlier calls has ended. The caller handles its error. */
@@ -70,14 +70,14 @@ export class EventForwarder {
 
   /** True if the next event of a slot must wait behind others. */
   isBusy(slot: number): boolean {
-    return this.#gate !== undefined || (this.#lines.size > 0 && this.#lines.has(slot));
+    return this.#gate !== undefined || (this.#queues.size > 0 && this.#queues.has(slot));
   }
 
   /** True if the next event of a key must wait behind others. */
   holds(slot: number, key: string): boolean {
     if (this.#gate !== undefined) return true;
-    const line = this.#lines.get(slot);
-    return line !== undefined && [...line.sent, ...line.batches].some(({ keys }) => keys.has(key));
+    const queue = this.#queues.get(slot);
+    return queue !== undefined && [...queue.sent, ...queue.batches].some(({ keys }) => keys.has(key));
   }
 
   /** Throws `invalid-value`. For an event with an id it returns a promise, which resolves when the owner has kept its effect. */
@@ -93,12 +93,12 @@ export class EventForwarder {
       this.#lose(1, error);
       return undefined;
     }
-    const known = this.#lines.get(slot);
-    const line = known ?? { slot, key, batches: [], sent: new Set() };
-    let batch = line.batches.at(-1);
+    const known = this.#queues.get(slot);
+    const queue = known ?? { slot, key, batches: [], sent: new Set() };
+    let batch = queue.batches.at(-1);
     if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
       batch = { writer: new ByteWriter(), count: 0, kept: undefined, keys: new Set() };
-      line.batches.push(batch);
+      queue.batches.push(batch);
     }
     this.#count(-batch.writer.length);
     batch.writer.block(bytes);
@@ -106,18 +106,18 @@ export class EventForwarder {
     if (id === undefined) batch.count += 1;
     else batch.kept ??= new Pending();
     this.#count(batch.writer.length);
-    if (known === undefined) void this.#open(line);
-    else if (line.sent.size > 0 && !this.#isTimerSet) this.#sendSoon();
+    if (known === undefined) void this.#open(queue);
+    else if (queue.sent.size > 0 && !this.#isTimerSet) this.#sendSoon();
     return id === undefined ? undefined : batch.kept?.promise;
   }
 
   /** Resolves when the events that wait for a slot now have reached its owner, or are given up. */
   async drain(slot: number): Promise<void> {
     await this.#gate;
-    const line = this.#lines.get(slot);
-    if (line === undefined) return;
-    this.#send(line);
-    await line.lastCall;
+    const queue = this.#queues.get(slot);
+    if (queue === undefined) return;
+    this.#send(queue);
+    await queue.lastCall;
   }
 
   /** An event with an id needs only one free byte of its tenant. Otherwise one that is larger than the whole room could never pass. */
@@ -132,10 +132,10 @@ export class EventForwarder {
     if (this.#gate === gate) this.#gate = undefined;
   }
 
-  async #open(line: Line): Promise<void> {
-    this.#lines.set(line.slot, line);
+  async #open(queue: Queue): Promise<void> {
+    this.#queues.set(queue.slot, queue);
     await this.#gate;
-    this.#send(line);
+    this.#send(queue);
   }
 
   #sendSoon(): void {
@@ -143,22 +143,22 @@ export class EventForwarder {
     this.#isTimerSet = true;
     clock.setTimer(after(clock.now(), waitMsMax), () => {
       this.#isTimerSet = false;
-      for (const line of this.#lines.values()) if (line.sent.size > 0) this.#send(line);
+      for (const queue of this.#queues.values()) if (queue.sent.size > 0) this.#send(queue);
     });
   }
 
-  #send(line: Line): void {
-    for (const batch of line.batches.splice(0)) line.lastCall = this.#call(line, batch);
-    if (line.sent.size === 0) this.#lines.delete(line.slot);
+  #send(queue: Queue): void {
+    for (const batch of queue.batches.splice(0)) queue.lastCall = this.#call(queue, batch);
+    if (queue.sent.size === 0) this.#queues.delete(queue.slot);
   }
 
-  async #call(line: Line, batch: Batch): Promise<void> {
+  async #call(queue: Queue, batch: Batch): Promise<void> {
     const { writer, count, kept } = batch;
     const { role, codec, clockId } = this.#deps;
-    line.sent.add(batch);
+    queue.sent.add(batch);
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
-      const answer = await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
+      const answer = await role.call({ key: queue.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
       const [refusal] = kept === undefined ? [] : readList<[unknown]>(codec, answer);
       // The owner has taken the events without an id all the same.
       if (typeof refusal === 'string') kept?.reject(new ClusterError('overloaded', refusal));
@@ -168,8 +168,8 @@ export class EventForwarder {
       this.#lose(count, error);
     }
     this.#count(-writer.length);
-    line.sent.delete(batch);
-    if (line.sent.size === 0) this.#send(line);
+    queue.sent.delete(batch);
+    if (queue.sent.size === 0) this.#send(queue);
   }
 
   #count(bytes: number): void {

@@ -1,6 +1,6 @@
 import { shareRetryMs } from '../../../expression/budget.js';
-import type { KeyLine } from '../scheduling/key-line.js';
-import { keyCostBytes } from '../scheduling/load-line.js';
+import type { KeyQueue } from '../scheduling/key-queue.js';
+import { keyCostBytes } from '../scheduling/load-queue.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import type { KeyStore, KeyStoreDeps } from './key-store.js';
 import type { Outbox } from './outbox.js';
@@ -11,7 +11,7 @@ export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | '
   readonly outbox: Pick<Outbox, 'fill'>;
   /** Both only for a rule of the operator. */
   readonly scheduler?: RuleScheduler | undefined;
-  readonly line?: Pick<KeyLine, 'oldestMs'> | undefined;
+  readonly queue?: Pick<KeyQueue, 'oldestMs'> | undefined;
   isPaused(): boolean;
   /** A timer has changed its key. */
   changed(nowMs: number): void;
@@ -33,7 +33,7 @@ export class KeyTimers {
     this.#deps = deps;
   }
 
-  /** When to call `endSome`. `Infinity` after a call that has used up its bytes, because its `LoadLine` makes the next one. */
+  /** When to call `endSome`. `Infinity` after a call that has used up its bytes, because its `LoadQueue` makes the next one. */
   get nextMs(): number {
     return this.#isBehind ? Infinity : this.#findDueMs();
   }
@@ -85,7 +85,7 @@ export class KeyTimers {
   }
 
   #oldestEventMs(): number {
-    return this.#deps.line?.oldestMs ?? Infinity;
+    return this.#deps.queue?.oldestMs ?? Infinity;
   }
 
   /** Timers use half of the outbox at most, so that events still fit. They wait for earlier events, which may stop them. */

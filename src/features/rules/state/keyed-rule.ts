@@ -10,7 +10,7 @@ import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placem
 import type { SinkRole } from '../../../state/sinks/api.js';
 import type { ReportOrder } from '../../../core/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
-import { KeyLine } from '../scheduling/key-line.js';
+import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
@@ -35,7 +35,7 @@ import { RuleState, type RuleStateDeps } from './rule-state.js';
 import { SeenIds } from './seen-ids.js';
 
 /** What a rule with state needs. */
-export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'line'> & {
+export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & {
   /** See `RuleFacts.completeForwarded`. */
   readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
   /** See `RuleFacts.holdsTaken`. */
@@ -78,9 +78,9 @@ export class KeyedRule {
   readonly #questions: ChangeQuestions | undefined;
   readonly #stopAnswers: Unlisten | undefined;
   /** The events that have reached this node as the owner of their keys, and wait for steps. */
-  readonly #backlog: Backlog<ForwardedEvent> | KeyLine;
+  readonly #backlog: Backlog<ForwardedEvent> | KeyQueue;
   /** The same for a rule of the operator. */
-  readonly #line: KeyLine | undefined;
+  readonly #queue: KeyQueue | undefined;
   readonly #keepsEvents: boolean;
   /** Slots that ended without a handover. */
   #lostCount = 0;
@@ -91,7 +91,7 @@ export class KeyedRule {
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
     this.#backlog = this.#createBacklog();
-    this.#line = this.#backlog instanceof KeyLine ? this.#backlog : undefined;
+    this.#queue = this.#backlog instanceof KeyQueue ? this.#backlog : undefined;
     const role = { ...this.#callbacks(), ...given, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
     this.role = { name, slots: role.slots, strict: given.strict === true };
     this.#role =
@@ -101,7 +101,7 @@ export class KeyedRule {
             placed: cluster.placement.join(role),
             call: (request) => cluster.placement.call({ role: name, ...request }),
           };
-    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, line: this.#line }, plan);
+    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#queue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = share === undefined && !keepsEvents ? cluster?.questions : undefined;
     this.#stopAnswers = peers?.serve(name, (bytes) =>
@@ -158,7 +158,7 @@ export class KeyedRule {
     const taken = { key, event, takenMs: state.time.now(), id };
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
-    if (isAway) this.#line?.take(key);
+    if (isAway) this.#queue?.take(key);
     if (isAway || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecall(slot, taken)) {
       return this.#forward(index, taken, id === undefined || isOwn);
     }
@@ -297,17 +297,17 @@ export class KeyedRule {
 
   /** The events of a tenant have waited for its steps already. */
   #mustWait(taken: ForwardedEvent): boolean {
-    return this.#line?.mustWait(taken) ?? this.#backlog.size > 0;
+    return this.#queue?.mustWait(taken) ?? this.#backlog.size > 0;
   }
 
   #findReadSlots(): readonly OwnedSlot[] {
     return [...this.#slots.values()].filter(({ isRead }) => isRead);
   }
 
-  #createBacklog(): Backlog<ForwardedEvent> | KeyLine {
+  #createBacklog(): Backlog<ForwardedEvent> | KeyQueue {
     const { share } = this.#deps;
     const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
-    if (share === undefined) return new KeyLine({ ...this.#deps, run, moved: () => this.state.planWrite() });
+    if (share === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.planWrite() });
     const mayRun = (): boolean => !share.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
     return new Backlog({ ...this.#deps, share, mayRun, run });
   }
@@ -341,7 +341,7 @@ export class KeyedRule {
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
     // Later events go to the next owner at once, and would overtake these.
-    this.#line?.takeAll((key) => this.#role.placed.slotOf(key) === index, slot);
+    this.#queue?.takeAll((key) => this.#role.placed.slotOf(key) === index, slot);
     this.state.releaseHeld(slot);
     this.state.writeForOthers(slot);
   }
@@ -396,7 +396,7 @@ export class KeyedRule {
         ([name]) => name.startsWith(latestMark) && !name.startsWith(seenMark),
       );
     }
-    if (request[0] !== 'describe') this.#line?.take(key, slot);
+    if (request[0] !== 'describe') this.#queue?.take(key, slot);
     const known = store.find(slot, key);
     if (request[0] === 'describe') {
       const pending = [...slot.pending].filter((one) => one.key === key).length;
@@ -456,7 +456,7 @@ export class KeyedRule {
   #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
     const { share, scheduler } = this.#deps;
     // If events of the key are left, the rule must yield.
-    this.#line?.takeSome(key, slot);
+    this.#queue?.takeSome(key, slot);
     // The share of a tenant, and the steps of a turn, can run low within one call.
     return isFirst || share !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
@@ -464,7 +464,7 @@ export class KeyedRule {
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
     const { event, id } = taken;
     const backlog = this.#backlog;
-    const mustWait = id === undefined && (backlog instanceof KeyLine ? backlog.mustWait(taken) : backlog.isBusy);
+    const mustWait = id === undefined && (backlog instanceof KeyQueue ? backlog.mustWait(taken) : backlog.isBusy);
     if (mustWait) backlog.add(taken, messageToHeapBytes(event));
     else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
     else this.state.take(slot, taken);
@@ -512,7 +512,7 @@ export class KeyedRule {
     const index = placed.slotOf(key);
     const slot = state.slot(index);
     const nowMs = state.time.now();
-    const keepsTime = this.#line !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
+    const keepsTime = this.#queue !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
     const taken = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
     // The caller writes the changes, perhaps together with its answer.
     if (owned !== undefined) return state.take(owned, taken);

@@ -3,7 +3,7 @@ import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
-import { keyCostBytes } from '../scheduling/load-line.js';
+import { keyCostBytes } from '../scheduling/load-queue.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';

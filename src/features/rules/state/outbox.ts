@@ -6,7 +6,7 @@ import { shareRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
-import type { LoadLine } from '../scheduling/load-line.js';
+import type { LoadQueue } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
@@ -58,7 +58,7 @@ const pendingBytesMax = 128 * 1024 * 1024;
 export class Outbox {
   readonly delayed: DelayedOutputs;
   readonly #deps: OutboxDeps;
-  readonly #line: LoadLine;
+  readonly #loadQueue: LoadQueue;
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
   #bytes = 0;
@@ -73,7 +73,7 @@ export class Outbox {
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps;
-    this.#line = NodeTurn.of(deps.clock).due;
+    this.#loadQueue = NodeTurn.of(deps.clock).due;
     this.delayed = new DelayedOutputs({
       clock: deps.clock,
       count: (bytes) => this.#count(bytes),
@@ -213,7 +213,7 @@ export class Outbox {
   }
 
   #runNext(): void {
-    if (this.#queue.size > 0) this.#line.begin(this.#runSome);
+    if (this.#queue.size > 0) this.#loadQueue.begin(this.#runSome);
   }
 
   /** Returns the bytes of the records that it has decoded. The other outputs are few, or small. */

@@ -8,8 +8,8 @@ import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
-import type { KeyLine } from '../scheduling/key-line.js';
-import { keyCostBytes } from '../scheduling/load-line.js';
+import type { KeyQueue } from '../scheduling/key-queue.js';
+import { keyCostBytes } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
@@ -38,7 +38,7 @@ export interface RuleStateDeps
   readonly clock: Clock;
   /** Both only for a rule of the operator. */
   readonly scheduler?: RuleScheduler | undefined;
-  readonly line?: Pick<KeyLine, 'has' | 'oldestMs'> | undefined;
+  readonly queue?: Pick<KeyQueue, 'has' | 'oldestMs'> | undefined;
   /** See `RuleHost.readReports`. It resolves with `undefined` if the directory is out of reach. */
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
   /** A device can have several keys, such as one for each channel. */
@@ -390,8 +390,8 @@ export class RuleState {
 
   /** The slot of a key, if every later owner finds the key as it is here now, and this turn has steps for a question. */
   #findConfirmed(key: string): OwnedSlot | undefined {
-    const { placed, scheduler, line } = this.#deps;
-    const slot = line?.has(key) === true ? undefined : this.slot(placed.slotOf(key));
+    const { placed, scheduler, queue } = this.#deps;
+    const slot = queue?.has(key) === true ? undefined : this.slot(placed.slotOf(key));
     if (slot === undefined || !placed.isServing(slot.index) || scheduler?.mustYield === true) return undefined;
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) || slot.unread?.has(key) === true ? undefined : slot;
   }

@@ -3,7 +3,7 @@ import { mock } from 'node:test';
 import { must } from '../../../../src/core/assert.js';
 import { PushQueue } from '../../../../src/core/collections/push-queue.js';
 import { readField } from '../../../../src/core/errors.js';
-import type { LineMessage } from '../../../../src/features/edge/edge-contract.js';
+import type { ChannelMessage } from '../../../../src/features/edge/edge-contract.js';
 import { HubPort } from '../../../../src/features/edge/hub-port.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { EdgePair } from '../edge-pair.js';
@@ -23,7 +23,7 @@ async function start() {
     position: (log: string) => client().position({ stream: 'all', log }),
     followed: (target: string) => client().followed({ stream: 'all', target, before: 1 }),
     send(log: string) {
-      const messages = new PushQueue<LineMessage>();
+      const messages = new PushQueue<ChannelMessage>();
       messages.push({ kind: 'open', stream: 'all', log });
       messages.push({ kind: 'part', from: 1, chunk: Uint8Array.of(1) });
       messages.end();

@@ -177,7 +177,7 @@ describe('a rule that reads its device', () => {
     await rule.pass(590_000);
     send('a', 2, 3);
     assert.deepEqual([await rule.pass(20_000), rule.stats.counters.lost], [[], 1]);
-    assert.equal(rule.warnings.filter((line) => line === 'a rule has lost events').length, 1);
+    assert.equal(rule.warnings.filter((queue) => queue === 'a rule has lost events').length, 1);
     await Promise.all([rule.runner.stop(), rule.simulator.runAsync(5000)]);
     assert.equal(rule.stats.counters.lost, 3);
   });

@@ -152,7 +152,7 @@ describe('long work of a rule of the operator', () => {
     rule.send('c', text);
     assert.deepEqual(await rule.changes(10), ['c raised']);
     assert.deepEqual(
-      rule.warnings.map((line) => line.includes('expressionStepsMax')),
+      rule.warnings.map((queue) => queue.includes('expressionStepsMax')),
       [true, true],
     );
   });
@@ -204,8 +204,8 @@ describe('long work of a rule of the operator', () => {
 
   it('sends the request of a step once, also in a trial', async () => {
     const rule = `{ name: r, from: /in, http: { url: 'http://127.0.0.1:1/a', body: ${count} } }`;
-    const lines = await outputsOf(rule, [{ topic: '/in', value: long }], { language: { expressionStepsMax } });
-    assert.equal(lines.length, 1);
-    assert.match(lines[0] ?? '', /2000/);
+    const queues = await outputsOf(rule, [{ topic: '/in', value: long }], { language: { expressionStepsMax } });
+    assert.equal(queues.length, 1);
+    assert.match(queues[0] ?? '', /2000/);
   });
 });

@@ -48,7 +48,7 @@ interface Subscribing {
 
 /** AWS IoT Core disconnects a client that has more filters in one SUBSCRIBE. */
 const packetFiltersMax = 8;
-/** A large message gets the time that it needs on a line of 64 kbit/s. */
+/** A large message gets the time that it needs on a link of 64 kbit/s. */
 const slowBytesPerMs = 8;
 /** Reasons for a DISCONNECT that no single message causes: busy, shutdown, keep-alive, take-over, rates, quota, administrator, move, time limit. */
 const clientRefusals: ReadonlySet<number> = new Set([0x89, 0x8b, 0x8d, 0x8e, 0x96, 0x97, 0x98, 0x9c, 0x9d, 0x9f, 0xa0]);

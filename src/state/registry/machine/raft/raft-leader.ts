@@ -254,7 +254,7 @@ export class RaftLeader {
     this.#sendSnapshotPart(peer);
   }
 
-  /** A heartbeat is the empty part at the end: the voter answers with the part that it needs. Repeated parts would pile up on a slow line. */
+  /** A heartbeat is the empty part at the end: the voter answers with the part that it needs. Repeated parts would pile up on a slow network. */
   #sendSnapshotPart(peer: FollowerProgress, what: 'next' | 'heartbeat' = 'next'): void {
     const { snapshot, term, rules } = this.#context;
     if (snapshot === undefined) return;

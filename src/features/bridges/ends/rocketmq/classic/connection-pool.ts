@@ -11,7 +11,7 @@ export interface Host {
   readonly port: number;
 }
 
-interface Line {
+interface Link {
   readonly name: string;
   readonly waiting: Map<number, { resolve(answer: Frame): void; reject(error: unknown): void }>;
   /** Requests from before the connection was open. */
@@ -25,7 +25,7 @@ export class ConnectionPool {
   readonly #server: BridgeServer;
   readonly #context: BridgeContext;
   readonly #onNotice: ((notice: Frame) => void) | undefined;
-  readonly #lines = new Map<string, Line>();
+  readonly #links = new Map<string, Link>();
   #lastId = 0;
   #isClosed = false;
 
@@ -40,71 +40,71 @@ export class ConnectionPool {
   /** Resolves with the answer, whatever its code is. */
   async call(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
     if (this.#isClosed) throw closedError();
-    const line = this.#lines.get(hostToText(to)) ?? this.#open(to);
+    const link = this.#links.get(hostToText(to)) ?? this.#open(to);
     this.#lastId = (this.#lastId + 1) % 2 ** 31;
     const id = this.#lastId;
     const bytes = requestToBytes(request, id, 0, this.#server);
-    const answer = new Promise<Frame>((resolve, reject) => void line.waiting.set(id, { resolve, reject }));
-    if (line.connection === undefined) line.unsent.push(bytes);
-    else line.connection.write(bytes);
+    const answer = new Promise<Frame>((resolve, reject) => void link.waiting.set(id, { resolve, reject }));
+    if (link.connection === undefined) link.unsent.push(bytes);
+    else link.connection.write(bytes);
     try {
-      return await within(this.#context.clock, timeoutMs, answer, `no answer of RocketMQ at ${line.name}`);
+      return await within(this.#context.clock, timeoutMs, answer, `no answer of RocketMQ at ${link.name}`);
     } catch (error) {
-      this.#end(line, error);
+      this.#end(link, error);
       throw error;
     }
   }
 
   /** Like `call`, for a small request. A host that has not answered yet must leave a part of `connectTimeout` for the others. */
   ask(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
-    const isKnown = this.#lines.get(hostToText(to))?.hasAnswered === true;
+    const isKnown = this.#links.get(hostToText(to))?.hasAnswered === true;
     return this.call(to, request, isKnown ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const line of this.#lines.values()) this.#end(line, closedError());
+    for (const link of this.#links.values()) this.#end(link, closedError());
   }
 
-  #open(to: Host): Line {
-    const line: Line = { name: hostToText(to), waiting: new Map(), unsent: [] };
-    this.#lines.set(line.name, line);
+  #open(to: Host): Link {
+    const link: Link = { name: hostToText(to), waiting: new Map(), unsent: [] };
+    this.#links.set(link.name, link);
     this.#context.dial({ ...this.#server, hosts: [to] }, to.port).then(
-      (connection) => this.#begin(line, connection),
-      (error: unknown) => this.#end(line, error),
+      (connection) => this.#begin(link, connection),
+      (error: unknown) => this.#end(link, error),
     );
-    return line;
+    return link;
   }
 
-  #begin(line: Line, connection: Connection): void {
-    if (this.#lines.get(line.name) !== line) {
+  #begin(link: Link, connection: Connection): void {
+    if (this.#links.get(link.name) !== link) {
       connection.destroy();
       return;
     }
     const splitter = new FrameSplitter();
-    line.connection = connection;
-    for (const bytes of line.unsent.splice(0)) connection.write(bytes);
+    link.connection = connection;
+    for (const bytes of link.unsent.splice(0)) connection.write(bytes);
     connection.listen({
       onBytes: (bytes) => {
         try {
-          for (const frame of splitter.add(bytes)) this.#take(line, connection, frame);
+          for (const frame of splitter.add(bytes)) this.#take(link, connection, frame);
         } catch (cause) {
-          this.#end(line, new ClusterError('protocol', `${line.name}: ${withoutCode(errorText(cause))}`, { cause }));
+          this.#end(link, new ClusterError('protocol', `${link.name}: ${withoutCode(errorText(cause))}`, { cause }));
         }
       },
       onDrain: () => undefined,
       onClosed: () => {
-        const hint = line.hasAnswered === true ? '' : ' without an answer: check the port and tls';
-        this.#end(line, new ClusterError('link-lost', `RocketMQ at ${line.name} has closed the connection${hint}`));
+        const hint = link.hasAnswered === true ? '' : ' without an answer: check the port and tls';
+        this.#end(link, new ClusterError('link-lost', `RocketMQ at ${link.name} has closed the connection${hint}`));
       },
     });
   }
 
-  #take(line: Line, connection: Connection, frame: Frame): void {
+  #take(link: Link, connection: Connection, frame: Frame): void {
     if ((frame.flag & flags.answer) !== 0) {
-      line.hasAnswered = true;
-      line.waiting.get(frame.id)?.resolve(frame);
-      line.waiting.delete(frame.id);
+      link.hasAnswered = true;
+      link.waiting.get(frame.id)?.resolve(frame);
+      link.waiting.delete(frame.id);
     } else if ((frame.flag & flags.oneWay) !== 0) this.#onNotice?.(frame);
     // A tool of the operator waits for this answer. A server that reads nothing must not fill the memory with them.
     else if (connection.bufferedBytes === 0) {
@@ -112,11 +112,11 @@ export class ConnectionPool {
     }
   }
 
-  #end(line: Line, error: unknown): void {
-    if (this.#lines.get(line.name) !== line) return;
-    this.#lines.delete(line.name);
-    line.connection?.destroy();
-    for (const call of line.waiting.values()) call.reject(error);
+  #end(link: Link, error: unknown): void {
+    if (this.#links.get(link.name) !== link) return;
+    this.#links.delete(link.name);
+    link.connection?.destroy();
+    for (const call of link.waiting.values()) call.reject(error);
   }
 }
 

@@ -1,7 +1,7 @@
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import type { PartLine } from './hub-connection.js';
+import type { PartChannel } from './hub-connection.js';
 import type { ByteThrottle } from './byte-throttle.js';
-import type { EdgeMethods, LineMessage } from './edge-contract.js';
+import type { EdgeMethods, ChannelMessage } from './edge-contract.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** What is sent, and how fast. */
@@ -12,9 +12,9 @@ interface Way {
 
 /** Passes messages on no faster than the limit allows. */
 async function* throttledMessages(
-  messages: AsyncIterable<LineMessage>,
+  messages: AsyncIterable<ChannelMessage>,
   throttle: ByteThrottle,
-): AsyncGenerator<LineMessage, undefined> {
+): AsyncGenerator<ChannelMessage, undefined> {
   for await (const message of messages) {
     if (message.kind === 'part') await throttle.take(message.chunk.length);
     yield message;
@@ -22,8 +22,8 @@ async function* throttledMessages(
 }
 
 /** Begins to send a log to a hub, with many parts on their way at once. The channel keeps their order. */
-export function openLine(client: ServiceClient<EdgeMethods>, stream: string, { log, throttle }: Way): PartLine {
-  const messages = new PushQueue<LineMessage>();
+export function openChannel(client: ServiceClient<EdgeMethods>, stream: string, { log, throttle }: Way): PartChannel {
+  const messages = new PushQueue<ChannelMessage>();
   messages.push({ kind: 'open', stream, log });
   const close = new AbortController();
   return {

@@ -11,8 +11,8 @@ import type { RuleMonitor } from '../rule-monitor.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { KnownDevice } from './known-device.js';
 
-/** What a line needs. */
-export interface FactsLineDeps {
+/** What a queue needs. */
+export interface FactsQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
   /** The room for the waiting events of a tenant. */
@@ -24,7 +24,7 @@ export interface FactsLineDeps {
 }
 
 /** An event or an output that waits. */
-export interface LineItem {
+export interface QueueItem {
   readonly bytes: number;
   /** Its sender hears how it ends. */
   readonly isAwaited: boolean;
@@ -35,7 +35,7 @@ export interface LineItem {
 }
 
 interface Waiting {
-  readonly item: LineItem;
+  readonly item: QueueItem;
   readonly untilMs: number;
   readonly end: Pending | undefined;
 }
@@ -54,15 +54,15 @@ const fullMs = 10;
 const deviceBytes = 2000;
 
 /** Holds events until their device is read. Each device has its own queue, so one that cannot be read holds up no other. */
-export class FactsLine {
-  readonly #deps: FactsLineDeps;
+export class FactsQueue {
+  readonly #deps: FactsQueueDeps;
   readonly #turn: NodeTurn;
   readonly #queues = new Map<string, DeviceQueue>();
   /** The queues whose first item can run. */
   readonly #ready = new Set<DeviceQueue>();
   #isResting = false;
 
-  constructor(deps: FactsLineDeps) {
+  constructor(deps: FactsQueueDeps) {
     this.#deps = deps;
     this.#turn = NodeTurn.of(deps.clock);
   }
@@ -77,7 +77,7 @@ export class FactsLine {
   }
 
   /** For an awaited item it returns a promise, which rejects if the item is given up. Other items then count as lost. */
-  add(device: string, item: LineItem): Promise<void> | undefined {
+  add(device: string, item: QueueItem): Promise<void> | undefined {
     const { clock, monitor } = this.#deps;
     const end = item.isAwaited ? new Pending() : undefined;
     const waiting = { item, end, untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : otherMsMax) };
@@ -111,7 +111,7 @@ export class FactsLine {
   }
 
   /** An awaited event needs only one free byte. Otherwise one that is larger than the whole room could never pass. */
-  #findRefusal({ bytes, isAwaited }: LineItem): ClusterError | undefined {
+  #findRefusal({ bytes, isAwaited }: QueueItem): ClusterError | undefined {
     const { account } = this.#deps;
     if (account !== undefined) return account.hasRoom(isAwaited ? 1 : bytes) ? undefined : account.refuse();
     if (this.#turn.waitingBytes <= findAccountValueHeapMax(readHeapLimit())) return undefined;

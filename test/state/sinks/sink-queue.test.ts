@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
 import { Concerns } from '../../../src/host/concerns.js';
-import { Delivery, SinkLine } from '../../../src/state/sinks/sink-line.js';
+import { Delivery, SinkQueue } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
-describe('the line to a sink', () => {
+describe('the queue to a sink', () => {
   it('repeats many events seldom while all are refused, and brings them in order when there is room', async () => {
     const clock = new Simulator({ seed: 1 });
     const full = new ClusterError('disk-full', 'the stream is full');
@@ -12,7 +12,7 @@ describe('the line to a sink', () => {
     const taken: string[] = [];
     let refusedCount = 0;
     let isFull = true;
-    const line = new SinkLine({
+    const queue = new SinkQueue({
       id: 'stream s',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
@@ -25,7 +25,7 @@ describe('the line to a sink', () => {
     });
     for (const id of ids) {
       const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
-      line.add(new Delivery(event, undefined, Infinity, () => undefined));
+      queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     }
     await clock.runAsync(1000);
     assert.ok(refusedCount <= 3 * ids.length, `${refusedCount} attempts`);
@@ -41,7 +41,7 @@ describe('the line to a sink', () => {
     const taken: string[] = [];
     let repeatedCount = 0;
     let isBusy = true;
-    const line = new SinkLine({
+    const queue = new SinkQueue({
       id: 'rule r',
       explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
@@ -55,7 +55,7 @@ describe('the line to a sink', () => {
     });
     for (const id of ids) {
       const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
-      line.add(new Delivery(event, undefined, Infinity, () => undefined));
+      queue.add(new Delivery(event, undefined, Infinity, () => undefined));
     }
     await clock.runAsync(1000);
     assert.ok(repeatedCount <= 40, `${repeatedCount} repetitions`);
@@ -72,7 +72,7 @@ describe('the line to a sink', () => {
     it(end, async () => {
       const clock = new Simulator({ seed: 1 });
       const concerns = new Concerns(clock);
-      const line = new SinkLine({
+      const queue = new SinkQueue({
         id: 'stream s',
         explain: () => ({ cause: '', remedy: '', isAway }),
         clock,
@@ -81,7 +81,7 @@ describe('the line to a sink', () => {
       });
       const add = (id: string): void => {
         const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
-        line.add(new Delivery(event, undefined, clock.now() + 20_000, () => undefined));
+        queue.add(new Delivery(event, undefined, clock.now() + 20_000, () => undefined));
       };
       add('hangs');
       await clock.runAsync(21_000);

@@ -38,8 +38,8 @@ export interface Silence {
   readonly isAway: boolean;
 }
 
-/** What a line needs. */
-export interface SinkLineDeps {
+/** What a queue needs. */
+export interface SinkQueueDeps {
   readonly id: string;
   readonly explain: () => Silence;
   readonly clock: Clock;
@@ -71,8 +71,8 @@ const idleConcernMs = 60_000;
 const deliveriesMax = 100_000;
 
 /** Brings events to one sink. After a failure they wait, and are sent again in their order. */
-export class SinkLine {
-  readonly #deps: SinkLineDeps;
+export class SinkQueue {
+  readonly #deps: SinkQueueDeps;
   readonly #open = new LiveList<Delivery>();
   readonly #unsent = new Set<Delivery>();
   /** They wait for the next beat. */
@@ -88,7 +88,7 @@ export class SinkLine {
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
 
-  constructor(deps: SinkLineDeps) {
+  constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
   }
 

@@ -19,7 +19,7 @@ export interface ValueReceiver {
 }
 
 /** The values of one stream, in their order. */
-export interface ValueLine {
+export interface ValueQueue {
   /** Decodes a value now if one slice is enough and none waits before it, and else later. */
   add(payload: PayloadView): void;
   /** Runs after the values that wait. */
@@ -29,7 +29,7 @@ export interface ValueLine {
 }
 
 /** Decodes the values of one stream. */
-export interface LineDecoder extends Pick<Codec, 'decode'> {
+export interface QueueDecoder extends Pick<Codec, 'decode'> {
   decodeInSlices(bytes: Uint8Array): Sliced<unknown>;
 }
 
@@ -51,7 +51,7 @@ export function isLongInput(payload: PayloadView, headers: Readonly<Record<strin
 }
 
 /** For values that are all self-contained. */
-export function toLineDecoder(codec: LaneCodec): LineDecoder {
+export function toQueueDecoder(codec: LaneCodec): QueueDecoder {
   return {
     decode: (bytes) => codec.decode(bytes),
     *decodeInSlices(bytes) {
@@ -62,13 +62,13 @@ export function toLineDecoder(codec: LaneCodec): LineDecoder {
 }
 
 /** The values of a stream from another node, from its first long one on. Long ones are decoded in slices, and keep their bytes. None is refused. */
-export class LongValueLine implements ValueLine {
+export class LongValueQueue implements ValueQueue {
   readonly #held: HeldWorks;
-  readonly #decoder: LineDecoder;
+  readonly #decoder: QueueDecoder;
   readonly #receiver: ValueReceiver;
   #isOpen = true;
 
-  constructor(clock: Clock, decoder: LineDecoder, receiver: ValueReceiver) {
+  constructor(clock: Clock, decoder: QueueDecoder, receiver: ValueReceiver) {
     this.#held = new HeldWorks(findCodecQueue(clock));
     this.#decoder = decoder;
     this.#receiver = receiver;

@@ -3,31 +3,31 @@ import type { ClusterError } from '../../../core/errors.js';
 import type { TimerWheel, WheelEntry } from '../../../core/time/timer-wheel.js';
 import type { Live, LiveList } from '../../../core/collections/live-list.js';
 
-/** Something that ends when the node stops: a line of calls, or a call with many items. */
+/** Something that ends when the node stops: a queue of calls, or a call with many items. */
 export interface ActiveCall extends Live<ActiveCall> {
   /** Number of calls in it. */
   readonly callCount: number;
   abandon(error: ClusterError): void;
 }
 
-/** A call with one answer. The `line…` fields belong to its line and start as `undefined`. */
-export interface LinedCall {
+/** A call with one answer. The `queue…` fields belong to its queue and start as `undefined`. */
+export interface QueuedCall {
   /** Infinite when the call has no deadline. */
   readonly deadlineAt: MonotonicMs;
-  line: CallLine | undefined;
-  lineNext: LinedCall | undefined;
-  linePrevious: LinedCall | undefined;
-  /** The deadline has passed. The call MUST leave the line or move its deadline. */
+  queue: CallQueue | undefined;
+  queueNext: QueuedCall | undefined;
+  queuePrevious: QueuedCall | undefined;
+  /** The deadline has passed. The call MUST leave the queue or move its deadline. */
   onDeadline(): void;
   abandon(error: ClusterError): void;
 }
 
 /**
- * Calls with the same timeout, in the order in which they began, so that the first has the earliest deadline. Only the line is in the timer
+ * Calls with the same timeout, in the order in which they began, so that the first has the earliest deadline. Only the queue is in the timer
  * wheel and in the list of active calls, not each call, which saves 8 % of the time of a small call. A call that moves its deadline
  * keeps its place: the calls behind it began later, and move theirs in the same way.
  */
-export class CallLine implements WheelEntry, ActiveCall {
+export class CallQueue implements WheelEntry, ActiveCall {
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
   wheelSlot = -1;
@@ -37,11 +37,11 @@ export class CallLine implements WheelEntry, ActiveCall {
   isLive = false;
   readonly #deadlines: TimerWheel;
   readonly #active: LiveList<ActiveCall>;
-  #first: LinedCall | undefined;
-  #last: LinedCall | undefined;
+  #first: QueuedCall | undefined;
+  #last: QueuedCall | undefined;
   #size = 0;
 
-  constructor({ deadlines, active }: CallLineDeps) {
+  constructor({ deadlines, active }: CallQueueDeps) {
     this.#deadlines = deadlines;
     this.#active = active;
   }
@@ -50,15 +50,15 @@ export class CallLine implements WheelEntry, ActiveCall {
     return this.#size;
   }
 
-  /** Adds a call that is in no line. Its deadline MUST NOT be earlier than that of the last one. */
-  add(call: LinedCall): void {
+  /** Adds a call that is in no queue. Its deadline MUST NOT be earlier than that of the last one. */
+  add(call: QueuedCall): void {
     const last = this.#last;
-    call.line = this;
-    call.linePrevious = last;
+    call.queue = this;
+    call.queuePrevious = last;
     this.#last = call;
     this.#size += 1;
     if (last !== undefined) {
-      last.lineNext = call;
+      last.queueNext = call;
       return;
     }
     this.#first = call;
@@ -66,17 +66,17 @@ export class CallLine implements WheelEntry, ActiveCall {
     this.#watch(call);
   }
 
-  /** Removes a call. Does nothing when it is not in this line. */
-  delete(call: LinedCall): void {
-    if (call.line !== this) return;
-    const { lineNext, linePrevious } = call;
-    if (linePrevious === undefined) this.#first = lineNext;
-    else linePrevious.lineNext = lineNext;
-    if (lineNext === undefined) this.#last = linePrevious;
-    else lineNext.linePrevious = linePrevious;
-    call.line = undefined;
-    call.lineNext = undefined;
-    call.linePrevious = undefined;
+  /** Removes a call. Does nothing when it is not in this queue. */
+  delete(call: QueuedCall): void {
+    if (call.queue !== this) return;
+    const { queueNext, queuePrevious } = call;
+    if (queuePrevious === undefined) this.#first = queueNext;
+    else queuePrevious.queueNext = queueNext;
+    if (queueNext === undefined) this.#last = queuePrevious;
+    else queueNext.queuePrevious = queuePrevious;
+    call.queue = undefined;
+    call.queueNext = undefined;
+    call.queuePrevious = undefined;
     this.#size -= 1;
     if (this.#size > 0) return;
     this.#active.delete(this);
@@ -84,8 +84,8 @@ export class CallLine implements WheelEntry, ActiveCall {
   }
 
   abandon(error: ClusterError): void {
-    const calls: LinedCall[] = [];
-    for (let call = this.#first; call !== undefined; call = call.lineNext) calls.push(call);
+    const calls: QueuedCall[] = [];
+    for (let call = this.#first; call !== undefined; call = call.queueNext) calls.push(call);
     for (const call of calls) call.abandon(error);
   }
 
@@ -95,13 +95,13 @@ export class CallLine implements WheelEntry, ActiveCall {
     if (this.#first !== undefined) this.#watch(this.#first);
   }
 
-  #watch({ deadlineAt }: LinedCall): void {
+  #watch({ deadlineAt }: QueuedCall): void {
     if (deadlineAt !== Number.POSITIVE_INFINITY) this.#deadlines.set(this, deadlineAt);
   }
 }
 
-/** What a line needs. */
-export interface CallLineDeps {
+/** What a queue needs. */
+export interface CallQueueDeps {
   readonly deadlines: TimerWheel;
   readonly active: LiveList<ActiveCall>;
 }

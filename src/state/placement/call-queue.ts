@@ -1,11 +1,11 @@
 import { emptySlots } from '../../core/collections/empty-slots.js';
 
-/** A call as its line sees it. */
-export interface LineCall {
+/** A call as its queue sees it. */
+export interface QueuedCall {
   /** Later calls have higher numbers. */
   readonly sequence: number;
   readonly isOver: boolean;
-  /** Tries to send the call. If it cannot, the call returns to the line. */
+  /** Tries to send the call. If it cannot, the call returns to the queue. */
   attempt(hint: string | undefined): void;
 }
 
@@ -13,15 +13,15 @@ export interface LineCall {
  * The open calls of this node to one key, when they must run in order. Calls that are on their way together all take the same route. If one
  * comes back, or the route changes, the others wait until none is on its way. Then they are sent again in their order.
  */
-export class CallLine {
+export class CallQueue {
   readonly role: string;
   readonly key: string;
   /** The slot of the key in a role with the most slots. Its low bits are the slot in other roles. */
   readonly hash: number;
   /** Its calls wait for an owner that has their methods. */
   readonly isAside: boolean;
-  /** The next line in its bucket. */
-  next: CallLine | undefined = undefined;
+  /** The next queue in its bucket. */
+  next: CallQueue | undefined = undefined;
   /** Calls that have not ended. */
   open = 0;
   /** Calls that are on their way or run. */
@@ -32,7 +32,7 @@ export class CallLine {
   series = 0;
   /** The owner that the last refusal named. */
   hint: string | undefined = undefined;
-  #waiting: LineCall[] | undefined = undefined;
+  #waiting: QueuedCall[] | undefined = undefined;
 
   constructor(role: string, key: string, hash: number, isAside = false) {
     this.isAside = isAside;
@@ -45,7 +45,7 @@ export class CallLine {
     return this.#waiting !== undefined;
   }
 
-  hold(call: LineCall): void {
+  hold(call: QueuedCall): void {
     (this.#waiting ??= []).push(call);
   }
 
@@ -66,32 +66,32 @@ export class CallLine {
   }
 }
 
-/** The lines with open calls. Most calls add one and remove it, and a `Map` would rebuild its table all the time. */
-export class CallLines {
-  readonly #buckets: (CallLine | undefined)[] = emptySlots(bucketCount);
+/** The queues with open calls. Most calls add one and remove it, and a `Map` would rebuild its table all the time. */
+export class CallQueues {
+  readonly #buckets: (CallQueue | undefined)[] = emptySlots(bucketCount);
 
-  /** Finds the line of a key, or adds it. */
-  lineOf(role: string, key: string, hash: number, isAside = false): CallLine {
+  /** Finds the queue of a key, or adds it. */
+  queueOf(role: string, key: string, hash: number, isAside = false): CallQueue {
     const bucket = hash & (bucketCount - 1);
     const first = this.#buckets[bucket];
-    for (let line = first; line !== undefined; line = line.next) {
-      if (line.key === key && line.role === role && line.isAside === isAside) return line;
+    for (let queue = first; queue !== undefined; queue = queue.next) {
+      if (queue.key === key && queue.role === role && queue.isAside === isAside) return queue;
     }
-    const line = new CallLine(role, key, hash, isAside);
-    line.next = first;
-    this.#buckets[bucket] = line;
-    return line;
+    const queue = new CallQueue(role, key, hash, isAside);
+    queue.next = first;
+    this.#buckets[bucket] = queue;
+    return queue;
   }
 
-  remove(line: CallLine): void {
-    const bucket = line.hash & (bucketCount - 1);
+  remove(queue: CallQueue): void {
+    const bucket = queue.hash & (bucketCount - 1);
     let before = this.#buckets[bucket];
-    if (before === line) this.#buckets[bucket] = line.next;
+    if (before === queue) this.#buckets[bucket] = queue.next;
     else {
-      while (before !== undefined && before.next !== line) before = before.next;
-      if (before !== undefined) before.next = line.next;
+      while (before !== undefined && before.next !== queue) before = before.next;
+      if (before !== undefined) before.next = queue.next;
     }
-    line.next = undefined;
+    queue.next = undefined;
   }
 }
 

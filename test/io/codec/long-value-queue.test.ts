@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { emptyBytes } from '../../../src/core/bytes.js';
 import { PayloadView } from '../../../src/core/payload-view.js';
-import { isLongInput, LongValueLine, toLineDecoder } from '../../../src/io/codec/long-value-line.js';
+import { isLongInput, LongValueQueue, toQueueDecoder } from '../../../src/io/codec/long-value-queue.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -12,23 +12,23 @@ const toPayload = (value: unknown): PayloadView => PayloadView.of(emptyBytes, co
 function open() {
   const clock = new Simulator({ seed: 1 });
   const got: unknown[] = [];
-  const line = new LongValueLine(clock, toLineDecoder(codec), {
+  const queue = new LongValueQueue(clock, toQueueDecoder(codec), {
     take: (value) => got.push(value),
     fail: ({ code }) => got.push(code),
   });
   /** A link uses its bytes again. */
   const add = (payload: PayloadView): void => {
-    line.add(payload);
+    queue.add(payload);
     payload.bytes.fill(0xc1);
   };
-  return { clock, got, line, add };
+  return { clock, got, line: queue, add };
 }
 
 describe('the values of a stream from another node', () => {
   it('wait behind a long one, and so does the end', async () => {
-    const { clock, got, line, add } = open();
+    const { clock, got, line: queue, add } = open();
     for (const value of [1, long, 2]) add(toPayload(value));
-    line.after(() => got.push('end'));
+    queue.after(() => got.push('end'));
     assert.deepEqual(got, [1]);
     await clock.runAsync(1);
     assert.deepEqual(got, [1, long, 2, 'end']);
@@ -41,7 +41,7 @@ describe('the values of a stream from another node', () => {
     assert.deepEqual(got, [value]);
   });
 
-  it('are dropped after a malformed one, and when the line is closed', async () => {
+  it('are dropped after a malformed one, and when the queue is closed', async () => {
     const [broken, closed] = [open(), open()];
     broken.add(PayloadView.of(emptyBytes, codec.encode(long).subarray(0, -1)));
     closed.add(toPayload(long));

@@ -29,7 +29,7 @@ const cancelSilenceMs = 2000;
  * The sockets behind one handle: one for each attempt to log in, and one to cancel. A server does not notice a closed socket while a
  * statement waits for a lock. So without a request to cancel, each attempt of a client would leave one more session behind.
  */
-export class DatabaseLine {
+export class DatabaseSockets {
   readonly #handle: ConnectionHandle;
   readonly #login: DatabaseLogin;
   /** Rejects each statement that runs. */

@@ -8,7 +8,7 @@ type Load = (bytesMax: number) => number;
 export const keyCostBytes = 512;
 
 /** The rules of a node that read their records. They take turns, and share one limit in each turn of the event loop. */
-export class LoadLine {
+export class LoadQueue {
   readonly #clock: Clock;
   readonly #turnBytes: number;
   readonly #slices: SliceQueue;

@@ -5,10 +5,10 @@ import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { OwnedSlot } from '../state/owned-slot.js';
 import type { RuleScheduler } from './rule-scheduler.js';
-import { WaitingLine } from './waiting-line.js';
+import { WaitingQueue } from './waiting-queue.js';
 
-/** What the line of a rule with state needs. */
-export interface KeyLineDeps {
+/** What the queue of a rule with state needs. */
+export interface KeyQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
   readonly scheduler?: RuleScheduler | undefined;
@@ -28,14 +28,14 @@ interface Entry {
 const smallBytesMax = 4096;
 
 /** The events of a rule of the operator that wait for steps at the owner of their keys. Nothing else for a key may overtake them. */
-export class KeyLine {
-  readonly #deps: KeyLineDeps;
-  readonly #line: WaitingLine<Entry>;
+export class KeyQueue {
+  readonly #deps: KeyQueueDeps;
+  readonly #queue: WaitingQueue<Entry>;
   readonly #byKey = new Map<string, BoundedQueue<Entry>>();
 
-  constructor(deps: KeyLineDeps) {
+  constructor(deps: KeyQueueDeps) {
     this.#deps = deps;
-    this.#line = new WaitingLine({
+    this.#queue = new WaitingQueue({
       ...deps,
       isBlocked: () => false,
       run: ({ taken, isTaken }) => {
@@ -47,12 +47,12 @@ export class KeyLine {
   }
 
   get size(): number {
-    return this.#line.size;
+    return this.#queue.size;
   }
 
   /** When the first event came; `Infinity` without one. Later timers must wait for it. */
   get oldestMs(): number {
-    return this.#line.first?.taken.takenMs ?? Infinity;
+    return this.#queue.first?.taken.takenMs ?? Infinity;
   }
 
   has(key: string): boolean {
@@ -62,13 +62,13 @@ export class KeyLine {
   /** True if an event must be given to `add`. A small event of a rule without long work never waits for other rules. */
   mustWait({ event }: ForwardedEvent): boolean {
     const { scheduler } = this.#deps;
-    if (this.#line.size > 0) return true;
+    if (this.#queue.size > 0) return true;
     return scheduler?.turn.stepsLeft === 0 && (scheduler.isHeavy || messageToHeapBytes(event) > smallBytesMax);
   }
 
   add(taken: ForwardedEvent, bytes: number): void {
     const entry = { taken, isTaken: false };
-    if (!this.#line.add(entry, bytes)) return;
+    if (!this.#queue.add(entry, bytes)) return;
     const entries = this.#byKey.get(taken.key) ?? new BoundedQueue<Entry>(2 ** 30);
     this.#byKey.set(taken.key, entries);
     entries.push(entry);
@@ -91,7 +91,7 @@ export class KeyLine {
 
   /** Gives up all events, and counts them as lost. */
   drop(): void {
-    this.#line.drop();
+    this.#queue.drop();
     this.#byKey.clear();
   }
 

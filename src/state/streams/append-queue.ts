@@ -33,7 +33,7 @@ interface Tries {
  * Sends records to the leader of a stream in the order in which they were appended. While one call is on its way, the next records are collected for
  * the one after it.
  */
-export class AppendLine {
+export class AppendQueue {
   readonly #stream: string;
   readonly #parts: NodeStreamParts;
   /** Found out by the first record, and again after each failure, because the stream may have got copies. */
