@@ -78,7 +78,7 @@ export class LoadClient {
   }
 
   #write(): void {
-    for (; this.#sent < this.#wanted && this.#machine.room > 0; this.#sent += 1) {
+    for (; this.#sent < this.#wanted && this.#machine.capacity > 0; this.#sent += 1) {
       this.#payload.writeUInt16BE(this.#sent % 65_536);
       this.#machine.publish(
         0,

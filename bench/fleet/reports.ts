@@ -17,7 +17,7 @@ const rate = count / roundSeconds;
 /** A tenth of the open files of a process stays free for its data and its peers. */
 const socketsMax = 0.9 * Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
 const shardCount = Math.ceil(count / socketsMax);
-/** The others must have room for the devices of the killed node. */
+/** The others must have capacity for the devices of the killed node. */
 const nodeCount = Math.max(3, shardCount + 1);
 
 const place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'scalebus-fleet-')) };

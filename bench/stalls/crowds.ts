@@ -52,7 +52,7 @@ export async function crowds(rig: Rig, node: MeasuredNode): Promise<void> {
     ),
   );
   await Promise.all([sender, ...clients].map((client) => client.endAsync()));
-  // Last, because their handlers go on, and leave the account no room for requests.
+  // Last, because their handlers go on, and leave the account no capacity for requests.
   await sendSmallCalls(rig, node);
 }
 

@@ -93,7 +93,7 @@ async function openMany(rig: Rig, node: MeasuredNode, port: Port): Promise<reado
   const awaitAccepted = async (): Promise<void> => {
     while ((await countOpen()) < sockets.filter(({ closed }) => !closed).length) await pause(1);
   };
-  // The queue of a port has room for 511.
+  // The queue of a port has capacity for 511.
   for (const first of rig.list(100, (round) => round * 50)) {
     sockets.push(...(await Promise.all(Array.from({ length: 50 }, (_, at) => port.open(first + at)))));
     if (first % 250 === 0) await awaitAccepted();

@@ -78,7 +78,7 @@ export async function readers(rig: Rig, node: MeasuredNode): Promise<void> {
     assert.ok(answers.some(({ ok }) => ok));
     await rig.awaitQuiet();
     gone.abort();
-    // The room is free again when the node has seen that they are gone.
+    // The capacity is free again when the node has seen that they are gone.
     while ((await readStatus(send(node, 'streams/heavy/events?timeoutMs=60000'), [200, 429])) !== 200) {
       await rig.awaitQuiet();
     }

@@ -207,7 +207,7 @@ export class ByteWriter {
   }
 }
 
-/** A few bytes follow most long values. Without room for them, the writer would double its memory and copy the value again. */
+/** A few bytes follow most long values. Without space for them, the writer would double its memory and copy the value again. */
 const spareBytes = 16;
 
 function refuseVarint(value: number): never {

@@ -22,7 +22,7 @@ export const errorSteps = 300;
 
 const depthMax = 64;
 
-/** Work that can wait begins only while the share has this many steps. Events need more, so that they leave room for the work that they cause. */
+/** Work that can wait begins only while the share has this many steps. Events need more, so that they leave capacity for the work that they cause. */
 const stepsToBegin = { event: 0.75 * shareStepsMax, work: 0.5 * shareStepsMax };
 
 /** After this time, work that waits for the share asks again. */
@@ -102,7 +102,7 @@ export class Budget {
   };
 
   /** Throws `overloaded` if the share is low, so that the sender of an event retries. */
-  checkRoom(what: keyof typeof stepsToBegin): void {
+  checkCapacity(what: keyof typeof stepsToBegin): void {
     const nowMs = this.#clock.wallMs();
     if (Math.abs(nowMs - this.#refusedAtMs[what]) >= refusalMs) {
       if (!this.isLowFor(what)) return;

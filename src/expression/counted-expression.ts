@@ -90,13 +90,15 @@ export function countOperations(root: ASTNode, counter: StepCounter, functions: 
       });
     } else if (operatorCost !== undefined) {
       wrapHandler(node, (handle) => (left, right, third, fourth) => {
-        if (typeof left !== 'number' || typeof right === 'object') counter.pay(operatorCost(left, right, counter.room));
+        if (typeof left !== 'number' || typeof right === 'object') {
+          counter.pay(operatorCost(left, right, counter.capacity));
+        }
         return handle(left, right, third, fourth);
       });
     } else if (node.op === 'call' || node.op === 'rcall') {
       const cost = findCallCost(node.args[0], node.op === 'call' && Object.hasOwn(functions, node.args[0]));
       wrapHandler<readonly unknown[], unknown>(node, (handle) => (values, second, third, fourth) => {
-        counter.pay(cost(values, counter.room));
+        counter.pay(cost(values, counter.capacity));
         return handle(values, second, third, fourth);
       });
     } else if (node.op === 'map') countMap(node, node.args.length, counter);

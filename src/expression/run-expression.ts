@@ -43,7 +43,7 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
     text,
     (context) => payForResult(run(context), meter),
     clock,
-    (message) => meter.pay(countSearch(message, meter.room)),
+    (message) => meter.pay(countSearch(message, meter.capacity)),
   );
   return (message) => {
     const known = meter.known?.get(expression);
@@ -107,7 +107,7 @@ function* runInSlices(
     return yield* evaluate(message);
   } catch (error) {
     yield;
-    const isLong = evaluation.refusal === undefined && countSearch(message, evaluation.room) > evaluation.room;
+    const isLong = evaluation.refusal === undefined && countSearch(message, evaluation.capacity) > evaluation.capacity;
     if (isLong && !meter.isHard) meter.warn?.();
     const maySearch = evaluation.refusal === undefined && !(isLong && meter.isHard);
     yield;
@@ -123,7 +123,7 @@ function* runInSlices(
 }
 
 function payForResult(result: unknown, counter: StepCounter): unknown {
-  counter.pay(countParts(result, counter.room));
+  counter.pay(countParts(result, counter.capacity));
   return result;
 }
 

@@ -96,7 +96,7 @@ export class SlicedEvaluation implements StepCounter {
     this.#bytesMax = bytesMax;
   }
 
-  get room(): number {
+  get capacity(): number {
     return this.#expression.meter.stepsMax;
   }
 
@@ -106,9 +106,9 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   pay(steps: number): void {
-    if (steps > this.room) {
+    if (steps > this.capacity) {
       const { meter } = this.#expression;
-      if (meter.isHard) this.#refuse(`more than ${this.room} steps for one function, operator or result`);
+      if (meter.isHard) this.#refuse(`more than ${this.capacity} steps for one function, operator or result`);
       meter.warn?.();
     }
     this.#used += steps;
@@ -177,7 +177,7 @@ export class SlicedEvaluation implements StepCounter {
     if (op === 'id' || op === 'value' || op === 'accuValue') return evaluateNode(evaluator, node, context);
     if (this.#left.size > 0) return this.#resumeNode(evaluator, node, context);
     // A slice begins at its first new node, because the way down to it may take more steps than a slice has.
-    this.#sliceEnd ??= this.#used + this.room / slicesInStepsMax;
+    this.#sliceEnd ??= this.#used + this.capacity / slicesInStepsMax;
     if (this.#used > this.#sliceEnd) throw halt;
     return this.#evaluate(evaluator, node, context, this.#bytes);
   }
@@ -275,7 +275,7 @@ export class SlicedEvaluation implements StepCounter {
     return (values, second, third, fourth) => {
       const [payload] = values;
       const isText = typeof payload === 'string' || payload instanceof Uint8Array;
-      if (!isText || payload.length < this.room / slicesInStepsMax) return handle(values, second, third, fourth);
+      if (!isText || payload.length < this.capacity / slicesInStepsMax) return handle(values, second, third, fourth);
       const { length } = payload;
       if (reading === undefined) this.#used += length;
       const next = (reading ??= readJsonInSlices(payload)).next();

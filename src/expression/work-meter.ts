@@ -4,7 +4,7 @@ import type { Sliced } from '../core/time/slices.js';
 /** What an expression of the operator pays its work to. `work-costs.ts` has the prices. */
 export interface StepCounter {
   /** Nobody needs the exact cost of work above this number of steps. It is finite, because shared parts count each time. */
-  readonly room: number;
+  readonly capacity: number;
   /** Pays for work that cannot pause, before it is done. Throws if it must not be done now. */
   pay(steps: number): void;
 }
@@ -49,7 +49,7 @@ export class WorkMeter implements StepCounter {
     this.#limit = this.stepsMax;
   }
 
-  get room(): number {
+  get capacity(): number {
     return Math.min(this.#limit - this.used, this.stepsMax);
   }
 

@@ -11,7 +11,7 @@ import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../core/process-facts.js';
 import type { Cipher, Scrypt, Secrets } from '../core/secrets.js';
-import type { DiskRoom, DiskSpeed } from '../io/storage/disk-watch.js';
+import type { DiskHeadroom, DiskSpeed } from '../io/storage/disk-watch.js';
 import type { FolderPause } from '../io/storage/snapshot-files.js';
 import type { NodeStorage } from '../io/storage/api.js';
 import type { HeapReading } from '../cluster/access/heap-guard.js';
@@ -72,7 +72,7 @@ export interface OpenStorage extends NodeStorage {
   /** Only a data folder has it. */
   readonly pause?: () => FolderPause;
   /** Only a data folder has it. */
-  readonly readRoom?: () => Promise<DiskRoom>;
+  readonly readHeadroom?: () => Promise<DiskHeadroom>;
   /** Only a data folder has it. */
   readonly readSpeed?: () => DiskSpeed;
   /** What the opening has found to be missing in the state. */

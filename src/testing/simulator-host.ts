@@ -172,7 +172,7 @@ export class SimHost {
     const event: HostEvent = { run, isDatagram: kind === 'datagram' };
     const isBlocked = this.#up && (this.ioDelayMs > 0 || this.#blocked.length > 0);
     if (!isBlocked) this.#take(event);
-    else if (this.#hasRoom(event)) this.#blocked.push(event);
+    else if (this.#hasCapacity(event)) this.#blocked.push(event);
   }
 
   /** Reports to the process that a call to the operating system has ended, such as one to the disk. */
@@ -189,7 +189,7 @@ export class SimHost {
       this.#enterArrivals();
       this.#phaseLeft -= 1;
       this.#runNow(run);
-    } else if (this.#hasRoom(event)) {
+    } else if (this.#hasCapacity(event)) {
       this.#arrivals.push(event);
       this.#planStep();
     }
@@ -320,7 +320,7 @@ export class SimHost {
     this.#phaseLeft = this.#turnEnds.size;
   }
 
-  #hasRoom(event: HostEvent): boolean {
+  #hasCapacity(event: HostEvent): boolean {
     if (!event.isDatagram) return true;
     if (this.#datagramsWaiting >= this.#datagramQueueMax) {
       this.#overflowCount += 1;

@@ -8,7 +8,7 @@ import { readField } from '../../src/core/errors.js';
 import { textToBytes } from '../../src/core/text.js';
 import { LayoutDecoder } from '../../src/io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
-import { ReadingRoom } from '../../src/state/streams/reading/reading-room.js';
+import { ReadingCapacity } from '../../src/state/streams/reading/reading-capacity.js';
 import { startSmallHeaps } from '../small-heaps.js';
 import { sentToText } from './sent-text.js';
 
@@ -193,8 +193,8 @@ describe('heavy items for the readers of a login @slow', () => {
 
   it('of many readers of small records are decoded in several turns', async () => {
     const { cluster } = await start();
-    const room = new ReadingRoom(cluster.node('a').parts.clock, 2 ** 32);
-    const turns = Array.from({ length: 4 }, () => room.findTurn(32_768));
+    const capacity = new ReadingCapacity(cluster.node('a').parts.clock, 2 ** 32);
+    const turns = Array.from({ length: 4 }, () => capacity.findTurn(32_768));
     assert.deepEqual(
       turns.map((turn) => turn !== undefined),
       [false, false, true, true],

@@ -60,7 +60,7 @@ async function serve(
 
 describe('HTTP clients that do not read', () => {
   for (const [kind, answer] of Object.entries(answers)) {
-    it(`are closed when too many ${kind} answers wait, and give their room back when they leave`, async () => {
+    it(`are closed when too many ${kind} answers wait, and give their capacity back when they leave`, async () => {
       let closed = 0;
       const unread = new UnreadBytes(2.9 * length, () => (closed += 1));
       await serve(unread, answer, async (ask) => {
@@ -79,7 +79,7 @@ describe('HTTP clients that do not read', () => {
       assert.equal(unread.bytes, 0);
     });
 
-    it(`give their room back when they have read a ${kind} answer`, async () => {
+    it(`give their capacity back when they have read a ${kind} answer`, async () => {
       const unread = new UnreadBytes(Infinity);
       await serve(unread, answer, async (ask) => {
         const client = await ask(1);

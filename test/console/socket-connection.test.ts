@@ -428,7 +428,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual(topics, []);
   });
 
-  it('ends when more than 256 MiB of its user wait, which leaves room for other users and comes back', async () => {
+  it('ends when more than 256 MiB of its user wait, which leaves capacity for other users and comes back', async () => {
     const { socket, connection, clock, longMessages } = await subscribed();
     const mebibyte = new Uint8Array(2 ** 20);
     // Each also counts 4 KiB.

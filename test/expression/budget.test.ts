@@ -151,9 +151,11 @@ describe('an expression with a budget', () => {
     const { clock } = createSite();
     const budget = Budget.of(clock, 'acme');
     budget.take(63_000);
-    budget.checkRoom('work');
-    for (; clock.nowMs < 50; clock.nowMs += 10) assert.throws(() => budget.checkRoom('event'), { code: 'overloaded' });
-    budget.checkRoom('event');
+    budget.checkCapacity('work');
+    for (; clock.nowMs < 50; clock.nowMs += 10) {
+      assert.throws(() => budget.checkCapacity('event'), { code: 'overloaded' });
+    }
+    budget.checkCapacity('event');
   });
 
   it('is the only kind with a limit', () => {

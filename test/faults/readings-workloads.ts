@@ -103,7 +103,7 @@ function toId({ properties }: HistoryPoint): number {
   return Number(properties['id']);
 }
 
-/** Three days have room for a trial that runs across midnight. */
+/** Three days have capacity for a trial that runs across midnight. */
 function findRange(days: number): { readonly from: number; readonly to: number } {
   return { from: findMidnightMs() - days * dayMs, to: findMidnightMs() + days * dayMs };
 }

@@ -16,7 +16,7 @@ const note = defineObject('note', {
   reads: { get: ({ state }) => state.text },
 });
 
-/** Each store has room again when `large` is deleted. */
+/** Each store has space again when `large` is deleted. */
 async function lowerLimits(cluster: SimCluster): Promise<void> {
   for (const name of cluster.running) {
     const state = hostOf(cluster.node(name)).storage?.state;

@@ -314,7 +314,7 @@ describe('one node and two', () => {
       });
 
     for (const policy of ['error', 'latest'] as const) {
-      it(`lose nothing of a Subject that the handler has room for, with the policy ${policy}`, async () => {
+      it(`lose nothing of a Subject that the handler has capacity for, with the policy ${policy}`, async () => {
         let subject = new Subject<number>();
         const emit = async ({ cluster }: Place): Promise<void> => {
           for (const item of [1, 2]) subject.next(item);

@@ -85,7 +85,7 @@ describe('simulated host', () => {
     assert.equal(host.ioDelayMs, 0);
   });
 
-  it('drops datagrams that its system has no room for, and keeps streams', () => {
+  it('drops datagrams that its system has no capacity for, and keeps streams', () => {
     const { simulator, host, ran, log } = make({ datagramQueueMax: 3 });
     host.stall(10, 'timer');
     for (let index = 0; index < 5; index += 1) at(simulator, 1, () => host.arrive('datagram', log('d')));

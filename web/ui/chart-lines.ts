@@ -32,7 +32,7 @@ export function toDrawn({ timesMs, lines }: Lines): { readonly timesMs: number[]
   const places = new Map(timesMs.map((ms, index) => [ms, index]));
   const drawn = lines.map(({ values }, line) => {
     let isInGap = false;
-    // uPlot leaves out only the room of each `null`, so every time in a gap needs one.
+    // uPlot leaves out only the space of each `null`, so every time in a gap needs one.
     return all.map((ms) => {
       const value = values[places.get(ms) ?? -1] ?? undefined;
       isInGap = value === undefined && (isInGap || gaps[line]?.has(ms) === true);

@@ -4,7 +4,7 @@ import { numberToText, toVisible } from '../data/format.js';
 import { linkWith, parameter } from '../data/place.js';
 import { Text } from './basics.js';
 
-/** `right` is for numbers and buttons. `wide` takes the room that is left. The others do not wrap while they are short. */
+/** `right` is for numbers and buttons. `wide` takes the space that is left. The others do not wrap while they are short. */
 export type Column<T> = readonly [title: string, read: (row: T) => ComponentChildren, kind?: 'right' | 'wide'];
 
 interface TableProps<T> {

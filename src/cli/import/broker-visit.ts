@@ -97,7 +97,7 @@ export class BrokerVisit {
   async write(messages: Iterable<ClientMessage>): Promise<void> {
     const { machine } = this.#client;
     for (const message of messages) {
-      if (machine.room <= 0) await this.#until(() => machine.room > 0);
+      if (machine.capacity <= 0) await this.#until(() => machine.capacity > 0);
       machine.publish(this.#deps.clock.now(), message, message.topic);
     }
     await this.#until(() => machine.inFlight === 0);

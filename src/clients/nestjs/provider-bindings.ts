@@ -93,7 +93,7 @@ export class ProviderBindings {
     }
     const target = toTarget(binding.method, binding.kind === 'subscribe' ? 'event' : 'request');
     const handler = this.#enhancers.wrap(target);
-    const options = this.#needsRoom(target, binding.options)
+    const options = this.#needsCapacity(target, binding.options)
       ? { ...binding.options, queueMax: burstMax }
       : binding.options;
     if (binding.event === undefined) bus[binding.kind](binding.patterns, handler, options);
@@ -101,13 +101,13 @@ export class ProviderBindings {
   }
 
   /** A synchronous method needs no queue, so its program has planned none. But NestJS runs all enhancers asynchronously. */
-  #needsRoom(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
+  #needsCapacity(target: Target, { overflow, queueMax }: SubscribeOptions): boolean {
     const isPlanned = overflow !== undefined || queueMax !== undefined || types.isAsyncFunction(target.method);
     return target.form === 'event' && !isPlanned && this.#enhancers.isEnhanced(target);
   }
 }
 
-/** Room for a batch import. A method that returns a promise without `async` gets it too, so it must not fill the heap. */
+/** Capacity for a batch import. A method that returns a promise without `async` gets it too, so it must not fill the heap. */
 const burstMax = 100_000;
 
 function methodOf(instance: object, name: string | symbol): Handler {

@@ -194,24 +194,24 @@ export class GuessLimit {
 
   /** The key of the pair that must wait. */
   #findHeld(login: LoginTry, keys: Keys): string | undefined {
-    if (!this.#hasRoom(keys) && !this.#isRepeated(login, keys)) return keys.pair;
+    if (!this.#hasCapacity(keys) && !this.#isRepeated(login, keys)) return keys.pair;
     const { id } = keys;
-    if (id === undefined || this.#hasRoomForId(id, keys)) return undefined;
+    if (id === undefined || this.#hasCapacityForId(id, keys)) return undefined;
     const isRepeated =
       login.secret !== undefined && this.#wrongIdSecrets.has(`${id.pair} ${this.#secretKey(login, keys)}`);
     return isRepeated ? undefined : String(id.pair);
   }
 
   /** Two users can have the same client id, as in two tenants. One that has logged in before does not wait for the other. */
-  #hasRoomForId({ name, pair }: NonNullable<Keys['id']>, { address, client }: Keys): boolean {
+  #hasCapacityForId({ name, pair }: NonNullable<Keys['id']>, { address, client }: Keys): boolean {
     if (client !== undefined && this.#known.has(client)) return true;
     const now = this.#parts.clock.now();
     const wrong = this.#idPairs.get(pair, now);
     if (this.#knownIdPairs.has(pair)) return wrong < pairMax.usual;
-    return hasRoomForNewPair(wrong, this.#ids.get(name, now), this.#addresses.get(address, now));
+    return hasCapacityForNewPair(wrong, this.#ids.get(name, now), this.#addresses.get(address, now));
   }
 
-  #hasRoom({ address, account, pair, client }: Keys): boolean {
+  #hasCapacity({ address, account, pair, client }: Keys): boolean {
     const now = this.#parts.clock.now();
     const wrong = this.#pairs.get(pair, now);
     if (client !== undefined) {
@@ -220,7 +220,7 @@ export class GuessLimit {
     }
     if (this.#known.has(pair)) return wrong < pairMax.usual;
     const ofAccount = account === undefined ? 0 : this.#accounts.get(account, now);
-    return hasRoomForNewPair(wrong, ofAccount, this.#addresses.get(address, now));
+    return hasCapacityForNewPair(wrong, ofAccount, this.#addresses.get(address, now));
   }
 
   /** A secret that was wrong before is no new guess. It is still checked, because the operator may have made it right. */
@@ -269,7 +269,7 @@ function toShownUser({ account, hidesAccount }: LoginTry): string {
 }
 
 /** Decides by the wrong secrets of this minute for a pair that has never logged in. */
-function hasRoomForNewPair(ofPair: number, ofAccount: number, ofAddress: number): boolean {
+function hasCapacityForNewPair(ofPair: number, ofAccount: number, ofAddress: number): boolean {
   const isAttacked = ofAccount >= accountAttacked || ofAddress >= addressAttacked;
   return ofAccount < accountMax && ofPair < (isAttacked ? pairMax.attacked : pairMax.usual);
 }

@@ -52,7 +52,7 @@ export class HeapBackstop {
   #isClosing = false;
   /** What it has done since the heap was last below `fullShare`. */
   #stage: 'nothing' | 'refused' | 'closed' = 'nothing';
-  /** The share of the heap that is not stored, when the heap last had room or at the last step. */
+  /** The share of the heap that is not stored, when the heap last had capacity or at the last step. */
   #mark = Infinity;
 
   constructor(deps: BackstopDeps) {

@@ -17,7 +17,7 @@ export interface HeldBytes {
   readonly left: number;
 }
 
-/** How much of their room the owners use; 1 is all of it. */
+/** How much of their capacity the owners use; 1 is all of it. */
 export interface HeapShares {
   readonly used: number;
   /** With what is stored counted twice. */
@@ -33,15 +33,15 @@ export const lastShare = 0.95;
 /** To refuse a smaller owner would not help the node. */
 const ownerShareMin = 0.02;
 
-/** The room of the owners is what the rest of the process leaves. So the data of a program alone never refuses a client. */
+/** The capacity of the owners is what the rest of the process leaves. So the data of a program alone never refuses a client. */
 export function findHeapShares(
   { liveBytes, limitBytes, isOld }: HeapReading,
   { all, stored, left }: HeldBytes,
 ): HeapShares {
   const own = Math.max(all, Math.min(liveBytes, all + left));
   const others = isOld === true ? 0 : Math.max(0, liveBytes - own);
-  const room = Math.max(limitBytes - others, limitBytes * ownerShareMin);
-  return { used: own / room, withCopies: (own + stored) / room };
+  const capacity = Math.max(limitBytes - others, limitBytes * ownerShareMin);
+  return { used: own / capacity, withCopies: (own + stored) / capacity };
 }
 
 /** Says whether an owner is one of the largest. */

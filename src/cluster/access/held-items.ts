@@ -7,7 +7,7 @@ const pendingBytesMax = 1_048_576;
 const stepBytes = 4096;
 
 /** Where the items of a stream count. */
-export interface ItemRoom {
+export interface ItemCapacity {
   /** What one stream may hold before its newest item. */
   readonly bytesMax: number;
   /** Counts until the returned function is called. Throws `overloaded`. */
@@ -21,7 +21,7 @@ export type KeptItems = 'last' | 'all';
 
 /** The heap that the items of one stream take on their way to a login. */
 export class HeldItems {
-  readonly #room: ItemRoom;
+  readonly #capacity: ItemCapacity;
   readonly #kept: KeptItems;
   /** The bytes of each item that is not done, the oldest first. */
   readonly #pending: number[] = [];
@@ -30,8 +30,8 @@ export class HeldItems {
   #countedBytes = 0;
   #release: (() => void) | undefined;
 
-  constructor(room: ItemRoom, kept: KeptItems) {
-    this.#room = room;
+  constructor(capacity: ItemCapacity, kept: KeptItems) {
+    this.#capacity = capacity;
     this.#kept = kept;
   }
 
@@ -41,7 +41,7 @@ export class HeldItems {
 
   /** An item has come. Throws `overloaded`, and then does not count it. */
   add(item: unknown): void {
-    const { bytesMax } = this.#room;
+    const { bytesMax } = this.#capacity;
     if (this.#kept === 'last') this.#doneBytes = 0;
     if (this.#pendingBytes + this.#doneBytes > bytesMax) {
       throw new ClusterError('overloaded', 'the items that wait for this reader take too much of the heap');
@@ -74,10 +74,10 @@ export class HeldItems {
     this.#countedBytes = wanted;
     if (wanted === 0) return;
     try {
-      this.#release = wanted > before ? this.#room.open(wanted) : this.#room.keep(wanted);
+      this.#release = wanted > before ? this.#capacity.open(wanted) : this.#capacity.keep(wanted);
     } catch (error) {
       this.#countedBytes = before;
-      if (before > 0) this.#release = this.#room.keep(before);
+      if (before > 0) this.#release = this.#capacity.keep(before);
       throw error;
     }
   }

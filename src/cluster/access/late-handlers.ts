@@ -14,7 +14,7 @@ export interface LateWork {
   readonly isBuiltIn: boolean;
 }
 
-/** Counts the inputs of handlers that still run although no caller waits for them. Their callers have stopped counting, and could send more for ever. They have as much room as open requests. */
+/** Counts the inputs of handlers that still run although no caller waits for them. Their callers have stopped counting, and could send more for ever. They have as much capacity as open requests. */
 export class LateHandlers {
   readonly #limitBytes: number;
   readonly #onRefusal: (owner: string, why: string) => void;

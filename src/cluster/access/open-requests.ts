@@ -2,7 +2,7 @@
 export const ownerShare: number = 1 / 8;
 /** See `ownerShare`. */
 export const allShare: number = 1 / 4;
-/** An owner with so little passes while others use up the room of all. */
+/** An owner with so little passes while others use up the capacity of all. */
 export const smallBytes = 262_144;
 
 /** The estimated bytes of the heap that requests hold while they wait for their answers. */
@@ -19,8 +19,8 @@ export class OpenRequests {
     return this.#all >= limitBytes * allShare;
   }
 
-  /** The first large request of an owner needs only the room of all, so that no size is refused for good. */
-  hasRoom(owner: string, bytes: number, limitBytes: number): boolean {
+  /** The first large request of an owner needs only the capacity of all, so that no size is refused for good. */
+  hasCapacity(owner: string, bytes: number, limitBytes: number): boolean {
     const own = this.#byOwner.get(owner) ?? 0;
     return !this.isFull(limitBytes) && (own <= smallBytes || own + bytes <= limitBytes * ownerShare);
   }

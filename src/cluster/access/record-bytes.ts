@@ -19,7 +19,7 @@ const smallBytes = 2048;
 const ownedShares = { some: 0.025, main: 0.075 } as const;
 
 /** Something that records fill. */
-export interface RecordRoom {
+export interface RecordCapacity {
   readonly bytes: number;
   readonly bytesMax: number;
 }
@@ -53,26 +53,26 @@ export class RecordBytes {
   }
 
   /** All answers go by these readings until the next ones. A full state store would stop all that the node stores there. */
-  measure(memory: MemoryReading, store?: RecordRoom): void {
+  measure(memory: MemoryReading, store?: RecordCapacity): void {
     let allBytes = 0;
     this.#largestBytes = 0;
     for (const bytes of this.#tenants.values()) {
       allBytes += bytes;
       this.#largestBytes = Math.max(this.#largestBytes, bytes);
     }
-    // Room must stay for the records of a node that fails, and the state store holds each a second time.
+    // Capacity must stay for the records of a node that fails, and the state store holds each a second time.
     const inMemory = { bytes: memory.residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
     this.#share = Math.max(shareOf(inMemory, allBytes), store === undefined ? 0 : shareOf(store, allBytes));
   }
 
-  hasRoom({ tenant, bytes, isAcknowledged }: RecordGrowth): boolean {
+  hasCapacity({ tenant, bytes, isAcknowledged }: RecordGrowth): boolean {
     if ((this.#tenants.get(tenant) ?? 0) < this.#largestBytes / 2) return this.#share < sharesMax.others;
     if (bytes <= smallBytes) return this.#share < sharesMax.small;
     return this.#share < (isAcknowledged ? sharesMax.acknowledged : sharesMax.asked);
   }
 }
 
-function shareOf({ bytes, bytesMax }: RecordRoom, ownedBytes: number): number {
+function shareOf({ bytes, bytesMax }: RecordCapacity, ownedBytes: number): number {
   const [share, owned] = [bytes / bytesMax, ownedBytes / bytesMax];
   if (owned < ownedShares.some) return 0;
   return owned < ownedShares.main && share < lastShare ? Math.min(share, sharesMax.asked) : share;

@@ -29,7 +29,7 @@ export interface LateChange {
 }
 
 /**
- * Half of the second for which the change of a device waits for each node. The other half is room for a slow clock. A change that comes sooner ends
+ * Half of the second for which the change of a device waits for each node. The other half is a margin for a slow clock. A change that comes sooner ends
  * everything without a look at clocks, so that a login from just before it is never taken for a later one.
  */
 const timelyMs = 500;

@@ -16,7 +16,7 @@ import { LateHandlers } from './late-handlers.js';
 import { LeftDevices } from './left-devices.js';
 import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
 import { OpenRequests, ownerShare } from './open-requests.js';
-import { RecordBytes, type RecordGrowth, type RecordRoom } from './record-bytes.js';
+import { RecordBytes, type RecordGrowth, type RecordCapacity } from './record-bytes.js';
 import { UsageMeter } from './usage-meter.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
@@ -38,7 +38,7 @@ export interface UsageDeps {
   /** Without it only quotas limit the payloads in queues, and nothing limits the records of devices. */
   readonly readMemory?: (() => MemoryReading) | undefined;
   /** The size of the state store, if the node has one. */
-  readonly readStore?: () => RecordRoom | undefined;
+  readonly readStore?: () => RecordCapacity | undefined;
   /** Without it the node closes no connection for its heap. */
   readonly watchHeap?: WatchHeap | undefined;
   /** A connection of this owner was closed for the heap. */
@@ -74,7 +74,7 @@ const sweepPeriodMs = 60_000;
 const holdMs = 30_000;
 /** Other owners wait again only after this time without full queues. */
 const holdPauseMs = 600_000;
-/** A stream with so little goes on while a heavy one of its owner takes the room. */
+/** A stream with so little goes on while a heavy one of its owner takes the capacity. */
 const lightItemsBytes = 65_536;
 /** A connection may keep so much beside its fixed cost, also while its owner gets nothing new. */
 const freeKeptBytes = 4096;
@@ -190,7 +190,7 @@ export class Usage {
   #findRequestRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
     const { owner } = payer;
     if (this.#isShortFor(owner, 'connections')) return this.refuseByHeap(payer);
-    if (this.#requests.hasRoom(owner, bytes, this.#heap?.limitBytes ?? Infinity)) return undefined;
+    if (this.#requests.hasCapacity(owner, bytes, this.#heap?.limitBytes ?? Infinity)) return undefined;
     const why = `open requests take too much of the heap, so ${nameOf(owner)} must wait for answers first`;
     return this.#report({ owner, limit: 'heap', why });
   }
@@ -226,7 +226,7 @@ export class Usage {
 
   /** Says why the record of a device may not grow, and reports it. */
   findRecordRefusal(growth: RecordGrowth): UsageRefusal | undefined {
-    if (!this.hasHeavyRecords() || this.records.hasRoom(growth)) return undefined;
+    if (!this.hasHeavyRecords() || this.records.hasCapacity(growth)) return undefined;
     const whose = growth.tenant === undefined ? 'they' : `those of tenant ${growth.tenant}`;
     const why = `the records of devices have nearly filled the memory or the state store of a node, so ${whose} cannot grow: remove devices or settings, or add memory or nodes`;
     return this.#report({ owner: '', limit: 'heap', why });
@@ -237,13 +237,13 @@ export class Usage {
     this.#deps.onLoss?.(why);
   }
 
-  /** Says whether the heap has no room for more of an owner now. */
+  /** Says whether the heap has no capacity for more of an owner now. */
   isShortOfHeap(owner: string): boolean {
     return this.#isShortFor(owner, 'sessions');
   }
 
   /** Says whether the connections of an owner may keep more than they do. That ends when it gets no new ones. */
-  hasRoomToKeep(owner: string): boolean {
+  hasCapacityToKeep(owner: string): boolean {
     return !this.#isShortFor(owner, 'connections');
   }
 
@@ -287,12 +287,12 @@ export class Usage {
     return isForEver || now < this.#holdUntilMs;
   }
 
-  /** Like `findRefusal`, for a stored message of a client. While all publishers are being stopped, it may also use the room of the copies of other nodes. */
+  /** Like `findRefusal`, for a stored message of a client. While all publishers are being stopped, it may also use the capacity of the copies of other nodes. */
   findLastRefusal(payer: Payer, bytes: number, holdsForEver: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
     if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
-    const hasRoom = this.holdsOtherOwners(holdsForEver) && !this.hasUsedUp(payer.owner);
-    return hasRoom ? undefined : this.refuseByHeap(payer);
+    const hasCapacity = this.holdsOtherOwners(holdsForEver) && !this.hasUsedUp(payer.owner);
+    return hasCapacity ? undefined : this.refuseByHeap(payer);
   }
 
   /** Like `findLastRefusal`, for a strict session. Its publishers are refused much earlier, so what still arrives has its acknowledgement, or is a will. */
@@ -301,7 +301,7 @@ export class Usage {
     return refusal ?? (this.hasUsedUp(payer.owner, lastShare) ? this.refuseByHeap(payer) : undefined);
   }
 
-  /** Says whether the queues of an owner are full, and have also taken the room of the copies of other nodes. */
+  /** Says whether the queues of an owner are full, and have also taken the capacity of the copies of other nodes. */
   hasUsedUp(owner: string, share: number = fullShare): boolean {
     return this.hasFullQueues(owner) && Math.max(this.#readShares().used, this.#findMemoryShares(owner).used) >= share;
   }
@@ -354,7 +354,7 @@ export class Usage {
     return Math.max(partMs, rate.waitMs(now));
   }
 
-  /** The time until the rate of the owner has room for this many messages. */
+  /** The time until the rate of the owner has capacity for this many messages. */
   findWaitMs(payer: Payer, count: number): number {
     return this.#rateOf(payer)?.waitMs(this.#deps.clock.now(), count) ?? 0;
   }
@@ -444,10 +444,10 @@ export class Holding {
     if (this.#tally !== undefined) this.#place.backstop?.add(this, close);
   }
 
-  /** Counts bytes of the heap by which a connection grows or shrinks. Returns false, and counts nothing, if there is no room for them. */
+  /** Counts bytes of the heap by which a connection grows or shrinks. Returns false, and counts nothing, if there is no capacity for them. */
   keep(bytes: number): boolean {
-    const needsRoom = bytes > 0 && this.#keptBytes + bytes > freeKeptBytes;
-    if (needsRoom && !this.usage.hasRoomToKeep(this.payer.owner)) return false;
+    const needsCapacity = bytes > 0 && this.#keptBytes + bytes > freeKeptBytes;
+    if (needsCapacity && !this.usage.hasCapacityToKeep(this.payer.owner)) return false;
     this.#keptBytes += bytes;
     this.add('connections', 0, bytes);
     return true;

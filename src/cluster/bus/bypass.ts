@@ -48,7 +48,7 @@ export interface BusBypass {
   viewOf(event: BusEvent, subscription: string): BusEvent | undefined;
 }
 
-/** The options and the mark by which an event passes the chosen receivers. Throws `too-large` if the headers have no room for the mark. */
+/** The options and the mark by which an event passes the chosen receivers. Throws `too-large` if the headers have no space for the mark. */
 export function leaveOut(
   draft: Draft,
   choose: ChooseBypassed,

@@ -4,13 +4,13 @@ import type { RouteLane, RouteMember } from './outlet.js';
 
 /** Another node's members of a group as one candidate. */
 export function memberToCandidate(member: RouteMember): Candidate {
-  const { node, epoch, order, members, inFlight, hasRoom } = member;
-  return { name: node, epoch, order, local: false, members, inFlight, isFull: !hasRoom };
+  const { node, epoch, order, members, inFlight, hasCapacity } = member;
+  return { name: node, epoch, order, local: false, members, inFlight, isFull: !hasCapacity };
 }
 
 /** One lossless member on the chosen node. It has the same name there, so that all nodes choose alike. */
-export function laneToCandidate({ key, order, inFlight, hasRoom }: RouteLane): Candidate {
-  return { name: key, epoch: 0, order, local: true, members: 1, inFlight, isFull: !hasRoom };
+export function laneToCandidate({ key, order, inFlight, hasCapacity }: RouteLane): Candidate {
+  return { name: key, epoch: 0, order, local: true, members: 1, inFlight, isFull: !hasCapacity };
 }
 
 /**

@@ -49,7 +49,7 @@ export interface EventBus extends BusApi {
   publishMany(topic: string, values: Iterable<unknown>, options?: PublishOptions): Receipt;
   /**
    * Publishes the values of a source. An AsyncIterable, or a source made by `fromCredit`, is read only while every
-   * `block` subscription of the topic has room, here and on other nodes. An Observable cannot wait, so it needs a
+   * `block` subscription of the topic has capacity, here and on other nodes. An Observable cannot wait, so it needs a
    * policy that may drop. Resolves when the source ends. When publishing fails, the source is closed and the promise
    * rejects.
    */

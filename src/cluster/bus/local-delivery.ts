@@ -189,9 +189,9 @@ function byPriority(left: Subscriber, right: Subscriber): number {
   return left.options.priority - right.options.priority || left.order - right.order;
 }
 
-/** True for a lossless subscription without room for one more event. */
+/** True for a lossless subscription without capacity for one more event. */
 export function isFull(subscriber: Subscriber): boolean {
-  return subscriber.options.overflow === 'block' && !subscriber.hasRoom;
+  return subscriber.options.overflow === 'block' && !subscriber.hasCapacity;
 }
 
 function memberToCandidate(member: Subscriber): Candidate {

@@ -41,12 +41,12 @@ export interface Outlet {
   links(): readonly BusLinkInfo[];
   /** Throws `group-conflict` when a peer uses another strategy for the group. */
   checkGroup(name: string, strategy: CurrentGroupStrategy): void;
-  /** Calls `run` once when a full lane has room again, or at once when this node stops. */
-  whenRoom(run: () => void): void;
+  /** Calls `run` once when a full lane has capacity again, or at once when this node stops. */
+  whenCapacity(run: () => void): void;
   /** Ends every lane and reports what is not acknowledged. A second call does nothing. */
   stop(): void;
-  /** True when every lane of the route has room. Groups are checked separately. */
-  hasRoom(route: Route): boolean;
+  /** True when every lane of the route has capacity. Groups are checked separately. */
+  hasCapacity(route: Route): boolean;
 }
 
 /** The other nodes that subscribed to a topic. */
@@ -79,7 +79,7 @@ export interface RouteMember {
   /** False while its link is down or the node is suspected. */
   readonly usable: boolean;
   /** False while many events wait for it: another member is better, and a lossless source should pause. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   /** The lanes of its lossless members. Without lossless members it is empty, and the node itself chooses one. */
   readonly lanes: readonly RouteLane[];
 }
@@ -90,7 +90,7 @@ export interface RouteLane {
   /** Age of the member: smaller is older. */
   readonly order: number;
   readonly inFlight: number;
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
 }
 
 /** The members on other nodes that were chosen for the groups of an event. */

@@ -30,7 +30,7 @@ export interface PublishFromOptions extends PublishOptions {
    */
   readonly waitForSubscribers?: boolean;
   /**
-   * What happens to values of an Observable while a `block` subscription has no room. `block` is refused here.
+   * What happens to values of an Observable while a `block` subscription has no capacity. `block` is refused here.
    * @defaultValue 'error'
    */
   readonly overflow?: OverflowPolicy;
@@ -57,9 +57,9 @@ export interface PublishFromTarget {
   readonly stopReason: string | undefined;
   publish(value: unknown): Receipt;
   /** True when the next value may be published. */
-  hasRoom(): boolean;
-  /** Calls `run` once when there may be room. */
-  whenRoom(run: () => void): void;
+  hasCapacity(): boolean;
+  /** Calls `run` once when there may be capacity. */
+  whenCapacity(run: () => void): void;
   /** True when somebody subscribed to the topic, here or on another node. */
   hasSubscribers(): boolean;
   /** Calls `run` once when that may have changed. */
@@ -117,7 +117,7 @@ function read(
 ): Promise<number> {
   const whenReady = (): Promise<void> | undefined => {
     if (needsSubscribers && !target.hasSubscribers()) return new Promise((ready) => target.whenSubscribed(ready));
-    return target.hasRoom() ? undefined : new Promise((ready) => target.whenRoom(ready));
+    return target.hasCapacity() ? undefined : new Promise((ready) => target.whenCapacity(ready));
   };
   return new Promise((resolve, reject) => {
     const onEnd = (failure: Failure | undefined): void => {
@@ -244,7 +244,7 @@ class PushedSource {
 
   #accept(value: unknown): void {
     const queue = this.#queue;
-    if (queue.size === 0 && this.#deps.target.hasRoom()) {
+    if (queue.size === 0 && this.#deps.target.hasCapacity()) {
       this.#deps.take(value);
       return;
     }
@@ -263,13 +263,13 @@ class PushedSource {
   #wait(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
-    this.#deps.target.whenRoom(() => this.#resume(() => this.#drain()));
+    this.#deps.target.whenCapacity(() => this.#resume(() => this.#drain()));
   }
 
   #drain(): void {
     this.#isWaiting = false;
     const { target, take, resolve } = this.#deps;
-    while (this.#queue.size > 0 && target.hasRoom()) take(this.#queue.shift());
+    while (this.#queue.size > 0 && target.hasCapacity()) take(this.#queue.shift());
     if (this.#queue.size > 0) this.#wait();
     else if (this.#isComplete) resolve(this.#dropped);
   }

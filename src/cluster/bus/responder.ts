@@ -61,7 +61,7 @@ export class Responder {
     return this.options.id ?? `responder-${this.order}`;
   }
 
-  /** Always 0: a responder without room refuses a request at once. */
+  /** Always 0: a responder without capacity refuses a request at once. */
   get queued(): number {
     return 0;
   }
@@ -103,7 +103,7 @@ export class Responder {
       return new ClusterError('overloaded', `responder ${this.id} is already answering ${concurrencyMax} requests`);
     }
     if (this.#late?.isShort !== true) return undefined;
-    // A request names no login, so all share one room.
+    // A request names no login, so all share one capacity.
     const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
     return isSmall ? undefined : this.#late.findRefusal(this.#toWork(event));
   }
@@ -171,7 +171,7 @@ export class Responder {
   }
 }
 
-/** Up to this many small requests pass while others have used up the room of their responder. */
+/** Up to this many small requests pass while others have used up the capacity of their responder. */
 const [smallCountMax, smallBytes] = [256, 4096];
 
 /** Dependencies of a responder. */

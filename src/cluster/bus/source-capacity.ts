@@ -6,7 +6,7 @@ import type { Subscriber } from './subscriber.js';
 
 /**
  * Says when a source that can wait may publish on a topic: when all lossless subscriptions that may get the next event have
- * room, and, if the source wants that, when there are subscriptions at all.
+ * capacity, and, if the source wants that, when there are subscriptions at all.
  */
 export class SourceCapacity {
   readonly #delivery: LocalDelivery;
@@ -23,18 +23,18 @@ export class SourceCapacity {
     const { plain, groups } = found.match.own;
     if (plain.some(isFull)) return false;
     const route = this.#outlet?.find(found.topic);
-    if (route === undefined) return groups.every((group) => groupHasRoom(group, undefined));
-    if (this.#outlet?.hasRoom(route) === false) return false;
+    if (route === undefined) return groups.every((group) => groupHasCapacity(group, undefined));
+    if (this.#outlet?.hasCapacity(route) === false) return false;
     const theirs = new Map(route.groups.map((group) => [group.name, group]));
     for (const group of groups) {
-      if (!groupHasRoom(group, theirs.get(group.name))) return false;
+      if (!groupHasCapacity(group, theirs.get(group.name))) return false;
       theirs.delete(group.name);
     }
-    for (const group of theirs.values()) if (!groupHasRoom(undefined, group)) return false;
+    for (const group of theirs.values()) if (!groupHasCapacity(undefined, group)) return false;
     return true;
   }
 
-  /** Calls `run` once when there may be room. The caller MUST check again. */
+  /** Calls `run` once when there may be capacity. The caller MUST check again. */
   when(topic: string, run: () => void): void {
     if (this.has(topic)) {
       run();
@@ -43,8 +43,8 @@ export class SourceCapacity {
     const once = callOnce(run);
     const { plain, groups } = this.#delivery.find(topic).match.own;
     const blockers: readonly Subscriber[] = [...plain, ...groups.flatMap(({ members }) => members)].filter(isFull);
-    for (const blocker of blockers) blocker.whenRoom(once);
-    this.#outlet?.whenRoom(once);
+    for (const blocker of blockers) blocker.whenCapacity(once);
+    this.#outlet?.whenCapacity(once);
   }
 
   /** True when somebody on this or another node is subscribed to a topic. */
@@ -58,7 +58,7 @@ export class SourceCapacity {
   whenSubscribed(run: () => void): void {
     const once = callOnce(run);
     this.#subscriberWaiters.push(once);
-    this.#outlet?.whenRoom(once);
+    this.#outlet?.whenCapacity(once);
   }
 
   /** A subscription of this node was added or changed. */
@@ -80,16 +80,16 @@ function callOnce(run: () => void): () => void {
 }
 
 /**
- * A strategy that is free to choose needs one member with room. With the others, every member needs room. A group whose
+ * A strategy that is free to choose needs one member with capacity. With the others, every member needs capacity. A group whose
  * members are all out of reach has none.
  */
-function groupHasRoom(here: RecipientGroup | undefined, there: RouteGroup | undefined): boolean {
+function groupHasCapacity(here: RecipientGroup | undefined, there: RouteGroup | undefined): boolean {
   const strategy = here?.strategy ?? there?.strategy ?? 'random';
   const members = here?.members ?? noMembers;
   const nodes = there?.nodes.filter(({ usable }) => usable) ?? noNodes;
   if (members.length + nodes.length === 0) return false;
-  if (!isFreeStrategy(strategy)) return !members.some(isFull) && nodes.every(({ hasRoom }) => hasRoom);
-  return members.some((member) => !isFull(member)) || nodes.some(({ hasRoom }) => hasRoom);
+  if (!isFreeStrategy(strategy)) return !members.some(isFull) && nodes.every(({ hasCapacity }) => hasCapacity);
+  return members.some((member) => !isFull(member)) || nodes.some(({ hasCapacity }) => hasCapacity);
 }
 
 const noMembers: readonly Subscriber[] = [];

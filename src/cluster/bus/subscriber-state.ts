@@ -18,9 +18,9 @@ export class SubscriberState {
   /** See `Subscriber.leave`. */
   isLeaving = false;
   /** Extra places for events on own lanes, beyond the normal queue. */
-  laneRoom = 0;
-  /** The part of `laneRoom` that is kept for lanes that have no credit yet. */
-  laneRoomKept = 0;
+  laneCapacity = 0;
+  /** The part of `laneCapacity` that is kept for lanes that have no credit yet. */
+  laneCapacityKept = 0;
   /** Places reserved for events on their way. */
   reserved = 0;
   /** Only for a subscription that is measured. */
@@ -44,7 +44,7 @@ export class SubscriberState {
   droppedUntold = 0;
   /** When the log was last told of a full queue. */
   warnedAt: MonotonicMs | undefined;
-  roomWaiters: (() => void)[] | undefined;
+  capacityWaiters: (() => void)[] | undefined;
   idleWaiters: (() => void)[] | undefined;
 }
 

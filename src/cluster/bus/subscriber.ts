@@ -139,16 +139,16 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /** Events it could take now without dropping one, besides the reserved places. */
-  get room(): number {
+  get capacity(): number {
     const { concurrencyMax, queueMax } = this.options;
     const state = this.#state;
     if (state === undefined) return concurrencyMax + queueMax;
-    return concurrencyMax - state.running + queueMax + state.laneRoom - this.queued - state.reserved;
+    return concurrencyMax - state.running + queueMax + state.laneCapacity - this.queued - state.reserved;
   }
 
   /** True when this node's own programs may add one more event. Places kept for lanes do not count. */
-  get hasRoom(): boolean {
-    return this.room > (this.#state?.laneRoomKept ?? 0);
+  get hasCapacity(): boolean {
+    return this.capacity > (this.#state?.laneCapacityKept ?? 0);
   }
 
   /**
@@ -185,10 +185,10 @@ export class Subscriber implements SubscriptionStats {
     );
   }
 
-  /** Calls `run` once when there is room again, or when the subscription has stopped. */
-  whenRoom(run: () => void): void {
-    if (this.#stopped || this.hasRoom) run();
-    else (this.state.roomWaiters ??= []).push(run);
+  /** Calls `run` once when there is capacity again, or when the subscription has stopped. */
+  whenCapacity(run: () => void): void {
+    if (this.#stopped || this.hasCapacity) run();
+    else (this.state.capacityWaiters ??= []).push(run);
   }
 
   /** Reports events that were lost before they reached this node to `onGap`. */
@@ -208,7 +208,7 @@ export class Subscriber implements SubscriptionStats {
     this.#stopped = true;
     const queue = this.#state?.queue;
     for (let waiting = queue?.shift(); waiting !== undefined; waiting = queue?.shift()) this.#drop(waiting);
-    this.#notifyRoom();
+    this.#notifyCapacity();
     if (this.inFlight === 0) this.#notifyIdle();
   }
 
@@ -331,7 +331,7 @@ export class Subscriber implements SubscriptionStats {
   #goOn(): void {
     const { state } = this;
     this.#pump();
-    if (state.roomWaiters !== undefined && this.hasRoom) this.#notifyRoom();
+    if (state.capacityWaiters !== undefined && this.hasCapacity) this.#notifyCapacity();
     if (state.idleWaiters !== undefined && this.inFlight === 0) this.#notifyIdle();
     state.onProgress?.();
     if (this.#host.onProgress !== undefined && this.options.isBuiltIn !== true) this.#host.onProgress();
@@ -351,13 +351,13 @@ export class Subscriber implements SubscriptionStats {
 
   #enqueue(waiting: Waiting, isPromised: boolean): boolean {
     const { overflow, queueMax } = this.options;
-    const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneRoomMax : 0)));
-    if (overflow === 'block' ? !isPromised && !this.hasRoom : queue.size >= queueMax) {
+    const queue = (this.state.queue ??= new BoundedQueue(queueMax + (overflow === 'block' ? laneCapacityMax : 0)));
+    if (overflow === 'block' ? !isPromised && !this.hasCapacity : queue.size >= queueMax) {
       if (overflow === 'drop-oldest' || overflow === 'latest') {
         const oldest = queue.shift();
-        if (oldest !== undefined) this.#dropForRoom(oldest);
+        if (oldest !== undefined) this.#dropForCapacity(oldest);
       } else {
-        this.#dropForRoom(waiting);
+        this.#dropForCapacity(waiting);
         if (overflow === 'error') this.#overflow();
         return false;
       }
@@ -414,7 +414,7 @@ export class Subscriber implements SubscriptionStats {
     waiting.done?.drop();
   }
 
-  #dropForRoom(waiting: Waiting): void {
+  #dropForCapacity(waiting: Waiting): void {
     this.#drop(waiting);
     if (!this.options.warnsOfDrops) return;
     const { state } = this;
@@ -458,11 +458,11 @@ export class Subscriber implements SubscriptionStats {
     for (const run of waiters) run();
   }
 
-  #notifyRoom(): void {
+  #notifyCapacity(): void {
     const state = this.#state;
-    const waiters = state?.roomWaiters;
+    const waiters = state?.capacityWaiters;
     if (state === undefined || waiters === undefined) return;
-    state.roomWaiters = undefined;
+    state.capacityWaiters = undefined;
     for (const run of waiters) run();
   }
 }
@@ -490,7 +490,7 @@ const dropWarning =
   'a subscription is full and drops events: make its handler faster, raise queueMax, use publishFrom with overflow block, or set overflow to drop-oldest to accept the loss';
 
 /** Most extra places for lanes: one batch each for a thousand peers. */
-const laneRoomMax = 65_536;
+const laneCapacityMax = 65_536;
 
 /** With these codes a handler says that it can never take the event. */
 const finalCodes: ReadonlySet<unknown> = new Set(['invalid-value', 'invalid-topic', 'too-large']);

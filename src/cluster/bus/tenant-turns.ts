@@ -63,7 +63,7 @@ export class TenantTurns {
     };
   }
 
-  /** This turn has no room left. */
+  /** This turn has no capacity left. */
   isFull(tenant: string, deliveriesMax: number = turnDeliveriesMax): boolean {
     return (this.#counts.get(tenant) ?? 0) >= deliveriesMax;
   }
@@ -73,7 +73,7 @@ export class TenantTurns {
     return this.isFull(tenant) || this.#remote.get(tenant)?.cancelWait !== undefined;
   }
 
-  /** Calls `proceed` in a later turn that has room, after those that have waited longer. Call it only while `isUsedUp`. */
+  /** Calls `proceed` in a later turn that has capacity, after those that have waited longer. Call it only while `isUsedUp`. */
   wait(tenant: string, proceed: () => void): Unlisten {
     const senders = this.#waiting.get(tenant) ?? new Set();
     this.#waiting.set(tenant, senders.add(proceed));
@@ -81,7 +81,7 @@ export class TenantTurns {
   }
 
   /**
-   * Runs work now or in a later turn that has room, in the order of these calls. It MUST count itself and MUST NOT throw, and its callers limit how much
+   * Runs work now or in a later turn that has capacity, in the order of these calls. It MUST count itself and MUST NOT throw, and its callers limit how much
    * waits. It does not wait for other nodes, or two nodes could wait for each other.
    */
   run(tenant: string, work: () => void): void {

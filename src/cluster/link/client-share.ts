@@ -26,7 +26,7 @@ export class ClientShare {
 
   /** Does as much of the work now as the turn allows, and the rest in later turns. */
   run(login: string, work: ClientWork): void {
-    while (!work.isDone && this.#waiting.size === 0 && this.#hasRoom) this.#step(work);
+    while (!work.isDone && this.#waiting.size === 0 && this.#hasCapacity) this.#step(work);
     if (!work.isDone) this.#waiting.set(login, (this.#waiting.get(login) ?? new Set()).add(work));
   }
 
@@ -42,7 +42,7 @@ export class ClientShare {
     this.run(login, work);
   }
 
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     return this.#frames < clientFramesPerTurn && this.#spentMs < clientMsPerTurn;
   }
 
@@ -67,7 +67,7 @@ export class ClientShare {
     this.#frames = 0;
     this.#spentMs = 0;
     for (const [login, works] of this.#waiting) {
-      if (!this.#hasRoom) return;
+      if (!this.#hasCapacity) return;
       const [work] = works;
       if (work !== undefined) {
         if (!work.isDone) this.#step(work);

@@ -68,8 +68,8 @@ export class LinkAcceptor {
       hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
       link.close('silent');
     };
-    const hasRoom = !this.#owner.isLeaving() && (!this.#isFull() || this.#strangers.makeRoom(remote));
-    const stranger = hasRoom ? this.#strangers.enter({ remote, drop }) : undefined;
+    const hasCapacity = !this.#owner.isLeaving() && (!this.#isFull() || this.#strangers.makeSpace(remote));
+    const stranger = hasCapacity ? this.#strangers.enter({ remote, drop }) : undefined;
     if (stranger === undefined) {
       hub.metrics.count('refused-full');
       connection.destroy();
@@ -221,7 +221,7 @@ export class LinkAcceptor {
     return true;
   }
 
-  /** Leaves room for every member, and for connections before hello, however many guests are connected. */
+  /** Leaves capacity for every member, and for connections before hello, however many guests are connected. */
   #isFull(): boolean {
     const { hub, membership } = this.#deps;
     const guestsMax = this.#options.acceptedMax + this.#options.pendingHellosMax;

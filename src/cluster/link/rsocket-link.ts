@@ -29,7 +29,7 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
   readonly #unread: UnreadBytes | undefined;
-  /** Only for an RSocket client or an account. A link that has proved the cluster key is never closed to make room. */
+  /** Only for an RSocket client or an account. A link that has proved the cluster key is never closed to make space. */
   #reader: SlowReader | undefined;
   readonly #share: ClientShare;
   /** Only for an accepted connection, and no longer once it has proved the cluster key. */

@@ -14,7 +14,7 @@ export class ByteBlock {
   #buffer: ArrayBufferLike = emptyBytes.buffer;
   used: number = 0;
 
-  /** Returns the offset of room for at most `sharedBytesMax` bytes. It may begin a new block. */
+  /** Returns the offset of space for at most `sharedBytesMax` bytes. It may begin a new block. */
   reserve(byteCount: number): number {
     if (this.used + byteCount > blockBytes || this.#bytes.length === 0) {
       this.#bytes = new Uint8Array(blockBytes);

@@ -9,11 +9,11 @@ const viewBytes = 100;
 /** Makes copies of bytes that are sent, and uses them again. New memory for each call costs much more than the copying. */
 export class InputCopies {
   readonly #block = new ByteBlock();
-  /** The unused copies by their room. */
+  /** The unused copies by their space. */
   readonly #spare = new Map<number, Uint8Array[]>();
   /** The list that was used last. Most programs send many inputs of one length. */
   #last: Uint8Array[] = [];
-  #lastRoomBytes = -1;
+  #lastSpaceBytes = -1;
   #spareBytes = 0;
 
   copy(bytes: Uint8Array): Uint8Array {
@@ -30,35 +30,35 @@ export class InputCopies {
     if (copy.length > lentBytesMax) return;
     if (this.#spareBytes > spareBytesMax) {
       this.#spare.clear();
-      this.#lastRoomBytes = -1;
+      this.#lastSpaceBytes = -1;
       this.#spareBytes = 0;
     }
-    const roomBytes = toRoomBytes(copy.length);
-    this.#listOf(roomBytes).push(copy);
-    this.#spareBytes += roomBytes + viewBytes;
+    const spaceBytes = toSpaceBytes(copy.length);
+    this.#listOf(spaceBytes).push(copy);
+    this.#spareBytes += spaceBytes + viewBytes;
   }
 
   #take(length: number): Uint8Array {
-    const roomBytes = toRoomBytes(length);
-    const spare = this.#listOf(roomBytes).pop();
+    const spaceBytes = toSpaceBytes(length);
+    const spare = this.#listOf(spaceBytes).pop();
     if (spare !== undefined) {
-      this.#spareBytes -= roomBytes + viewBytes;
+      this.#spareBytes -= spaceBytes + viewBytes;
       return spare.length === length ? spare : new Uint8Array(spare.buffer, 0, length);
     }
-    if (length > sharedBytesMax) return new Uint8Array(new ArrayBuffer(roomBytes), 0, length);
+    if (length > sharedBytesMax) return new Uint8Array(new ArrayBuffer(spaceBytes), 0, length);
     return this.#block.view(this.#block.reserve(length), length);
   }
 
-  #listOf(roomBytes: number): Uint8Array[] {
-    if (roomBytes === this.#lastRoomBytes) return this.#last;
-    let list = this.#spare.get(roomBytes);
-    if (list === undefined) this.#spare.set(roomBytes, (list = []));
-    this.#lastRoomBytes = roomBytes;
+  #listOf(spaceBytes: number): Uint8Array[] {
+    if (spaceBytes === this.#lastSpaceBytes) return this.#last;
+    let list = this.#spare.get(spaceBytes);
+    if (list === undefined) this.#spare.set(spaceBytes, (list = []));
+    this.#lastSpaceBytes = spaceBytes;
     return (this.#last = list);
   }
 }
 
 /** A short copy only serves its own length, because another view of its memory costs as much as a new copy. */
-function toRoomBytes(length: number): number {
+function toSpaceBytes(length: number): number {
   return length <= sharedBytesMax ? length : Math.ceil(length / sharedBytesMax) * sharedBytesMax;
 }

@@ -82,7 +82,7 @@ export class NodeContexts implements Contexts {
     return headers === options.headers ? options : { ...options, headers };
   }
 
-  /** Like `addMeta`, and with the trace of OpenTelemetry if there is room for it. */
+  /** Like `addMeta`, and with the trace of OpenTelemetry if there is space for it. */
   addHeaders<Options extends { readonly headers?: Texts | undefined }>(given: Options): Options {
     if (!areSound(given)) return given;
     const options = this.addMeta(given);
@@ -158,7 +158,7 @@ function toHandlerContext({ kind, name, method, key, input, headers }: HandlerRu
   };
 }
 
-/** Rules and edges need some room in the headers too. */
+/** Rules and edges need some space in the headers too. */
 function isSmall(headers: Texts): boolean {
   const entries = Object.entries(headers);
   return entries.length <= headersMax - 8 && utf8Length(entries.join('')) <= headersBytesMax - 1024;

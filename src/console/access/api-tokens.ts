@@ -16,7 +16,7 @@ import { Caller } from './caller.js';
 import type { Logins } from './logins.js';
 import { PendingEnds } from './pending-ends.js';
 import { findStoredToken, pathToId, type StoredToken, TokenText } from './stored-token.js';
-import { ownerOf, requireRoom, TokenList, type TokenListParts } from './token-list.js';
+import { ownerOf, requireCapacity, TokenList, type TokenListParts } from './token-list.js';
 import { readLoginName } from '../../core/tenant-names.js';
 import { tokenFolder } from '../../state/resources/api/token-folder.js';
 
@@ -69,7 +69,7 @@ export class ApiTokens {
   readonly #list: TokenList;
   /** A token is stored before anybody has it, so a stranger who repeats an id need not cost another read. */
   readonly #missing = new BoundedMap<string, true>(20_000);
-  /** By owner. Requests that come together would all find room. */
+  /** By owner. Requests that come together would all find capacity. */
   readonly #turns = new BoundedMap<string, ReturnType<typeof createSerializer>>(1000);
   readonly #revocations = new Revocations();
   /** The tokens that were revoked while the registry did not answer. Each console that has heard of one deletes it as soon as it can. */
@@ -227,7 +227,7 @@ export class ApiTokens {
     const { living, endedIds, findMark } = await this.#list.read();
     if (endedIds.length > 0) await this.#remove(endedIds.slice(0, deletionsMax));
     const text = JSON.stringify({ ...token, mark: account === undefined ? undefined : await findMark?.(account) });
-    requireRoom(living, token.user, text.length);
+    requireCapacity(living, token.user, text.length);
     await this.#parts.registry.put(`${tokenFolder}/${id}`, text, { ifRevision: 0 });
   }
 

@@ -33,7 +33,7 @@ export class ConsolePort {
       server.keepAliveTimeout = 2 * open > connectionsMax ? crowdedKeepAliveMs : keepAliveMs;
     };
     server.on('connection', (socket: Socket) => {
-      if (open >= connectionsMax && !this.#strangers.makeRoom(hostOf(socket))) return void socket.destroy();
+      if (open >= connectionsMax && !this.#strangers.makeSpace(hostOf(socket))) return void socket.destroy();
       count(1);
       this.#enter(socket, hostOf(socket), requestMs);
       socket.once('close', () => {

@@ -104,7 +104,7 @@ export function ownerOf(user: string): string {
 }
 
 /** Throws `overloaded` unless the user may have another token with this many characters. */
-export function requireRoom(living: readonly LivingToken[], user: string, length: number): void {
+export function requireCapacity(living: readonly LivingToken[], user: string, length: number): void {
   const countPlaces = (tokens: readonly LivingToken[]): number =>
     tokens.reduce((sum, one) => sum + Math.ceil(one.length / placeLength), Math.ceil(length / placeLength));
   const owner = ownerOf(user);
@@ -114,9 +114,9 @@ export function requireRoom(living: readonly LivingToken[], user: string, length
     throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
   }
   if (own > placesMax.ofTenant) {
-    throw new ClusterError('overloaded', `${owner} has no room for another token: revoke some`);
+    throw new ClusterError('overloaded', `${owner} has no capacity for another token: revoke some`);
   }
   if (all > placesMax.ofCluster || (all > crowded.places && own > crowded.placesOfOwnerMax)) {
-    throw new ClusterError('overloaded', `the cluster has no room for another token of ${owner}: revoke some`);
+    throw new ClusterError('overloaded', `the cluster has no capacity for another token of ${owner}: revoke some`);
   }
 }

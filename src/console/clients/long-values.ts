@@ -20,7 +20,7 @@ const furtherBytesMax = 8_388_608;
 const longTextLength = 262_144;
 
 /** Too many long values wait, so the client misses this one. */
-export const noRoom: unique symbol = Symbol('no room');
+export const noCapacity: unique symbol = Symbol('no capacity');
 
 /** Prepares the `value` of a long message of a client for other nodes and browsers, like that of an edge. The message MUST be data, and parsed from this text. */
 export function* prepareLongValue(message: unknown, text: string): Sliced<void> {
@@ -38,8 +38,8 @@ export function toEventEnds(id: number, { topic, headers, source, captures }: Bu
   return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
 }
 
-function* joinMessage(json: Uint8Array, [before, after]: JsonEnds, hasRoom: () => boolean): Sliced<Uint8Array> {
-  if (!hasRoom()) throw new ClusterError('overloaded', 'too much waits for the client');
+function* joinMessage(json: Uint8Array, [before, after]: JsonEnds, hasCapacity: () => boolean): Sliced<Uint8Array> {
+  if (!hasCapacity()) throw new ClusterError('overloaded', 'too much waits for the client');
   return yield* joinInSlices([textToBytes(before), json, textToBytes(after)]);
 }
 
@@ -61,7 +61,7 @@ export class LongValues {
   readonly #queue: SliceQueue;
   readonly #writings: Writing[] = [];
   #furtherBytes = 0;
-  /** The values for which there was no room, so that each is weighed only once. */
+  /** The values for which there was no capacity, so that each is weighed only once. */
   readonly #refused = new WeakSet<object>();
 
   constructor(clock: Clock) {
@@ -69,20 +69,20 @@ export class LongValues {
   }
 
   /**
-   * Resolves with the whole message, for one client in each turn. Each message is a copy, so it rejects if `hasRoom` says no in that turn.
+   * Resolves with the whole message, for one client in each turn. Each message is a copy, so it rejects if `hasCapacity` says no in that turn.
    * Returns `undefined` if the caller must write the value now: it is short, or a program in this process has made it and may change it.
    */
   write(
     event: BusEvent,
     reader: object,
     id: number,
-    hasRoom: () => boolean,
-  ): Promise<Uint8Array> | typeof noRoom | undefined {
+    hasCapacity: () => boolean,
+  ): Promise<Uint8Array> | typeof noCapacity | undefined {
     const { value } = event;
     const isLong = typeof value === 'string' ? value.length > longTextLength : findDecodedSize(value) !== undefined;
     const writing = isLong ? (this.#findWriting(event, reader) ?? this.#begin(event)) : undefined;
-    if (writing === undefined || writing === noRoom) return writing;
-    return this.#read(writing, reader, toEventEnds(id, event), hasRoom);
+    if (writing === undefined || writing === noCapacity) return writing;
+    return this.#read(writing, reader, toEventEnds(id, event), hasCapacity);
   }
 
   /** A value that is published again may have changed, so only its first event can use a text that has been begun. */
@@ -92,16 +92,16 @@ export class LongValues {
     return writing.event.topic === topic && !writing.readers.has(reader) ? writing : undefined;
   }
 
-  #begin(event: BusEvent): Writing | typeof noRoom | undefined {
+  #begin(event: BusEvent): Writing | typeof noCapacity | undefined {
     const { value } = event;
     const isObject = typeof value === 'object' && value !== null;
-    if (isObject && this.#writings.length >= valuesMax && this.#refused.has(value)) return noRoom;
+    if (isObject && this.#writings.length >= valuesMax && this.#refused.has(value)) return noCapacity;
     if (findShortJson(value) !== undefined) return undefined;
-    const room = furtherBytesMax - this.#furtherBytes;
-    const bytes = this.#writings.length < valuesMax ? 0 : toLiveBytes(value, room, true);
-    if (bytes > room) {
+    const capacity = furtherBytesMax - this.#furtherBytes;
+    const bytes = this.#writings.length < valuesMax ? 0 : toLiveBytes(value, capacity, true);
+    if (bytes > capacity) {
       if (isObject) this.#refused.add(value);
-      return noRoom;
+      return noCapacity;
     }
     function* write(): Sliced<Uint8Array> {
       writing.hasBegun = true;
@@ -114,12 +114,12 @@ export class LongValues {
     return writing;
   }
 
-  async #read(writing: Writing, reader: object, ends: JsonEnds, hasRoom: () => boolean): Promise<Uint8Array> {
+  async #read(writing: Writing, reader: object, ends: JsonEnds, hasCapacity: () => boolean): Promise<Uint8Array> {
     writing.readers.add(reader);
     writing.waitingCount += 1;
     try {
       const json = await writing.json;
-      return await this.#queue.run(joinMessage(json, ends, hasRoom));
+      return await this.#queue.run(joinMessage(json, ends, hasCapacity));
     } finally {
       writing.waitingCount -= 1;
       if (writing.waitingCount === 0) {

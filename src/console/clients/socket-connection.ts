@@ -286,7 +286,7 @@ export class SocketConnection {
       sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
       longValues: this.#parts.longMessages.values,
       isFull: () => (this.#wasFull ||= this.#isCut || this.#countWaitingBytes() > this.#findFullBytes()),
-      hasRoom: () => this.#hasRoom(),
+      hasCapacity: () => this.#hasCapacity(),
     });
     this.#follow(first);
     this.#onAdmitted();
@@ -326,7 +326,7 @@ export class SocketConnection {
     this.#socket.terminate();
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     const bytesMax = this.#parts.unread.isCrowded ? crowdedFullBytes : waitingBytesMax;
     return this.#phase !== 'ended' && !this.#isCut && this.#countWaitingBytes() <= bytesMax;
   }
@@ -344,7 +344,7 @@ export class SocketConnection {
     this.countUnread();
     if (!this.#wasFull || this.#countWaitingBytes() > this.#findFullBytes() / 2) return;
     this.#wasFull = false;
-    this.#session?.onRoom();
+    this.#session?.onCapacity();
   };
 
   readonly #onQueuedWritten = (): void => {

@@ -93,7 +93,7 @@ export class SocketListener {
   }
 
   #enter({ socket }: IncomingMessage, remote: string): Stranger | undefined {
-    if (this.#open.size >= this.#parts.socketsMax && !this.#strangers.makeRoom(remote)) return undefined;
+    if (this.#open.size >= this.#parts.socketsMax && !this.#strangers.makeSpace(remote)) return undefined;
     const before = socket.bytesRead;
     return this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes: () => socket.bytesRead - before });
   }

@@ -88,13 +88,13 @@ export class SocketOutbox {
       return true;
     }
     const open = this.#copies;
-    const hasRoom = open?.afterId === afterId && open.ids.length < linesPerPlace;
-    const copies = hasRoom ? open : this.#openCopies(id, afterId);
+    const hasCapacity = open?.afterId === afterId && open.ids.length < linesPerPlace;
+    const copies = hasCapacity ? open : this.#openCopies(id, afterId);
     copies.ids.push(id);
     this.#waitingLength += copies.length;
     this.#share.count(copies.length);
-    if (!hasRoom) this.#proceed();
-    return !hasRoom;
+    if (!hasCapacity) this.#proceed();
+    return !hasCapacity;
   }
 
   /** Keeps a place for a message. `standIn` is sent there if the promise rejects, or if `finish` comes first. */

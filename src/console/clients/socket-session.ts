@@ -10,7 +10,7 @@ import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import type { Caller } from '../access/caller.js';
 import { errorToBody } from '../../host/operations/live.js';
-import { type LongValues, noRoom, toEventEnds } from './long-values.js';
+import { type LongValues, noCapacity, toEventEnds } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
@@ -40,7 +40,7 @@ export interface SessionParts extends OperationCallParts {
   /** Too much waits for the client. */
   readonly isFull: () => boolean;
   /** Says whether a copy of a long event still fits. `isFull` is asked too early for that: all subscriptions accept the event before its first copy is made. */
-  readonly hasRoom: () => boolean;
+  readonly hasCapacity: () => boolean;
 }
 
 /** A short item takes as long as so many characters. */
@@ -83,7 +83,7 @@ export class SocketSession {
   }
 
   /** The client has read what waited for it. */
-  onRoom(): void {
+  onCapacity(): void {
     this.#sendGaps();
     for (const { wake } of this.#operations.values()) wake?.();
   }
@@ -243,9 +243,9 @@ export class SocketSession {
   }
 
   #writeEvent(id: number, event: BusEvent, reader: object): void {
-    const { send, sendLater, longValues, hasRoom, dropped } = this.#parts;
-    const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasRoom);
-    if (json === noRoom) return this.#miss(id, 1);
+    const { send, sendLater, longValues, hasCapacity, dropped } = this.#parts;
+    const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasCapacity);
+    if (json === noCapacity) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
       longValues.short.keep(event, text);

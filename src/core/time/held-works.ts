@@ -30,7 +30,7 @@ export class HeldWorks {
     this.#held.add({ work, bytes });
     this.#bytes += bytes;
     if (wasEmpty && this.#runSlice()) this.#leave = this.#queue.add(this.#runRest());
-    else if (this.#bytes > payloadBytesMax) this.#makeRoom();
+    else if (this.#bytes > payloadBytesMax) this.#makeSpace();
   }
 
   /** Does all that waits now. It does nothing when a held work has led to this call. */
@@ -40,7 +40,7 @@ export class HeldWorks {
     finishNow(this.#runRest());
   }
 
-  #makeRoom(): void {
+  #makeSpace(): void {
     if (this.#isRunning) return;
     while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
   }

@@ -57,7 +57,7 @@ export class WindowLimit {
     this.#periodMs = periodMs;
   }
 
-  hasRoom(nowMs: number): boolean {
+  hasCapacity(nowMs: number): boolean {
     return this.#used < this.#most || nowMs - this.#sinceMs >= this.#periodMs;
   }
 

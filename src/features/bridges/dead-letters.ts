@@ -85,14 +85,14 @@ export class DeadLetters {
   }
 }
 
-/** Makes room for the reason. A replay needs the marks of the bridge, so they stay. */
+/** Makes space for the reason. A replay needs the marks of the bridge, so they stay. */
 function cutHeaders(headers: StreamEvent['headers']): StreamEvent['headers'] {
-  let room = cutHeadersBytesMax;
+  let space = cutHeadersBytesMax;
   const kept = Object.entries(headers).filter(([name, value]) => {
     if (name === routeHeader || name === viaHeader) return true;
     const size = textToBytes(name + value).length;
-    if (size > room) return false;
-    room -= size;
+    if (size > space) return false;
+    space -= size;
     return true;
   });
   return Object.fromEntries(kept);

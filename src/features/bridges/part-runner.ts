@@ -287,7 +287,7 @@ export class PartRunner {
     try {
       await this.leader.saveProgress(progressToBytes(progress));
     } catch (error) {
-      // The queue itself may have filled the disk. Then there is no room for the position until the delivered records are gone.
+      // The queue itself may have filled the disk. Then there is no space for the position until the delivered records are gone.
       if (readField(error, 'code') === 'disk-full' && this.#isLeader()) this.leader.log.trim(needed);
       throw error;
     }

@@ -107,7 +107,7 @@ export class QueueWriter {
       kind: 'stopped',
       subject: `bridge ${name}, stream ${this.#stream}`,
       message: `it has refused the last messages: ${withoutCode(fault.message)}`,
-      remedy: 'check the limits of the stream and the disk of its node; the bridge goes on when there is room',
+      remedy: 'check the limits of the stream and the disk of its node; the bridge goes on when there is free space',
     });
   }
 

@@ -37,7 +37,7 @@ const togetherMax = 256;
 /** Ids in each of two generations. */
 const idsMax = 50_000;
 const keepRetryMaxMs = 2000;
-/** What a record of the dead letters can hold, with room for our marks. A letter that does not fit would stop its subscription for ever. */
+/** What a record of the dead letters can hold, with space for our marks. A letter that does not fit would stop its subscription for ever. */
 const letterHeadersBytesMax = 32 * 1024;
 const letterBytesMax = valueBytesMax - 1024;
 const topicHeader = 'scalebus-remote-topic';

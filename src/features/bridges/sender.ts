@@ -67,7 +67,7 @@ export class Sender {
         (failures) => this.#settle(batch, failures),
       );
     }
-    if (window.hasRoom && !this.#isReading) void this.#read();
+    if (window.hasCapacity && !this.#isReading) void this.#read();
   }
 
   /** Counts the records before `next` that the queue no longer has. */

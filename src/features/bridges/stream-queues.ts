@@ -62,7 +62,7 @@ function toNewRecord({ topic, value, source, id, key, headers }: QueueRecord): N
   return { topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } };
 }
 
-function createLeader(hosted: HostedStream, { parts, readingRoom }: NodeStreams): QueueLeader {
+function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStreams): QueueLeader {
   const { log, name } = hosted.leader;
   const { copies = 1, strict: isStrict = false } = hosted.definition;
   return {
@@ -86,7 +86,7 @@ function createLeader(hosted: HostedStream, { parts, readingRoom }: NodeStreams)
         const entries: (StreamEvent | StreamGap)[] = [];
         const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
         for (const piece of batchesToPieces(chunk.batches)) {
-          const decoding = readingRoom?.prepareLarge(reader, piece, () => isOpen);
+          const decoding = readingCapacity?.prepareLarge(reader, piece, () => isOpen);
           if (decoding !== undefined) await decoding;
           if (!isOpen) return undefined;
           for (const batch of piece) reader.read(batch, add, add);

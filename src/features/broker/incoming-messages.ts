@@ -56,7 +56,7 @@ export class IncomingMessages {
   #pending: PendingAnswer[] | undefined;
   /** The last outcome that is not known yet, with its messages. */
   #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAnswer[] } | undefined;
-  /** A QoS 0 message waits for room. */
+  /** A QoS 0 message waits for capacity. */
   #isHeld = false;
   /** Resolves when the last message that waits for the device directory is passed on or refused. */
   #lastTurn: Promise<unknown> | undefined;
@@ -123,7 +123,7 @@ export class IncomingMessages {
   /** A client of MQTT 3.1.1 may leave any number of QoS 2 messages open. Returns false if it was disconnected. */
   #openIncoming(packetId: number): boolean {
     const { session, context, holding } = this.#deps;
-    if (this.#open >= context.limits.inFlightMax && !holding.usage.hasRoomToKeep(holding.payer.owner)) {
+    if (this.#open >= context.limits.inFlightMax && !holding.usage.hasCapacityToKeep(holding.payer.owner)) {
       this.#closeForHeap();
       return false;
     }

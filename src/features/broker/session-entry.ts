@@ -140,7 +140,7 @@ export class SessionEntry implements OfConnection {
         ? { kind: 'receive', clientId, connection, packetId, message: envelope }
         : { kind: 'retain', message: envelope, job: undefined },
     );
-    // MQTT 3.1.1 cannot refuse. There will be room again, so such a client gets no acknowledgement.
+    // MQTT 3.1.1 cannot refuse. There will be capacity again, so such a client gets no acknowledgement.
     const mustRepeat = this.#opening.connection.level < 5;
     return asked.then(answerToCode).then((code) => (code === codes.quota && mustRepeat ? codes.busy : code));
   }
@@ -305,8 +305,9 @@ export class SessionEntry implements OfConnection {
   async #confirm(asked: Promise<Answer>): Promise<void> {
     const answer = await asked;
     if (answer.kind !== 'done') return;
-    if (answer.code === codes.quota) this.#client.close(codes.quota, 'the node of its session has no room for more');
-    else if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
+    if (answer.code === codes.quota) {
+      this.#client.close(codes.quota, 'the node of its session has no capacity for more');
+    } else if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
     else if (answer.route !== undefined) await this.#deps.cluster.spread(answer.route);
   }
 

@@ -7,7 +7,7 @@ import { loadDevices } from './api/directory.js';
 export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse | undefined> {
   return async ({ name, registeredDevicesMax: limit }) => {
     if (limit === undefined) return undefined;
-    const room = await (await loadDevices(host)).findRoom(name);
-    return { quota: 'registeredDevicesMax', unit: 'count', limit, used: limit - (room ?? limit) };
+    const capacity = await (await loadDevices(host)).findCapacity(name);
+    return { quota: 'registeredDevicesMax', unit: 'count', limit, used: limit - (capacity ?? limit) };
   };
 }

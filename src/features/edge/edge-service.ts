@@ -17,7 +17,7 @@ import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
 import { fileHandlers } from './files/file-handlers.js';
 import { EdgePositions } from './limits/edge-positions.js';
-import { EdgeRoom } from './limits/edge-room.js';
+import { EdgeCapacity } from './limits/edge-capacity.js';
 import { questionHandlers } from './questions/question-handlers.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
@@ -76,7 +76,7 @@ export function edgeHandlers(
   const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
   const pack: Preparation = (message) => packMessage(message, hasRecords);
   // A change of an account makes a new principal, and ends the channels of the old one.
-  const rooms = new WeakMap<Principal, Pick<StorePartsDeps, 'room' | 'throttle'>>();
+  const limits = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {
       admit(context);
@@ -112,11 +112,8 @@ export function edgeHandlers(
         return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
       };
       const edge = admit(context);
-      const shared = rooms.get(edge) ?? {
-        room: new EdgeRoom(),
-        throttle: createRecordThrottle(usageOf(host), edge, clock),
-      };
-      rooms.set(edge, shared);
+      const shared = limits.get(edge) ?? createLimits(host, edge);
+      limits.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },
     cutOff: (_, context) => {
@@ -301,4 +298,9 @@ function checkFollowedPatterns(patterns: readonly string[] = []): void {
   const { valueBytesMax: most } = tableLimits;
   if (patterns.length <= most && patterns.reduce((sum, { length }) => sum + length, 0) <= most) return;
   throw new ClusterError('too-large', `the patterns of a source may have ${most} characters`, { ran: false });
+}
+
+/** What all channels of one edge share. */
+function createLimits(host: FeatureHost, edge: Principal): Pick<StorePartsDeps, 'capacity' | 'throttle'> {
+  return { capacity: new EdgeCapacity(), throttle: createRecordThrottle(usageOf(host), edge, host.environment.clock) };
 }

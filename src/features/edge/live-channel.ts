@@ -24,8 +24,8 @@ export async function runLive(
     await receiveMessages(client.live(queue, { signal }), (message) => {
       if (message.kind === 'start') {
         const { patterns } = message;
-        const hasRoom = (): boolean => queue.size < waitingMax;
-        link = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasRoom });
+        const hasCapacity = (): boolean => queue.size < waitingMax;
+        link = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity });
       } else link?.receive(message);
     });
   } finally {
@@ -62,7 +62,7 @@ function openLive(
     principal: access.principalOf(parts.edge),
     patterns: { sent: subscribe, asked: answer, accepted: publish, answered: request },
     send: (message) => queue.push(message),
-    hasRoom: () => queue.size < waitingMax,
+    hasCapacity: () => queue.size < waitingMax,
   });
   // The edge has gone: the end of its messages is the end of the link.
   void receiveMessages(messages, (message) => link.receive(message)).then(

@@ -67,7 +67,7 @@ export interface LiveLinkParts {
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
   /** False while the other side is slow: events are dropped then, and counted. */
-  readonly hasRoom: () => boolean;
+  readonly hasCapacity: () => boolean;
 }
 
 /** The longest time that the other side waits for an answer. The deadline of the requester usually comes first. */
@@ -128,20 +128,20 @@ export class LiveLink {
   #forward(event: BusEvent): void {
     const { topic, value, headers } = event;
     if (this.#hasCrossed(headers) || this.#parts.principal?.allows('receive', event) === false) return;
-    const { hasRoom, send, groupsOf } = this.#parts;
-    if (!hasRoom()) return this.#dropped.add(1);
+    const { hasCapacity, send, groupsOf } = this.#parts;
+    if (!hasCapacity()) return this.#dropped.add(1);
     const message: LiveMessage = { kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing };
     send(withPackedPart(message, value, SharedEvent.findPacked(event)));
   }
 
   async #ask(request: BusEvent, cancel: CancelToken): Promise<unknown> {
     const { topic, value, headers } = request;
-    const { edge, principal, hasRoom, send, groupsOf } = this.#parts;
+    const { edge, principal, hasCapacity, send, groupsOf } = this.#parts;
     const own = topic.slice(this.#prefix.length);
     if (this.#hasCrossed(headers) || principal?.allows('answer', own) === false) {
       throw new ClusterError('no-responders', `nobody answers ${topic}`);
     }
-    if (!hasRoom()) throw new ClusterError('overloaded', `the link of edge ${edge} is too slow for its traffic`);
+    if (!hasCapacity()) throw new ClusterError('overloaded', `the link of edge ${edge} is too slow for its traffic`);
     const id = (this.#lastId += 1);
     const answer = new Promise((resolve, reject) => this.#asked.set(id, { resolve, reject }));
     const unlisten = cancel.listen((reason) => this.#asked.get(id)?.reject(ClusterError.from(reason, 'cancelled')));

@@ -12,7 +12,7 @@ export class SendWindow {
     return this.#parts.length === 0;
   }
 
-  /** Waits for room, and takes it for a part that ends before the sequence `next`. Resolves with false after `close`. One call at a time. */
+  /** Waits for capacity, and takes it for a part that ends before the sequence `next`. Resolves with false after `close`. One call at a time. */
   async enter(next: number, bytes: number): Promise<boolean> {
     while (!this.#isClosed && this.#bytes > 0 && this.#bytes + bytes > windowBytes) {
       await this.#changed();

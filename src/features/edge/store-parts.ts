@@ -2,7 +2,7 @@ import { ClusterError } from '../../core/errors.js';
 import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { ChannelMessage } from './edge-contract.js';
-import type { EdgeRoom } from './limits/edge-room.js';
+import type { EdgeCapacity } from './limits/edge-capacity.js';
 import type { RecordThrottle } from './record-throttle.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
@@ -24,7 +24,7 @@ export interface StorePartsDeps {
   readonly open: (stream: string, log: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
   /** That of the edge, which all its channels share. */
-  readonly room: EdgeRoom;
+  readonly capacity: EdgeCapacity;
   /** They share this too. Without it, parts are stored at once. */
   readonly throttle?: RecordThrottle | undefined;
 }
@@ -33,14 +33,14 @@ export interface StorePartsDeps {
 interface WaitingPart {
   readonly transfer: Transfer;
   readonly bytes: number;
-  /** What it counts in the room of its edge. */
+  /** What it counts in the capacity of its edge. */
   readonly memoryBytes: number;
 }
 
 /** Stores the parts that an edge sends, and yields the position after each step. What comes while the disk works is stored together. */
 export async function* storeParts(
   messages: AsyncIterable<ChannelMessage>,
-  { open, compressor, room, throttle }: StorePartsDeps,
+  { open, compressor, capacity, throttle }: StorePartsDeps,
 ): AsyncGenerator<number, undefined> {
   const iterator = messages[Symbol.asyncIterator]();
   const first = await iterator.next();
@@ -49,8 +49,8 @@ export async function* storeParts(
   }
   const { stream, log } = first.value;
   const store = open(stream, log);
-  const waiting = new WaitingParts(room);
-  void receive(iterator, { log, waiting, compressor, room }).then(
+  const waiting = new WaitingParts(capacity);
+  void receive(iterator, { log, waiting, compressor, capacity }).then(
     () => waiting.end(),
     (error: unknown) => waiting.end(error),
   );
@@ -72,14 +72,14 @@ async function receive(
     log,
     waiting,
     compressor,
-    room,
+    capacity,
   }: Omit<StorePartsDeps, 'open'> & { readonly log: string; readonly waiting: WaitingParts },
 ): Promise<void> {
   for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
     const message = next.value;
     if (message.kind !== 'part') throw new ClusterError('protocol', 'a transfer is opened once');
     const { from, chunk, packed } = message;
-    await room.enter(async () => {
+    await capacity.enter(async () => {
       if (waiting.isEnded) return;
       waiting.add(readPart(packed === undefined ? chunk : await unpack(chunk, packed, compressor), log, from));
     });
@@ -114,18 +114,18 @@ function unpack(chunk: Uint8Array, method: string, compressor: Compressor | unde
 
 /** Parts between the link and the disk. */
 class WaitingParts {
-  readonly #room: EdgeRoom;
+  readonly #capacity: EdgeCapacity;
   readonly #signals = new PushQueue<true>();
   #parts: WaitingPart[] = [];
   #bytes = 0;
   #failure: ClusterError | undefined;
   #wake: () => void = () => undefined;
   #isEnded = false;
-  /** What the parts that were taken last hold in the room. */
+  /** What the parts that were taken last hold in the capacity. */
   #takenBytes = 0;
 
-  constructor(room: EdgeRoom) {
-    this.#room = room;
+  constructor(capacity: EdgeCapacity) {
+    this.#capacity = capacity;
   }
 
   get isEnded(): boolean {
@@ -136,7 +136,7 @@ class WaitingParts {
     if (this.#isEnded) return;
     this.#parts.push(part);
     this.#bytes += part.bytes;
-    this.#room.add(part.memoryBytes);
+    this.#capacity.add(part.memoryBytes);
     if (this.#parts.length === 1) this.#signals.push(true);
   }
 
@@ -182,7 +182,7 @@ class WaitingParts {
   }
 
   #release(): void {
-    this.#room.add(-this.#takenBytes);
+    this.#capacity.add(-this.#takenBytes);
     this.#takenBytes = 0;
   }
 }

@@ -28,7 +28,7 @@ export interface Files {
 export interface PutFileOptions {
   /** In hexadecimal. Other content is refused. */
   readonly sha256?: string;
-  /** The size, if it is known. A file that has no room is then refused before its first byte is sent. */
+  /** The size, if it is known. A file that has no space is then refused before its first byte is sent. */
   readonly size?: number;
   /**
    * Keeps an interrupted upload for an hour, and goes on with an earlier one of this name and `sha256`, which must be given. The source still

@@ -16,7 +16,7 @@ export interface StoredFile extends FileInfo, Occupant {
   readonly revision: number;
 }
 
-/** A content that belongs to no file: an upload, or with `keepMs` 0 one that is to be deleted. `size` is the room that it has reserved. */
+/** A content that belongs to no file: an upload, or with `keepMs` 0 one that is to be deleted. `size` is the space that it has reserved. */
 export interface Pending extends Occupant, SeenUpload {
   readonly sha256?: string | undefined;
   /** `size` is that of the whole file. */
@@ -28,7 +28,7 @@ export interface Pending extends Occupant, SeenUpload {
 export interface Listing {
   /** The ids of all contents begin with it. A new registry gets another one. */
   readonly mark: string | undefined;
-  readonly roomRevision: number;
+  readonly spaceRevision: number;
   readonly files: readonly StoredFile[];
   readonly pending: readonly Pending[];
 }
@@ -36,8 +36,8 @@ export interface Listing {
 /** All keys of files are below this path. */
 export const catalogRoot = '/scalebus-files';
 const [filesPath, pendingPath] = [`${catalogRoot}/stored`, `${catalogRoot}/pending`];
-/** Each change that takes room writes this key, so two of them cannot take the same room. */
-const roomPath = `${catalogRoot}/room`;
+/** Each change that takes space writes this key, so two of them cannot take the same space. */
+const spacePath = `${catalogRoot}/room`;
 const triesMax = 20;
 
 /** The names of files and their uploads, in the registry. A content is listed here from before its stream exists until after it is deleted. */
@@ -56,10 +56,10 @@ export class Catalog {
   async list(): Promise<Listing> {
     const { entries } = await this.#registry.list(catalogRoot);
     const below = (start: string): RegistryEntry[] => entries.filter(({ path }) => path.startsWith(`${start}/`));
-    const room = entries.find(({ path }) => path === roomPath);
+    const space = entries.find(({ path }) => path === spacePath);
     return {
-      mark: room?.value,
-      roomRevision: room?.revision ?? 0,
+      mark: space?.value,
+      spaceRevision: space?.revision ?? 0,
       files: below(filesPath).map(readFile),
       pending: below(pendingPath).map(readPending),
     };
@@ -75,17 +75,17 @@ export class Catalog {
     return entry && readPending(entry);
   }
 
-  /** Lists a new upload, unless `isSame` finds one. Rejects with `too-large` if it has no room. */
+  /** Lists a new upload, unless `isSame` finds one. Rejects with `too-large` if it has no space. */
   open(wish: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
-    return this.#takeRoom(wish.name, async (listing, mark) => {
+    return this.#takeSpace(wish.name, async (listing, mark) => {
       const content = mark + this.#randomHex(6);
       return listing.pending.find(isSame) ?? this.#reserve(listing, mark, { ...wish, content, revision: 0 });
     });
   }
 
-  /** Gives an upload room for `size` bytes, and some more if there is enough. */
+  /** Gives an upload space for `size` bytes, and some more if there is enough. */
   grow({ name, content }: Pending, size: number): Promise<Pending> {
-    return this.#takeRoom(name, async (listing, mark) => {
+    return this.#takeSpace(name, async (listing, mark) => {
       const upload = listing.pending.find((one) => one.content === content && one.keepMs > 0);
       if (upload === undefined) throw noUpload(name);
       if (upload.size >= size) return upload;
@@ -137,7 +137,7 @@ export class Catalog {
     return this.#registry.delete(unchanged(waste).path);
   }
 
-  #takeRoom(name: string, change: (listing: Listing, mark: string) => Promise<Pending | undefined>): Promise<Pending> {
+  #takeSpace(name: string, change: (listing: Listing, mark: string) => Promise<Pending | undefined>): Promise<Pending> {
     return this.#inTurn(findTenant(name), () =>
       untilCommitted(name, async () => {
         const listing = await this.list();
@@ -150,8 +150,8 @@ export class Catalog {
     const fault = this.#findFault(listing, upload);
     if (fault !== undefined) throw fault;
     const revision = await this.#commit({
-      conditions: [{ path: roomPath, revision: listing.roomRevision }, unchanged(upload)],
-      writes: [{ type: 'put', path: roomPath, value: mark }, putPending(upload)],
+      conditions: [{ path: spacePath, revision: listing.spaceRevision }, unchanged(upload)],
+      writes: [{ type: 'put', path: spacePath, value: mark }, putPending(upload)],
     });
     return revision === undefined ? undefined : { ...upload, revision };
   }

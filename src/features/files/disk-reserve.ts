@@ -6,7 +6,7 @@ import type { Logger } from '../../core/logger.js';
 import { within } from '../../core/time/waiting.js';
 import type { ContentStream } from './content-stream.js';
 import type { DiskClaims } from './disk-claims.js';
-import { fileRoomContract, type RoomWish } from './wires.js';
+import { fileSpaceContract, type SpaceRequest } from './wires.js';
 
 /** What the disks are asked with. */
 export interface DiskReserveParts {
@@ -21,7 +21,7 @@ const answerMs = 2000;
 const mebibyte = 1024 * 1024;
 
 /**
- * Keeps files out of the last room of each disk that holds them. The registry needs that room, and only the registry can end an upload.
+ * Keeps files out of the last free space of each disk that holds them. The registry needs that space, and only the registry can end an upload.
  * A node that does not answer, or has an earlier release, is left out.
  */
 export class DiskReserve {
@@ -31,7 +31,7 @@ export class DiskReserve {
     this.#parts = parts;
   }
 
-  /** Rejects with `disk-full` if a replica of the stream has no room for `bytes` more. Without a stream it asks this node. */
+  /** Rejects with `disk-full` if a replica of the stream has no space for `bytes` more. Without a stream it asks this node. */
   async check(bytes: number, stream?: ContentStream): Promise<void> {
     await this.#claim(stream === undefined ? [this.#parts.self] : await this.#findReplicas(stream), { bytes });
   }
@@ -52,11 +52,11 @@ export class DiskReserve {
   async #findReplicas(stream: ContentStream): Promise<readonly string[]> {
     const { self, rpc } = this.#parts;
     const replicas = await stream.findReplicas();
-    const nodes = new Set([self, ...rpc.instances(fileRoomContract.name).map(({ node }) => node)]);
+    const nodes = new Set([self, ...rpc.instances(fileSpaceContract.name).map(({ node }) => node)]);
     return [...nodes].filter((node) => replicas?.has(node) ?? true);
   }
 
-  async #claim(nodes: readonly string[], wish: RoomWish): Promise<void> {
+  async #claim(nodes: readonly string[], wish: SpaceRequest): Promise<void> {
     const lacks = await Promise.all(
       nodes.map(async (node) => (await this.#ask(node, (disk) => disk.claim(wish))) ?? 0),
     );
@@ -72,9 +72,9 @@ export class DiskReserve {
     question: (disk: Pick<DiskClaims, 'claim' | 'release'>) => Promise<Answer>,
   ): Promise<Answer | undefined> {
     const { self, claims, rpc, clock, logger } = this.#parts;
-    const [client, options] = [rpc.client(fileRoomContract), { node, timeoutMs: answerMs }];
+    const [client, options] = [rpc.client(fileSpaceContract), { node, timeoutMs: answerMs }];
     const remote = {
-      claim: (wish: RoomWish) => client.claim(wish, options),
+      claim: (wish: SpaceRequest) => client.claim(wish, options),
       release: (id: string) => client.release(id, options),
     };
     try {
@@ -82,7 +82,7 @@ export class DiskReserve {
       const asking = outsideCalls(() => question(node === self ? claims : remote));
       return await within(clock, answerMs, asking, `the disk of node ${node} does not answer`);
     } catch (error) {
-      logger.debug('the room for files on a node is not known', { node, error });
+      logger.debug('the space for files on a node is not known', { node, error });
       return undefined;
     }
   }

@@ -13,7 +13,7 @@ import { streamMark } from './file-names.js';
 import { createFilesClient } from './files-client.js';
 import { filesRef } from './files-ref.js';
 import type { FilesHostOptions } from './options.js';
-import { fileRoomContract, filesContract, hubCopiesContract } from './wires.js';
+import { fileSpaceContract, filesContract, hubCopiesContract } from './wires.js';
 
 type FilesHost = FeatureHost<FilesHostOptions>;
 
@@ -49,19 +49,19 @@ function serveStore(host: FilesHost): void {
     ['list', 'info', 'read', 'begin', 'write', 'finish', 'abort', 'remove', 'sign'],
   );
   host.clusterParts.rpc.register(filesContract, handlers, { id: 'node' });
-  if (host.options.edge === undefined) serveRoom(host);
+  if (host.options.edge === undefined) serveSpace(host);
 }
 
-function serveRoom(host: FilesHost): void {
+function serveSpace(host: FilesHost): void {
   const handlers = callLater(async () => (await host.use(filesRef)).claims, ['claim', 'release']);
-  host.clusterParts.rpc.register(fileRoomContract, handlers, { id: 'node' });
+  host.clusterParts.rpc.register(fileSpaceContract, handlers, { id: 'node' });
 }
 
 function serveHubCopies(host: FilesHost): void {
   const { rpc } = host.clusterParts;
   const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');
   rpc.register(hubCopiesContract, callLater(load, ['open', 'part']), { id: 'node' });
-  if (host.storage !== undefined) serveRoom(host);
+  if (host.storage !== undefined) serveSpace(host);
   hubAccessOf(host).adaptRequest = (topic, value) => adaptOrder(host, topic, value);
 }
 

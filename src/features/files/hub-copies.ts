@@ -159,7 +159,7 @@ export class HubCopies {
     if (refusal !== undefined) throw refusal;
     const seal = await this.#parts.hub().describe(ticket);
     if (!this.#copies.has(content)) {
-      await this.#makeRoom(seal);
+      await this.#makeSpace(seal);
       await this.#parts.reserve.check(seal.size);
     }
     const name = `${hubCopyStreamStart}${content}.${hashText(this.#parts.self) >>> 0}`;
@@ -185,13 +185,13 @@ export class HubCopies {
   }
 
   /** Deletes the copies that were used longest ago. Those in use stay, or two files would push each other out again and again. */
-  async #makeRoom({ name, size }: Seal): Promise<void> {
+  async #makeSpace({ name, size }: Seal): Promise<void> {
     const { bytesMax, clock } = this.#parts;
     const copies = [...this.#copies.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
     while (copies.length >= copiesMax || copies.reduce((sum, copy) => sum + copy.size, size) > bytesMax) {
       const oldest = copies.shift();
       if (size > bytesMax || oldest === undefined || clock.now() - oldest.usedAtMs < partMs) {
-        const text = `the edge has no room for file ${name} of its hub: raise the option files.hubMax`;
+        const text = `the edge has no space for file ${name} of its hub: raise the option files.hubMax`;
         throw new ClusterError(size > bytesMax ? 'too-large' : 'overloaded', text);
       }
       await this.#drop(oldest);

@@ -43,7 +43,7 @@ export async function start(host: FilesHost): Promise<RunningFiles> {
   const catalog = new Catalog(host.api(registry), secrets, (name) => findQuotas(host, name));
   const isInCharge = (): boolean => host.storage !== undefined && host.api(registry).isPresent;
   const sweeper = new Sweeper({ ...shared, catalog, isInCharge });
-  const claims = new DiskClaims(clock, host.storage?.readRoom);
+  const claims = new DiskClaims(clock, host.storage?.readHeadroom);
   const reserve = new DiskReserve({ ...shared, self: host.name, claims });
   const copies = host.options.edge && createCopies(host, streams, reserve);
   await copies?.start();

@@ -89,16 +89,16 @@ export const filesContract = contractOf(
   Object.values(wires).map((wire) => ({ wire })),
 );
 
-/** Bytes that a disk is to take. With an `id` their room is kept until it is released. */
-export interface RoomWish {
+/** Bytes that a disk is to take. With an `id` their space is kept until it is released. */
+export interface SpaceRequest {
   readonly id?: string;
   readonly bytes: number;
 }
 
 /** Each node that may hold files answers for its own disk. See `DiskClaims`. */
-export const fileRoomContract = defineService('scalebus.file-room', {
+export const fileSpaceContract = defineService('scalebus.file-room', {
   version: '1.0.0',
-  methods: { claim: call<RoomWish, number>(idempotent), release: call<string>(idempotent) },
+  methods: { claim: call<SpaceRequest, number>(idempotent), release: call<string>(idempotent) },
 });
 
 /** The last record of a complete content. Earlier releases write no `tenant`. */

@@ -42,7 +42,7 @@ export interface History {
   move(move: HistoryMove): Promise<HistoryCorrected>;
   /**
    * Does now what the embedded histories would do within a day: compacts them, and erases removed devices from the disks.
-   * Resolves with their names. It rejects with `disk-full` within seconds if a disk lacks the room, and with `deadline-exceeded` after 10 minutes.
+   * Resolves with their names. It rejects with `disk-full` within seconds if a disk lacks the space, and with `deadline-exceeded` after 10 minutes.
    * The work goes on by itself.
    */
   compact(): Promise<readonly string[]>;

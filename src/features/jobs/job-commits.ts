@@ -13,7 +13,7 @@ import { aloneMs } from './probation.js';
 
 /** Above this size of the open runs that are not delayed, `start` is refused. Each node must be able to list them. */
 export const boardSizeMax = 2_000_000;
-/** Above this size of the delayed runs, `start` with a delay is refused. They are counted apart, so they leave room for the work of now. */
+/** Above this size of the delayed runs, `start` with a delay is refused. They are counted apart, so they leave capacity for the work of now. */
 export const delayedSizeMax = 8_000_000;
 /** Each claim has two writes, and etcd takes 128 in a commit. */
 const claimsMax = 32;

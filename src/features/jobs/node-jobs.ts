@@ -264,7 +264,7 @@ function absent(...paths: readonly string[]): readonly RegistryCondition[] {
   return paths.map((path) => ({ path, revision: 0 }));
 }
 
-/** A delayed run needs room of both kinds, or runs that become due could grow without a limit. */
+/** A delayed run needs capacity of both kinds, or runs that become due could grow without a limit. */
 function fullMarks({ full, fullOfDelayed }: JobPaths, dueAtMs: number | undefined): readonly string[] {
   return dueAtMs === undefined ? [full] : [full, fullOfDelayed];
 }

@@ -244,7 +244,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       const answer = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
       if (run.isRead && run.reminder === undefined) return { answer };
       const value = run.isDeleted ? undefined : wire.writeRecord(run);
-      if (value !== undefined) run.checkRoom(value);
+      if (value !== undefined) run.checkCapacity(value);
       this.state = run.state;
       this.#isCurrent = !run.isDeleted;
       if (run.isDeleted) run.reminders = run.timers = nonePlanned;

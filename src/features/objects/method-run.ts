@@ -54,13 +54,13 @@ export class MethodRun implements KeyedObject<unknown> {
     // The reminder that runs now stays until its method has succeeded.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
     const record = wire.writeRecord({ state: this.state, reminders });
-    this.checkRoom(record);
+    this.checkCapacity(record);
     alarms.set(this.#owner.slot, this.key, reminders[0]?.atMs);
     await role.write(this.key, record);
   }
 
   /** Throws `disk-full` if the record would grow in a full state store. */
-  checkRoom(record: Uint8Array): void {
+  checkCapacity(record: Uint8Array): void {
     const { role } = this.#owner.type;
     const fault = role.findRoomFault?.(this.#owner.slot);
     if (fault !== undefined && record.length > (role.read(this.key)?.length ?? 0)) throw fault;

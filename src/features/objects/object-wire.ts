@@ -209,5 +209,5 @@ const recordBytesMax = 4 * 1024 * 1024;
 const codecTag = 0;
 const countTag = 1;
 const nameBytesMax = methodLengthMax * 3;
-/** Room for what usually comes before a value. */
+/** Space for what usually comes before a value. */
 const spareBytes = 128;

@@ -39,7 +39,8 @@ function judgeData({ streams, roles }: Keeping): readonly Concern[] {
     ...roles.flatMap(({ role, incomplete }) => (incomplete > 0 ? [describeRole(role)] : [])),
   ];
   if (names.length === 0) return [];
-  const remedy = 'Stop no node. If enough nodes run and their disks have room, the replicas are made by themselves.';
+  const remedy =
+    'Stop no node. If enough nodes run and their disks have free space, the replicas are made by themselves.';
   return [
     { kind: 'at-risk', subject: 'copies', message: `These lack an in-sync replica: ${listNames(names)}.`, remedy },
   ];

@@ -45,7 +45,7 @@ export interface RolloutStatus {
   /** The present wave, from 1. */
   readonly wave: number;
   readonly waves: number;
-  /** For each wave: the orders that it has room for with the present devices, and those that have left. A leader of an earlier release does not give it. */
+  /** For each wave: the orders that it has capacity for with the present devices, and those that have left. A leader of an earlier release does not give it. */
   readonly byWave?: readonly { readonly size: number; readonly ordered: number }[];
   readonly total: number;
   /** How many devices are in each state. */

@@ -19,7 +19,7 @@ import { type DeviceRow, isOpen, type StoredRow } from './machine/device-rows.js
 import type { Sign } from './machine/device-signs.js';
 import type { RolloutHead, RolloutSettings } from './machine/rollout-head.js';
 import { RolloutMachine } from './machine/rollout-machine.js';
-import { weightOf } from './rollout-room.js';
+import { weightOf } from './rollout-capacity.js';
 import type { RolloutChanges } from './rollout-store.js';
 import { SignedFirmware } from './signed-firmware.js';
 import type { TenantPhase } from '../../cluster/access/tenant.js';
@@ -52,7 +52,7 @@ export class LedRollout {
   readonly machine: RolloutMachine;
   /** What its rows count for the limit of all rollouts. */
   weight = 0;
-  /** The last list had no room for all devices. */
+  /** The last list had no capacity for all devices. */
   isFull = false;
   readonly #deps: LedDeps;
   readonly #contact: DeviceContact;
@@ -165,7 +165,7 @@ export class LedRollout {
     wake();
   }
 
-  /** Answers a device that asks for its order. It gets its turn now if there is room, because commands may never reach it. */
+  /** Answers a device that asks for its order. It gets its turn now if there is capacity, because commands may never reach it. */
   async answer(device: string): Promise<FirmwareOrder | undefined> {
     const { host, onStep, stored } = this.#deps;
     const row = this.machine.rows.find(device);
@@ -179,12 +179,12 @@ export class LedRollout {
     return this.machine.mayAnswer(row) ? order : undefined;
   }
 
-  /** Compares the rows with the directory. New devices may weigh `room`. Returns true if there were some. */
-  async list(room: number): Promise<boolean> {
+  /** Compares the rows with the directory. New devices may weigh `capacity`. Returns true if there were some. */
+  async list(capacity: number): Promise<boolean> {
     const { clock } = this.#deps.host.parts;
     const { machine, settings } = this;
     this.#isListStale = false;
-    const { known, added, newer, isWhole } = await this.#readList(settings, room).finally(() => {
+    const { known, added, newer, isWhole } = await this.#readList(settings, capacity).finally(() => {
       if (settings === this.settings) this.#listedAt = clock.now();
     });
     if (settings !== this.settings || !this.isAlive) return false;
@@ -201,14 +201,14 @@ export class LedRollout {
     return added.length > 0;
   }
 
-  async #readList(settings: RolloutSettings, room: number): Promise<DeviceList> {
+  async #readList(settings: RolloutSettings, capacity: number): Promise<DeviceList> {
     const { product, labels, devices } = settings;
     const directory = devicesOf(this.#deps.host);
     const list: DeviceList = { known: new Map(), added: [], newer: new Map(), isWhole: true };
     const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
     const { clock, random } = this.#deps.host.parts;
     const pause = createYield(clock);
-    let left = room;
+    let left = capacity;
     for await (const page of eachPage((after) => directory.list({ ...filter, after }))) {
       for (const info of page.devices.filter((one) => isSelected(settings, one))) {
         const state = info.state === 'online' ? 'online' : 'absent';

@@ -14,7 +14,7 @@ import { type LedDeps, LedRollout } from './led-rollout.js';
 import { isOpen } from './machine/device-rows.js';
 import type { Progress } from './machine/device-signs.js';
 import { createHead, isSameUpdate, replaces, type RolloutHead, type RolloutSettings } from './machine/rollout-head.js';
-import { countRoom } from './rollout-room.js';
+import { countCapacity } from './rollout-capacity.js';
 import { readHeads, RolloutStore } from './rollout-store.js';
 import { leaderWaitMs } from './wires.js';
 
@@ -306,7 +306,7 @@ export class RolloutLeader {
   async #list(rollout: LedRollout): Promise<void> {
     const { name, product } = rollout.settings;
     try {
-      const hasMore = await rollout.list(countRoom(name, this.#all));
+      const hasMore = await rollout.list(countCapacity(name, this.#all));
       // Older rollouts may have to give up the new devices.
       const others = hasMore ? (this.#byProduct.get(product) ?? []) : [];
       for (const other of others) if (other !== rollout) other.listSoon();

@@ -163,7 +163,7 @@ export interface RuleCounters {
   behind?: number;
   /** Events that did not fit into the list of `collect` or `distinct`. */
   truncated: number;
-  /** Idle keys that made room for new ones. */
+  /** Idle keys that made space for new ones. */
   forgotten: number;
   /** Keys whose state started again, because the rule changed its meaning. */
   reset: number;

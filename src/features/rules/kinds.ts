@@ -8,7 +8,7 @@ import { fields } from '../../config/kinds.js';
 import { simplify } from '../../config/similar-names.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { followProducts, watchFit } from './check/product-fit.js';
-import { CompiledRoom } from './compiled-room.js';
+import { CompiledCapacity } from './compiled-capacity.js';
 import { ruleFields } from './options.js';
 import { receiversOf } from './receivers/node-receivers.js';
 import { receiverResource } from './receivers/options.js';
@@ -102,9 +102,9 @@ export function createRuleKind(
   served.extend(extensions);
   const { steps = {}, functions = {}, expressionStepsMax } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
-  const room = new CompiledRoom(clock, heapLimitBytes);
+  const capacity = new CompiledCapacity(clock, heapLimitBytes);
   function* compile(document: ResourceDocument): Sliced<CompiledRule> {
-    const draft = document.isDraft === true ? room.open(document) : undefined;
+    const draft = document.isDraft === true ? capacity.open(document) : undefined;
     try {
       const limits = { reach: findReach(node, document), heap: draft?.heap };
       // A stored rule starts whatever has become of its products.
@@ -112,7 +112,7 @@ export function createRuleKind(
       const language = { ...served.language, findModel, steps, functions, expressionStepsMax };
       const rule = yield* compileDocument(document, clock, language, limits);
       compiled.set(document, checkTables(document, rule));
-      if (draft !== undefined) room.onChecked(document, rule.heapBytes);
+      if (draft !== undefined) capacity.onChecked(document, rule.heapBytes);
       return rule;
     } finally {
       draft?.close();
@@ -138,7 +138,7 @@ export function createRuleKind(
         unwatch?.();
         throw error;
       });
-      room.onRunning(first, ruleOf(first).heapBytes);
+      capacity.onRunning(first, ruleOf(first).heapBytes);
       const fit = await watchFit(node, first);
       const trouble = (): string | undefined => fit.trouble() ?? started.runner.findTenantTrouble();
       served.troubles.set(started.runner, () => trouble() ?? started.runner.findTenantHint());
@@ -147,7 +147,7 @@ export function createRuleKind(
         update: async (document) => {
           newest = document;
           const next = ruleOf(document);
-          room.onRunning(document, next.heapBytes);
+          capacity.onRunning(document, next.heapBytes);
           await started.runner.replace(next);
           await fit.update(document);
         },
@@ -155,7 +155,7 @@ export function createRuleKind(
         // A rule that only moves to other nodes takes its state along.
         stop: (reason) => {
           fit.stop();
-          room.onStopped(newest);
+          capacity.onStopped(newest);
           return started
             .stop(reason === 'removed' && !exists(`rule/${newest.name}`) ? 'deleted' : reason)
             .finally(unwatch);

@@ -31,7 +31,7 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
 }
 
 /**
- * How full a rule may be to take an event that waits for its acknowledgement, from 1 to 2. Each rule that the event has passed gives it more room.
+ * How full a rule may be to take an event that waits for its acknowledgement, from 1 to 2. Each rule that the event has passed gives it more capacity.
  * Otherwise full rules that feed each other would wait for ever.
  */
 export function findFillMax(headers: RuleMessage['headers']): number {

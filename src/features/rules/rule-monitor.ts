@@ -20,7 +20,7 @@ import { FailureRun } from './machine/failure-run.js';
 import { createRuleCounters } from './rule-counters.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
 import type { TenantShare } from './share/tenant-share.js';
-import { remedies } from './state/state-room.js';
+import { remedies } from './state/state-capacity.js';
 
 /** A failure with its wall-clock time. */
 export interface RuleFailure {
@@ -58,7 +58,7 @@ const namedMax = 5;
 /** What the rule of a tenant keeps of its last failure. A tenant has many rules, and chooses the size of their events. */
 const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
 
-/** Lets each text pass once in `warnEveryMs`, and only some in a minute. One that finds no room passes when it comes again. */
+/** Lets each text pass once in `warnEveryMs`, and only some in a minute. One that finds no capacity passes when it comes again. */
 class WarningLimit {
   readonly #toldMs: BoundedMap<number, number>;
   readonly #rate: WindowLimit;
@@ -280,7 +280,7 @@ export class RuleMonitor {
     );
   }
 
-  /** A key was given up to make room for another one. */
+  /** A key was given up to make space for another one. */
   forgot(key: string): void {
     const { clock, logger } = this.#deps;
     this.counters.forgotten += 1;
@@ -292,7 +292,7 @@ export class RuleMonitor {
     });
   }
 
-  /** Tells the operator that an event finds no room. Its report is acknowledged, so nobody sends it again. Returns its error. */
+  /** Tells the operator that an event finds no capacity. Its report is acknowledged, so nobody sends it again. Returns its error. */
   refuse(key: string, why: string, remedy: string): ClusterError {
     const { clock, logger, host } = this.#deps;
     const tenant = findTenant(this.#rule);
@@ -313,7 +313,11 @@ export class RuleMonitor {
   latestFailed(error: unknown, topic: string): void {
     this.report(error);
     if (readField(error, 'code') !== 'overloaded') return;
-    this.refuse(topic, 'has no room for latest values', this.#share === undefined ? remedies.latest : remedies.tenant);
+    this.refuse(
+      topic,
+      'has no capacity for latest values',
+      this.#share === undefined ? remedies.latest : remedies.tenant,
+    );
   }
 
   /** Expressions that cannot pause have passed these steps, and go on. */

@@ -216,7 +216,7 @@ export class RuleReader {
       return undefined;
     }
     const written = valid.map(({ text }) => text);
-    return takeRoom(rule, weight, written) ? written : undefined;
+    return takeCapacity(rule, weight, written) ? written : undefined;
   }
 
   #isPattern(placed: PlacedText): boolean {
@@ -259,7 +259,7 @@ export class RuleReader {
 }
 
 /** Counts the patterns before they are expanded. Returns false if they are too many, which it reports. */
-function takeRoom(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
+function takeCapacity(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
   const count = countPatterns(patterns);
   if (rule.scope.secrets.reach === undefined || count <= patternsMax) {
     return weight.add(weighPatterns(patterns) + count * bytesPerRow);

@@ -33,7 +33,7 @@ import { PresentState } from './state/present-state.js';
 import { createFinders, RemovedDevices } from './state/removed-devices.js';
 import type { PresentEvent, RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
-import { heapToRoom } from './state/state-room.js';
+import { heapToCapacity } from './state/state-capacity.js';
 import { WaitingEvents } from './state/waiting-events.js';
 import { AlarmMessages, findDelay } from './steps/alarm-messages.js';
 import { NotifySteps } from './steps/notify-steps.js';
@@ -362,7 +362,13 @@ export class RunningRule {
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
     const [{ codec, heapLimitBytes }, { monitor }] = [this.#host(), this];
-    const parts = { ...this.#options, clock: this.#deps.clock, codec, monitor, room: heapToRoom(heapLimitBytes) };
+    const parts = {
+      ...this.#options,
+      clock: this.#deps.clock,
+      codec,
+      monitor,
+      capacity: heapToCapacity(heapLimitBytes),
+    };
     return {
       ...parts,
       cluster,
@@ -438,7 +444,7 @@ export class RunningRule {
   }
 
   /** The bus does not limit events with an id, so their sender waits while the rule is busy. */
-  #checkRoom({ headers }: RuleEvent): void {
+  #checkCapacity({ headers }: RuleEvent): void {
     const { concurrencyMax, queueMax } = this.#options;
     if (this.#running.size >= concurrencyMax || this.#keepingCount >= queueMax * findFillMax(headers)) {
       throw new ClusterError('overloaded', 'too many events wait for the actions of the rule');
@@ -482,7 +488,7 @@ export class RunningRule {
       : this.#onEvent(event, id, isOwn);
 
   readonly #onEvent: Take = (given, id, isOwn) => {
-    if (id !== undefined && !this.#isPaused) this.rule.budget?.checkRoom('event');
+    if (id !== undefined && !this.#isPaused) this.rule.budget?.checkCapacity('event');
     const taken = this.#take(given, id, isOwn);
     if (this.#removed.isSelected(given.topic)) forgetRemoved(this.#current(), given.topic, this.monitor);
     return taken;
@@ -533,7 +539,7 @@ export class RunningRule {
 
   #act(event: RuleEvent, id: string | undefined): void | Promise<void> {
     if (id !== undefined && this.#keepsEvents(this.rule)) return this.#waiting?.add(event, `${this.rule.name}/${id}`);
-    if (id !== undefined) this.#checkRoom(event);
+    if (id !== undefined) this.#checkCapacity(event);
     this.monitor.counters.matched += 1;
     const outputs = id === undefined ? undefined : this.#createOutputs?.();
     if (outputs !== undefined) return this.#runKept({ ...event, id: `${this.rule.name}/${id}` }, outputs);

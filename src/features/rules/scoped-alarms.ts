@@ -6,7 +6,7 @@ import { eachPage } from '../../host/operations/paging.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, AlarmSeverity } from './api/rule-state.js';
 import { PageSize } from './state/own-alarms.js';
-import { heapToRoom } from './state/state-room.js';
+import { heapToCapacity } from './state/state-capacity.js';
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 
@@ -51,7 +51,7 @@ async function selectPage(
   if ([devices, tenant, device, severity, seen].every((one) => one === undefined)) return list(query);
   const { rule, after = '', limit = 100 } = query;
   const own: Alarm[] = [];
-  const [size, { decodedBytes }] = [new PageSize(), heapToRoom(readHeapLimit())];
+  const [size, { decodedBytes }] = [new PageSize(), heapToCapacity(readHeapLimit())];
   const state: { total: number; partial: boolean; moving?: true } = { total: 0, partial: false };
   let last: Alarm | undefined;
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {

@@ -54,7 +54,7 @@ export interface LaneEncoder {
   readonly takesPacked?: boolean;
 }
 
-/** 16 KiB and room for the rest of a message. A link sends longer payloads by reference. */
+/** 16 KiB and space for the rest of a message. A link sends longer payloads by reference. */
 export const lentBytesMax = 16_896;
 
 /** The receiving side of a `LaneCodec`. */

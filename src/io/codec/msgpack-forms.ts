@@ -76,7 +76,7 @@ export function packBare(packr: Packr, value: unknown, writer: ByteWriter): void
   writeLent(packLent(packr, value), writer);
 }
 
-/** Writes a long value that is encoded already. The end of its block needs some more bytes; without room for them, the writer would grow and copy it again. */
+/** Writes a long value that is encoded already. The end of its block needs some more bytes; without space for them, the writer would grow and copy it again. */
 export function writePacked(packed: Uint8Array, writer: ByteWriter): void {
   writer.open(packed.length + 16);
   writer.bytes(packed);

@@ -119,5 +119,5 @@ const bufferPrototype = Buffer.prototype;
 
 const smallBlockBytes = 8192;
 const largeBlockBytes = 16_384;
-/** A block has room for at least this number of copies. */
+/** A block has space for at least this number of copies. */
 const sharesMin = 4;

@@ -159,7 +159,7 @@ export class SlicedReader {
     if (count >= numberListMin && (yield* this.#hasFractions(count))) {
       return this.#note(yield* this.#numbers(count), from);
     }
-    // A list that grows has room for 17 items, which is more than the limit of the heap counts.
+    // A list that grows has space for 17 items, which is more than the limit of the heap counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
     const items = new Array<unknown>(count);
     for (let index = 0; index < count; index += 1) {

@@ -91,7 +91,7 @@ class SlicedWriter {
   /** Writes a value without parts at once, and returns the work for another one. */
   #begin(value: unknown): Sliced<void> | undefined {
     if (this.#part !== undefined && value === this.#part.value) {
-      // With room for the rest of the message, so that the writer does not copy the part again.
+      // With space for the rest of the message, so that the writer does not copy the part again.
       this.#writer.open(this.#part.bytes.length + 65_536);
       this.#writer.bytes(this.#part.bytes.subarray(1));
       // The part has given the numbers of records to its own.

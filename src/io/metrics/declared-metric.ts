@@ -73,7 +73,7 @@ export function declareGauge<Label extends string = never>(name: string, help: s
   };
 }
 
-/** A series has about 2 KB of text. More of them would take the room of the counters in `/metrics`. */
+/** A series has about 2 KB of text. More of them would take the capacity of the counters in `/metrics`. */
 const histogramSeriesMax = 50;
 
 /** Declares a histogram. Its name ends with `_duration_seconds`. The first series that are used have their own labels, and all others share one. */

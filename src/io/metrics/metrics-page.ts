@@ -40,12 +40,12 @@ export async function readMetricLines(
   await visit(updatesOf(metrics), (update) => update());
   const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
   const written: FamilyLines[] = [];
-  let room = seriesBytesMax / processes;
+  let capacity = seriesBytesMax / processes;
   let missing = 0;
   for (const [index, family] of families.entries()) {
-    const { lines, skipped } = await writeFamily(visit, family, label, room / (families.length - index));
+    const { lines, skipped } = await writeFamily(visit, family, label, capacity / (families.length - index));
     missing += skipped;
-    room -= lines.length;
+    capacity -= lines.length;
     written.push({ name: family.name, head: headToText(family), lines });
   }
   const build = { ...usageMetrics.build, labels: { version: packageVersion, commit: buildCommit ?? '' }, value: 1 };

@@ -9,7 +9,7 @@ import type { Files } from './files.js';
 import type { Metrics } from '../metrics/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { checkFolderSign } from './check-folder-sign.js';
-import { type DiskRoom, type DiskSpeed, DiskWatch } from './disk-watch.js';
+import { type DiskHeadroom, type DiskSpeed, DiskWatch } from './disk-watch.js';
 import { LogCheck } from './log-check.js';
 import { LogStore } from './log-store.js';
 import { LengthMark, readLengthMark } from './state/length-mark.js';
@@ -38,7 +38,7 @@ export interface DataFolder {
   readonly loss: string | undefined;
   /** Holds all writes back, for a backup. */
   readonly pause: () => FolderPause;
-  readonly readRoom: () => Promise<DiskRoom>;
+  readonly readHeadroom: () => Promise<DiskHeadroom>;
   readonly readSpeed: () => DiskSpeed;
   /** Stores everything and lets another process have the folder. */
   close(): Promise<void>;
@@ -67,7 +67,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
       check.stop();
       return mark.stop().then(() => closeFolder(logs, state, unlock));
     };
-    const watched = { readRoom: () => disk.readRoom(), readSpeed: () => disk.speed };
+    const watched = { readHeadroom: () => disk.readHeadroom(), readSpeed: () => disk.speed };
     return { logs, state, loss: state.loss, pause: () => files.pause(), ...watched, close };
   } catch (error) {
     await unlock();

@@ -13,7 +13,7 @@ import type { StorageMetrics } from './storage-metrics.js';
 export type DiskLevel = 'free' | 'low' | 'short' | 'full';
 
 /** The bytes that can still be written until the disk is `short`, and until it is `full`. Beyond a level its number is negative. */
-export interface DiskRoom {
+export interface DiskHeadroom {
   readonly untilShortBytes: number;
   readonly untilFullBytes: number;
 }
@@ -80,19 +80,19 @@ export class DiskWatch {
   }
 
   /** Looks at the disk now. */
-  async readRoom(): Promise<DiskRoom> {
+  async readHeadroom(): Promise<DiskHeadroom> {
     await this.look();
-    return roomOf(this.#space);
+    return spaceOf(this.#space);
   }
 }
 
 /** Other streams drop records on a `short` disk. Files end as far before that level as `full` is behind it: at 8 %, or 1.75 GiB. */
-export function roomForFiles({ untilShortBytes, untilFullBytes }: DiskRoom): number {
+export function spaceForFiles({ untilShortBytes, untilFullBytes }: DiskHeadroom): number {
   return untilShortBytes - (untilFullBytes - untilShortBytes);
 }
 
 /** Shares suit small disks, and fixed amounts large ones: 2 % of 4 TB are no shortage. */
-function roomOf({ freeBytes, totalBytes }: DiskSpace): DiskRoom {
+function spaceOf({ freeBytes, totalBytes }: DiskSpace): DiskHeadroom {
   return {
     untilShortBytes: freeBytes - Math.min(totalBytes * 0.05, 1024 * mebibyte),
     untilFullBytes: freeBytes - Math.min(totalBytes * 0.02, 256 * mebibyte),
@@ -104,7 +104,7 @@ function isSlow(syncMs: number): boolean {
 }
 
 function levelOf(space: DiskSpace): DiskLevel {
-  const { untilShortBytes, untilFullBytes } = roomOf(space);
+  const { untilShortBytes, untilFullBytes } = spaceOf(space);
   if (untilFullBytes < 0) return 'full';
   if (untilShortBytes < 0) return 'short';
   return space.freeBytes < Math.min(space.totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';

@@ -105,8 +105,8 @@ export class LogCleaner {
         }
         if (this.#host.isClosing()) return undefined;
         const next = segments.find(end);
-        const isRoom = draft.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
-        if (reader.position < end || !isRoom || !this.#isComplete(next, limit)) continue;
+        const isHeadroom = draft.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
+        if (reader.position < end || !isHeadroom || !this.#isComplete(next, limit)) continue;
         old.push(next);
         end = segments.limitOf(next);
       }

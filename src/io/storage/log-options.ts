@@ -93,5 +93,5 @@ const defaults = {
 const segmentBytesMax = 0x400_0000;
 const segmentBytesMin = 0x4000;
 
-/** One tenth of a second of a quick disk, and room for the largest record. */
+/** One tenth of a second of a quick disk, and space for the largest record. */
 const waitingBytesMax = 0x100_0000;

@@ -150,7 +150,7 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#writer.append(record, this.#begin(timing), this.#disk);
   }
 
-  /** Like `append`, but also on a disk that is nearly full: for records that lead to more room, or that were accepted before. */
+  /** Like `append`, but also on a disk that is nearly full: for records that lead to more space, or that were accepted before. */
   appendToReserve(record: LogRecord, timing: WriteTiming = 'turn'): number {
     if (this.#closing !== undefined) throw stoppedError(this.name);
     return this.#writer.append(record, this.#begin(timing), this.#disk);

@@ -153,8 +153,8 @@ export class MemoryConnection implements Connection {
   /** Sends one piece of the queue; returns false when the network lets nothing through. */
   #sendSome(): boolean {
     const { conditions, receiveBuffer } = this.#fabric;
-    const room = Math.min(windowBytes - this.#inFlightBytes, receiveBuffer.length);
-    let count = Math.min(this.#outgoing.length, room);
+    const capacity = Math.min(windowBytes - this.#inFlightBytes, receiveBuffer.length);
+    let count = Math.min(this.#outgoing.length, capacity);
     const peer = this.#peer;
     if (conditions === undefined && peer?.isReady() === true) {
       this.#outgoing.takeInto(receiveBuffer, count);
@@ -264,7 +264,7 @@ export class MemoryConnection implements Connection {
     else if (this.#endArrived && this.#arrived.length === 0) this.#takeEnd();
   };
 
-  /** The other side took `count` bytes: there is room for more. */
+  /** The other side took `count` bytes: there is capacity for more. */
   confirm(count: number): void {
     this.#inFlightBytes -= count;
     if (this.#outgoing.length > 0) this.#planFlush();

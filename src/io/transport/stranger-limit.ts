@@ -19,7 +19,7 @@ export interface StrangerParts {
 export interface StrangerOptions {
   /** The kind of port, for logs and metrics. */
   readonly port: 'cluster' | 'console' | 'mqtt' | 'devices' | 'files';
-  /** Connections without a login. @defaultValue no limit: the owner calls `makeRoom` when its port is full */
+  /** Connections without a login. @defaultValue no limit: the owner calls `makeSpace` when its port is full */
   readonly connectionsMax?: number;
   /** Time until the login. @defaultValue none: the owner has a timer of its own */
   readonly timeoutMs?: number;
@@ -100,7 +100,7 @@ export class StrangerLimit {
   enter(newcomer: Newcomer, timeoutMs: number | undefined = this.#options.timeoutMs): MovableStranger | undefined {
     const { clock } = this.#parts;
     const { connectionsMax = Infinity } = this.#options;
-    if (this.#size >= connectionsMax && !this.makeRoom(newcomer.remote)) return undefined;
+    if (this.#size >= connectionsMax && !this.makeSpace(newcomer.remote)) return undefined;
     const source = this.#toSource(newcomer.remote);
     const entry: Entry = { newcomer, source, bytes: 0, cancelTimer: undefined };
     this.#join(entry, true);
@@ -119,7 +119,7 @@ export class StrangerLimit {
   }
 
   /** Closes one stranger for a connection from `remote`. Returns false if all have as good a claim: then the new one has to go. */
-  makeRoom(remote: string): boolean {
+  makeSpace(remote: string): boolean {
     const name = remoteToSource(remote);
     const own = this.#sources.get(name);
     const [largest] =

@@ -7,7 +7,7 @@ const overheadBytes = 400;
 
 /**
  * Hands datagrams on within a share of the turn, in their order. Node reads dozens at once, and a socket for datagrams cannot be paused.
- * So the rest waits here, and `onDropped` gets the sender of each one for which there is no room.
+ * So the rest waits here, and `onDropped` gets the sender of each one for which there is no capacity.
  */
 export function throttleDatagrams(
   reading: ReadingShare,

@@ -18,7 +18,7 @@ export class UnreadBytes {
     return this.#bytes;
   }
 
-  /** Half of the room is taken. A client that is behind should get nothing that it can do without. */
+  /** Half of the capacity is taken. A client that is behind should get nothing that it can do without. */
   get isCrowded(): boolean {
     return this.#bytes > this.#bytesMax / 2;
   }
@@ -119,7 +119,7 @@ export class SlowReader {
   }
 }
 
-/** The limit for a process with this heap limit. It has room for two of the largest answers. */
+/** The limit for a process with this heap limit. It has capacity for two of the largest answers. */
 export function findUnreadBytesMax(heapLimitBytes: number): number {
   return Math.max(heapLimitBytes / 2, 128 * 1024 * 1024);
 }

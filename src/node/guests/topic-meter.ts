@@ -70,7 +70,7 @@ export class TopicMeter {
       counted.rated = counted.count;
       all += counted.recent;
       busiest.add(counted, counted.recent);
-      // A silent topic makes room for a new one.
+      // A silent topic makes space for a new one.
       if (counted.recent < 0.001 && this.#counts.size > meteredTopicsMax / 2) this.#counts.delete(counted.topic);
     });
     const seconds = Math.max(this.#recentMs, 1) / 1000;

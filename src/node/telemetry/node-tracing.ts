@@ -53,7 +53,7 @@ export class NodeTracing implements Tracing {
   mayTrace(topic: string, headers: TracedWork['headers']): boolean {
     const { sdk, feed } = this.#deps;
     if (sdk !== undefined || headers?.[traceTopicHeader] !== undefined || this.#current() !== undefined) return true;
-    return feed?.followers.mayFollow(topic) === true && this.#budget.hasRoom(this.#deps.clock.now());
+    return feed?.followers.mayFollow(topic) === true && this.#budget.hasCapacity(this.#deps.clock.now());
   }
 
   start(work: TracedWork): TraceSpan | undefined {
@@ -184,7 +184,7 @@ function readParent(headers: TracedWork['headers']): Parent | undefined {
     : { traceId, spanId, origin: origin?.startsWith('/') === true ? origin : undefined };
 }
 
-/** An event that is near the limits for headers travels without its trace. Rules and edges need some room too. */
+/** An event that is near the limits for headers travels without its trace. Rules and edges need some space too. */
 function addHeaders(headers: TraceSpan['headers'], more: TraceSpan['headers']): TraceSpan['headers'] {
   const all = { ...headers, ...more };
   const entries = Object.entries(all);

@@ -99,5 +99,5 @@ export function takeData(payload: PayloadView): Uint8Array {
 
 const pool = new BytePool();
 const roleName = new RepeatedText();
-/** Room for all but the key, in the usual case. */
+/** Space for all but the key, in the usual case. */
 const headBytes = 256;

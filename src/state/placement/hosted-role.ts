@@ -21,7 +21,7 @@ import { RolePhases } from './role-phases.js';
 import { chooseSettings } from './role-settings.js';
 import { RoleStanding } from './role-standing.js';
 import { RoleStore } from './stored/role-store.js';
-import { createFullError, findFullCopy } from './stored/store-room.js';
+import { createFullError, findFullCopy } from './stored/store-capacity.js';
 import { OwnRows } from './own-rows.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { SlotCalls } from './slot-calls.js';

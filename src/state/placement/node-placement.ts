@@ -35,7 +35,7 @@ import type { RoleDefinition } from './hosted-role-deps.js';
 import type { MemberFolders } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
-import { StoreRoom } from './stored/store-room.js';
+import { StoreCapacity } from './stored/store-capacity.js';
 
 /** What placement needs of its node. */
 export interface NodePlacementDeps {
@@ -82,7 +82,7 @@ export class NodePlacement implements Placement {
   /** How long the last tick has let the next one wait. */
   #restMs = 0;
   readonly #faults: FaultLog;
-  readonly #room: StoreRoom;
+  readonly #capacity: StoreCapacity;
   #stopping: Promise<void> | undefined;
   #isStopped = false;
 
@@ -90,7 +90,7 @@ export class NodePlacement implements Placement {
     const { links, membership, table, clock, exposeStacks } = deps;
     this.#deps = deps;
     this.#faults = new FaultLog(deps.clock, deps.logger);
-    this.#room = new StoreRoom(deps.state, deps.concerns, this.#faults);
+    this.#capacity = new StoreCapacity(deps.state, deps.concerns, this.#faults);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
     this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(clock.now()), rest: () => this.#rest() });
@@ -304,7 +304,7 @@ export class NodePlacement implements Placement {
     this.#machine.view.isReady = this.#present.isReady(now);
     this.#machine.tick(now);
     for (const hosted of this.#hostedRoles.values()) hosted.tick(now);
-    this.#room.check();
+    this.#capacity.check();
     this.#caller.checkAll();
   }
 

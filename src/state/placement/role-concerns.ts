@@ -97,7 +97,8 @@ export class RoleConcerns {
       this.#clearDisk ??= this.#concerns.raise({
         kind: 'at-risk',
         subject: this.#subject,
-        message: 'The disk of this node stores nothing. Other nodes take its keys; if too few have room, changes wait.',
+        message:
+          'The disk of this node stores nothing. Other nodes take its keys; if too few have free space, changes wait.',
         remedy:
           'Free space on the disk, and the node takes part again by itself. If the disk has failed, repair it and restart the node.',
       });

@@ -22,7 +22,7 @@ export interface Streams {
   /**
    * Defines a stream, or joins the one that has this name. Resolves when its leader is known. A stream that exists takes what makes it keep more, such as a longer
    * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the leader must be asked and is away;
-   * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the leader has no room for a new stream.
+   * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the leader has no capacity for a new stream.
    */
   define(
     name: string,
@@ -43,7 +43,7 @@ export interface Streams {
   list(): Promise<readonly StreamInfo[]>;
   /**
    * Publishes an event on the bus at a later time, by this node's wall clock. Resolves when it is stored: it survives a restart, and is published at once if
-   * its time has passed by then. Rejects with `unavailable` on a node without a data folder, and with `disk-full` when there is no room.
+   * its time has passed by then. Rejects with `unavailable` on a node without a data folder, and with `disk-full` when there is no free space.
    */
   publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
   /** Deletes a stream with its records and its consumers, on its leader. Programs that still use it get `not-found`. */

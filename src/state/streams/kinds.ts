@@ -7,7 +7,7 @@ import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
 import { streamFields, type StreamSettings } from './options.js';
-import { checkTenantRoom } from './room/tenant-room.js';
+import { checkTenantCapacity } from './capacity/tenant-capacity.js';
 import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
@@ -46,7 +46,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       limitPatterns(topics);
       const { directory, heapLimitBytes = Infinity } = (await host.use(streamsRef)).streams.parts;
       checkTenantStreamCount(name, tenant, directory.names());
-      checkTenantRoom(directory, { name, topics: toClusterPatterns(tenant, topics) }, heapLimitBytes);
+      checkTenantCapacity(directory, { name, topics: toClusterPatterns(tenant, topics) }, heapLimitBytes);
     },
     start: async (document) => {
       await define(document);

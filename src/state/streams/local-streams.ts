@@ -48,8 +48,8 @@ import type {
   StreamHost,
 } from './stream-host.js';
 import { findLastTime } from './record-time.js';
-import { IndexRoom } from './room/index-room.js';
-import { StreamRoom } from './room/stream-room.js';
+import { IndexCapacity } from './capacity/index-capacity.js';
+import { StreamCapacity } from './capacity/stream-capacity.js';
 import { Scheduler } from './scheduler.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
 import { type LeaderParts, StreamLeader } from './stream-leader.js';
@@ -78,7 +78,7 @@ export class LocalStreams implements StreamHost {
   /** One entry for each `define` on this node that is about to create a stream. */
   readonly #intents = new Set<{ readonly name: string }>();
   readonly #lost: LostDefinitions;
-  readonly #room: StreamRoom;
+  readonly #capacity: StreamCapacity;
   readonly closed: ClosedStreams;
   readonly #inTurn = createSerializer();
 
@@ -87,8 +87,8 @@ export class LocalStreams implements StreamHost {
     this.#rows = parts.store.table(streamsTable);
     this.#lost = new LostDefinitions(parts);
     this.closed = new ClosedStreams(parts);
-    this.#room = new StreamRoom(parts, (name) => this.holdsCopy(name));
-    this.leaderParts = { logger: parts.logger, room: new IndexRoom(parts) };
+    this.#capacity = new StreamCapacity(parts, (name) => this.holdsCopy(name));
+    this.leaderParts = { logger: parts.logger, capacity: new IndexCapacity(parts) };
     this.scheduler = new Scheduler(parts);
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
   }
@@ -114,7 +114,7 @@ export class LocalStreams implements StreamHost {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#lost.stop();
-    this.#room.stop();
+    this.#capacity.stop();
     const closing = this.closed.stop();
     this.scheduler.stop();
     this.#metrics.stop();
@@ -222,8 +222,8 @@ export class LocalStreams implements StreamHost {
     const known = opening === undefined ? this.#streams.get(name) : await opening;
     if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
     const create = (): Promise<void> => this.#createNew(name, definition);
-    // Records that are here already take no new room.
-    return this.holdsCopy(name) || this.#lost.has(name) ? create() : this.#room.admit(name, definition, create);
+    // Records that are here already take no new capacity.
+    return this.holdsCopy(name) || this.#lost.has(name) ? create() : this.#capacity.admit(name, definition, create);
   }
 
   async #createNew(name: string, definition: StreamDefinition): Promise<void> {
@@ -259,7 +259,7 @@ export class LocalStreams implements StreamHost {
         known,
         usual: this.#parts.usualCopies?.(),
       });
-      return this.#room.admit(name, definition, () => this.#change(name, definition));
+      return this.#capacity.admit(name, definition, () => this.#change(name, definition));
     });
   }
 

@@ -78,7 +78,7 @@ export class NodeStream implements EventStream {
       convert: findConversion(options),
       onGap,
       signal,
-      room: this.#parts.readingRoom,
+      capacity: this.#parts.readingCapacity,
     });
   }
 

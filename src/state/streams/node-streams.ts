@@ -19,7 +19,7 @@ import { LeaderConflicts } from './leader-conflicts.js';
 import { isKeptAlike, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
 import { listOtherFields, raiseDefinition } from './raise-definition.js';
 import { mergeSources } from './reading/merge-sources.js';
-import { ReadingRoom } from './reading/reading-room.js';
+import { ReadingCapacity } from './reading/reading-capacity.js';
 import { NodeStream } from './node-stream.js';
 import type { LocalStreamsParts, NodeStreamParts } from './stream-context.js';
 import type { StreamDirectory } from './stream-directory.js';
@@ -104,7 +104,8 @@ export class NodeStreams implements Streams {
       codec,
       decoder,
       heapLimitBytes: parts.heapLimitBytes,
-      readingRoom: parts.heapLimitBytes === undefined ? undefined : new ReadingRoom(clock, parts.heapLimitBytes),
+      readingCapacity:
+        parts.heapLimitBytes === undefined ? undefined : new ReadingCapacity(clock, parts.heapLimitBytes),
       clock,
       logger,
       metrics: parts.metrics,
@@ -120,8 +121,8 @@ export class NodeStreams implements Streams {
   }
 
   /** All readers of the node share it. */
-  get readingRoom(): ReadingRoom | undefined {
-    return this.#streamParts.readingRoom;
+  get readingCapacity(): ReadingCapacity | undefined {
+    return this.#streamParts.readingCapacity;
   }
 
   /** Opens the streams that live here, and tells the others. */

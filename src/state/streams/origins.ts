@@ -98,7 +98,7 @@ export class Origins {
     this.#note(transfer.log, this.#log.end);
     for (const batch of transfer.batches) {
       if (batch.next <= next) continue;
-      this.#leader.checkRoom();
+      this.#leader.checkCapacity();
       if (batch.kind === 'gap') onGap(batch);
       else this.#leader.writeBatch(toNewBatch(transfer.log, batch, next));
       next = batch.next;

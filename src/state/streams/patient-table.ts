@@ -7,7 +7,7 @@ const retryMs = 1000;
 
 /**
  * A table for changes that no caller waits for, such as those of timers. A change that the disk refuses can be read at once, and is written when
- * there is room. At most one change waits for each key.
+ * there is space. At most one change waits for each key.
  */
 export class PatientTable {
   readonly #table: StateTable;

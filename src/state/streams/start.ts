@@ -78,7 +78,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           local,
           logs,
           store: storage.state,
-          readRoom: storage.readRoom,
+          readHeadroom: storage.readHeadroom,
         });
   await local?.findLostDefinitions();
   isStarting = false;

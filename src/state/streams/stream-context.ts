@@ -12,7 +12,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { StateChange, StateStore } from '../../io/storage/state-store.js';
 import type { Sinks } from '../sinks/api.js';
 import type { StreamDefinition } from './api.js';
-import type { ReadingRoom } from './reading/reading-room.js';
+import type { ReadingCapacity } from './reading/reading-capacity.js';
 import type { ValueDecoder } from './reading/event-reader.js';
 import type { EarlyFeed } from './recorder-feed.js';
 import type { StreamDirectory } from './stream-directory.js';
@@ -67,7 +67,7 @@ export interface NodeStreamParts {
   /** The bytes of the heap at which the process ends. */
   readonly heapLimitBytes?: number | undefined;
   /** Only if the node knows its heap. */
-  readonly readingRoom?: ReadingRoom | undefined;
+  readonly readingCapacity?: ReadingCapacity | undefined;
   /** The leader of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;
   /** True for a stream whose leader can change. */

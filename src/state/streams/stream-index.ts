@@ -2,10 +2,10 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from './machine/record-head.js';
 import type { Log } from '../../io/storage/log.js';
 import { scanLog } from './reading/log-scan.js';
-import { type IndexPlace, IndexTable } from './room/index-table.js';
+import { type IndexPlace, IndexTable } from './capacity/index-table.js';
 import { shortenKey } from '../../io/nodejs/shorten-key.js';
 
-/** Ids that a stream remembers, if the heap has room. A record whose id came before this number of others is stored again. */
+/** Ids that a stream remembers, if the heap has capacity. A record whose id came before this number of others is stored again. */
 export const idsMax = 100_000;
 
 /**
@@ -16,7 +16,7 @@ export interface StreamIndex {
   /** Resolves when the index is complete. */
   readonly ready: Promise<void>;
   add(record: IndexedRecord): void;
-  /** Gives its room in the heap back. */
+  /** Gives its capacity in the heap back. */
   release(): void;
 }
 

@@ -11,8 +11,8 @@ import type { CopiedStorage } from './stream-context.js';
 import type { AppendResult, NewRecord } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';
 import { TopicHeads } from './reading/topic-heads.js';
-import type { IndexRoom } from './room/index-room.js';
-import type { IndexPlace } from './room/index-table.js';
+import type { IndexCapacity } from './capacity/index-capacity.js';
+import type { IndexPlace } from './capacity/index-table.js';
 import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
 
@@ -25,7 +25,7 @@ export interface RecordWatcher {
 /** What all leaders and copies of a node share. */
 export interface LeaderParts {
   readonly logger: Logger;
-  readonly room?: IndexRoom;
+  readonly capacity?: IndexCapacity;
 }
 
 /** The records of one stream, on the node that keeps them. */
@@ -36,7 +36,7 @@ export class StreamLeader {
   readonly #durability: Durability;
   /** Set for a replicated stream. */
   readonly copied: CopiedStorage | undefined;
-  readonly #room: IndexRoom | undefined;
+  readonly #capacity: IndexCapacity | undefined;
   #watcher: RecordWatcher | undefined;
   #lives: LogLives | undefined;
   /** Both exist from their first use on, and answer once they are complete. */
@@ -46,18 +46,23 @@ export class StreamLeader {
   readonly newest: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
   #refusal: ClusterError | undefined;
-  #measured: { readonly first: number; readonly end: number; readonly hasRoom: boolean } | undefined;
+  #measured: { readonly first: number; readonly end: number; readonly hasCapacity: boolean } | undefined;
   #lastStored: Promise<void> | undefined;
   /** Set while an index is read: records wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
 
-  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, { logger, room }: LeaderParts) {
+  constructor(
+    name: string,
+    definition: StreamDefinition,
+    storage: Log | CopiedStorage,
+    { logger, capacity }: LeaderParts,
+  ) {
     const log = 'ownLog' in storage ? storage.log : storage;
     this.copied = 'ownLog' in storage ? storage : undefined;
     this.name = name;
     this.definition = definition;
     this.log = log;
-    this.#room = room;
+    this.#capacity = capacity;
     const perTopic = definition.retention?.eventsPerTopic;
     if (perTopic !== undefined) {
       this.newest = new NewestPerTopic(this.#ownLog, perTopic, this.indexPlace);
@@ -67,7 +72,7 @@ export class StreamLeader {
   }
 
   get indexPlace(): IndexPlace {
-    return { stream: this.name, room: this.#room };
+    return { stream: this.name, capacity: this.#capacity };
   }
 
   /** Stores a record; see `EventStream.append`. */
@@ -134,7 +139,7 @@ export class StreamLeader {
     void this.#cleaner?.look();
   }
 
-  /** Opens, and then runs the rest of a start. If either fails, the indexes give their room back. */
+  /** Opens, and then runs the rest of a start. If either fails, the indexes give their capacity back. */
   async openFor<Result>(start: () => Promise<Result>): Promise<Result> {
     try {
       await this.open();
@@ -151,7 +156,7 @@ export class StreamLeader {
     this.release();
   }
 
-  /** Gives the room of the indexes back. */
+  /** Gives the capacity of the indexes back. */
   release(): void {
     for (const index of [this.#ids, this.#heads, this.newest, this.#watcher?.ids]) index?.release();
   }
@@ -159,7 +164,7 @@ export class StreamLeader {
   /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
   write({ topic, head, value }: NewRecord, timing?: WriteTiming): number {
     if (this.#refusal !== undefined) throw this.#refusal;
-    if (head.missed === undefined) this.checkRoom();
+    if (head.missed === undefined) this.checkCapacity();
     this.#lives?.begin();
     const sequence = this.log.append({ topic, headers: headToBytes(head), value }, timing);
     if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
@@ -192,13 +197,13 @@ export class StreamLeader {
   }
 
   /** Throws `disk-full` for a stream that refuses records at its limit. */
-  checkRoom(): void {
-    if (this.hasRoom()) return;
+  checkCapacity(): void {
+    if (this.hasCapacity()) return;
     const text = `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`;
     throw new ClusterError('disk-full', text, { details: { reason: 'limit' } });
   }
 
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     const { whenFull, retention } = this.definition;
     if (whenFull !== 'refuse' || retention === undefined) return true;
     const { events = Infinity, bytes = Infinity } = retention;
@@ -208,9 +213,9 @@ export class StreamLeader {
     // To measure a log reads the list of its files. Unless it is cleaned, its size changes only with its ends.
     const { end } = this.#ownLog;
     if (this.#measured?.end !== end || this.#measured.first !== first || this.#cleaner !== undefined) {
-      this.#measured = { first, end, hasRoom: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
+      this.#measured = { first, end, hasCapacity: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
     }
-    return this.#measured.hasRoom;
+    return this.#measured.hasCapacity;
   }
 
   /** Indexes know unconfirmed records too. */

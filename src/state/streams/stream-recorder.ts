@@ -34,7 +34,7 @@ const retryMs = 1000;
 const smallValues = new SmallValueWriter();
 const largeInRowMax = 64;
 
-/** No stream could store this event, however much room it has. */
+/** No stream could store this event, however much space it has. */
 function isFaultOfEvent(error: unknown): error is ClusterError {
   return error instanceof ClusterError && (error.code === 'too-large' || error.code === 'invalid-value');
 }
@@ -56,7 +56,7 @@ export class StreamRecorder {
   readonly #smallGate = new FastPathGate(largeInRowMax);
   #plainHead: RecordHead | undefined;
   #isStopped = false;
-  /** A full stream takes one gap, so that readers learn of the loss. The next one waits for room. `first` is that of the log then. */
+  /** A full stream takes one gap, so that readers learn of the loss. The next one waits for space. `first` is that of the log then. */
   #gapAtLimit: { readonly sinceMs: number | undefined; readonly first: number } | undefined;
   #stored: Promise<void> | undefined;
   /** Set while the stream refuses events. */
@@ -75,10 +75,10 @@ export class StreamRecorder {
     this.#tryWriteMissed();
   }
 
-  /** Set from a write that failed until a stored record names the gap, and the stream has had room again. On a full disk, only this tells of it. */
+  /** Set from a write that failed until a stored record names the gap, and the stream has had space again. On a full disk, only this tells of it. */
   get failingSinceMs(): number | undefined {
     const gap = this.#gapAtLimit;
-    const isStillFull = gap?.first === this.#leader.log.first && !this.#leader.hasRoom();
+    const isStillFull = gap?.first === this.#leader.log.first && !this.#leader.hasCapacity();
     return (isStillFull ? gap.sinceMs : undefined) ?? this.#failingSinceMs;
   }
 
@@ -114,7 +114,7 @@ export class StreamRecorder {
     try {
       if (this.#missedSinceMs !== undefined) {
         // A gap for each refused event would let a full stream grow.
-        this.#leader.checkRoom();
+        this.#leader.checkCapacity();
         this.#writeMissed();
       }
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
@@ -144,7 +144,7 @@ export class StreamRecorder {
       subject: `the recording of stream ${this.#leader.name}`,
       message: `Events are not recorded: ${errorText(error)}`,
       remedy:
-        'Make room on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
+        'Free up space on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
     });
   }
 
@@ -183,7 +183,7 @@ export class StreamRecorder {
     if (this.#isStopped) return;
     this.#cancelRetry ??= clock.setTimer(after(clock.now(), retryMs), () => {
       this.#cancelRetry = undefined;
-      const isFull = !this.#leader.hasRoom();
+      const isFull = !this.#leader.hasCapacity();
       const missedMs = this.#missedSinceMs;
       if (isFull && this.#gapAtLimit !== undefined && missedMs !== undefined) return this.#fail(missedMs);
       this.#gapAtLimit = isFull ? { sinceMs: missedMs, first: this.#leader.log.first } : undefined;

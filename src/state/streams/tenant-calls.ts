@@ -23,7 +23,7 @@ export function checkTenantPatterns(topics: readonly string[] = []): void {
 
 const streamsMax = 200;
 
-/** Throws `too-large` unless the tenant has this stream, or room for it. A stream outlives its document, so the limit of resources is not enough. */
+/** Throws `too-large` unless the tenant has this stream, or capacity for it. A stream outlives its document, so the limit of resources is not enough. */
 export function checkTenantStreamCount(name: string, tenant: string, names: ReadonlySet<string>): void {
   if (names.has(name) || [...names].filter((one) => findTenant(one) === tenant).length < streamsMax) return;
   throw new ClusterError('too-large', `name: a tenant can have ${streamsMax} streams: see scalebus stream remove`);

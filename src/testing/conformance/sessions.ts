@@ -74,7 +74,7 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
     assert.equal(sessions.all().length, 4);
   },
 
-  'refuses one more than it has room for, and changes nothing': (sessions) => {
+  'refuses one more than it has capacity for, and changes nothing': (sessions) => {
     const hub = silentClient();
     for (let number = 0; number < 100; number += 1) open(sessions, device(number), hub);
     const told = listen(sessions);
@@ -112,7 +112,7 @@ const cases: Readonly<Record<string, (sessions: Sessions) => void>> = {
 };
 
 function open(sessions: Sessions, ref: DeviceRef, client: DeviceClient): NonNullable<ReturnType<Sessions['open']>> {
-  return must(sessions.open(ref, client), 'room for a session');
+  return must(sessions.open(ref, client), 'capacity for a session');
 }
 
 function listen(sessions: Sessions): string[] {

@@ -13,7 +13,7 @@ describe('the bytes of the records of devices', () => {
     const refusedAt = (residentBytes: number): string => {
       records.measure({ residentBytes, externalBytes: 200, limitBytes: 1000 });
       return Object.entries(growths)
-        .flatMap(([name, growth]) => (records.hasRoom(growth) ? [] : [name]))
+        .flatMap(([name, growth]) => (records.hasCapacity(growth) ? [] : [name]))
         .join(' ');
     };
     records.add(0, 'large', 90);

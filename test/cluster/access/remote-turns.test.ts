@@ -71,7 +71,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
   function countWork(): { turnMax: number; sum: number } {
     const { clock } = site.node.parts;
     const budget = Budget.of(clock, 'acme');
-    const [checkRoom, isLowFor] = [budget.checkRoom.bind(budget), budget.isLowFor.bind(budget)];
+    const [checkCapacity, isLowFor] = [budget.checkCapacity.bind(budget), budget.isLowFor.bind(budget)];
     const work = { turnMax: 0, sum: 0 };
     let count = 0;
     const counting =
@@ -82,7 +82,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
         work.sum += 1;
         return ask(what);
       };
-    Object.assign(budget, { checkRoom: counting(checkRoom), isLowFor: counting(isLowFor) });
+    Object.assign(budget, { checkCapacity: counting(checkCapacity), isLowFor: counting(isLowFor) });
     return work;
   }
 

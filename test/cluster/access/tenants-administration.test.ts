@@ -223,7 +223,7 @@ describe('the administrators of tenants', () => {
       longValues: new LongValues(node.parts.clock),
       streamItems: new TurnBudget(node.parts.clock, 65_536),
       isFull: () => false,
-      hasRoom: () => true,
+      hasCapacity: () => true,
     });
     const say = async (message: object): Promise<void> => {
       session.take(finishNow(SocketFrame.read(JSON.stringify(message))));

@@ -51,11 +51,11 @@ describe('the memory of the rule of a tenant', () => {
       );
       // The warning does not wait for a reader of the metrics.
       assert.match(warnings.join('\n'), /no memory left/);
-      // Half of 4 KiB has room for 8 ids.
+      // Half of 4 KiB has capacity for 8 ids.
       assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
     });
 
-    it('takes a report that is larger than the room for events that wait @slow', async () => {
+    it('takes a report that is larger than the capacity for events that wait @slow', async () => {
       const payloads = numbers(3).map((n) => JSON.stringify({ n, text: 'x'.repeat(10_000) }));
       const fields = `each: value.properties.n, window: 1s, aggregate: { n: { last: value.properties.n } }`;
       assert.deepEqual(await report(fields, payloads), [3, 3]);

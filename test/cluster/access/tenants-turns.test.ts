@@ -93,7 +93,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
       await start([witness]);
       const [client, out] = [await site.connect('admin@acme', 'one'), watch('/out')];
       const turns = tenantTurnsOf(site.node.parts.clock);
-      // No turn has room, as behind many other senders.
+      // No turn has capacity, as behind many other senders.
       turns.isUsedUp = () => true;
       turns.wait = () => () => undefined;
       send(client, 3, 0);

@@ -69,7 +69,7 @@ describe('the asynchronous context of an event handler', () => {
     assert.deepEqual(seen, ['ada as ada', 'bob as bob']);
   });
 
-  it('is that of the caller of publishFrom after a wait for room', async () => {
+  it('is that of the caller of publishFrom after a wait for capacity', async () => {
     cluster.bus('one').subscribe('/a', noteSlowly, { overflow: 'block', concurrencyMax: 1, queueMax: 1 });
     publishAs('ada');
     publishAs('bob');

@@ -221,7 +221,7 @@ describe('bus/local', () => {
       assert.equal(subscription.stats.received, 3);
     });
 
-    it('pulls an AsyncIterable only while block subscriptions have room', async () => {
+    it('pulls an AsyncIterable only while block subscriptions have capacity', async () => {
       const { bus, sim } = createBus();
       const got: unknown[] = [];
       const doors: (() => void)[] = [];

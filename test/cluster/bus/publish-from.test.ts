@@ -84,7 +84,7 @@ describe('bus/publish-from an Observable', () => {
 });
 
 describe('bus/publish-from a credit source', () => {
-  it('asks for no more than there is room for and a few ahead, and publishes all in order', async () => {
+  it('asks for no more than there is capacity for and a few ahead, and publishes all in order', async () => {
     const { bus, sim } = createBus();
     const got: unknown[] = [];
     const doors: (() => void)[] = [];
@@ -109,7 +109,7 @@ describe('bus/publish-from a credit source', () => {
     assert.equal(source.isAborted(), false);
   });
 
-  it('asks for no more than a slow subscription of another node has room for', async () => {
+  it('asks for no more than a slow subscription of another node has capacity for', async () => {
     const cluster = new TestCluster(1, { ownLaneEventsMax: 32 });
     await cluster.add('a', 'b');
     const got: unknown[] = [];

@@ -14,8 +14,8 @@ describe('bus/subscriber', () => {
     subscriber.state.onProgress = () => void log.push('progress');
     const before = new Barrier();
     for (let count = 0; count < 2; count += 1) assert.equal(subscriber.offer(createEvent(), before), true);
-    assert.equal(subscriber.hasRoom, false);
-    subscriber.whenRoom(() => void log.push('room'));
+    assert.equal(subscriber.hasCapacity, false);
+    subscriber.whenCapacity(() => void log.push('room'));
     subscriber.whenIdle(() => void log.push('idle'));
     before.settle(true);
     assert.equal(subscriber.handled, 2);

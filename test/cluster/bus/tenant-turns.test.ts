@@ -4,7 +4,7 @@ import { after } from '../../../src/core/clock.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the turns of tenants', () => {
-  it('let waiting senders go on in their order while there is room, and hold no other tenant', async () => {
+  it('let waiting senders go on in their order while there is capacity, and hold no other tenant', async () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     const order: string[] = [];

@@ -42,7 +42,7 @@ describe('link manager', () => {
     await world.stop();
   });
 
-  it('closes no link between nodes to make room for clients', async () => {
+  it('closes no link between nodes to make space for clients', async () => {
     const world = new LinkWorld();
     world.unread = new UnreadBytes(0);
     const nodes = [await world.add('a'), await world.add('b')];

@@ -18,7 +18,7 @@ describe('table room', () => {
   });
 
   afterEach(async () => {
-    for (const room of running.splice(0)) await room.stop();
+    for (const capacity of running.splice(0)) await capacity.stop();
     assert.equal(hub.violations, 0);
     hub.stop();
   });
@@ -120,10 +120,16 @@ describe('table room', () => {
 
   async function start(node: MemoryNode): Promise<Running> {
     const { links, membership } = node;
-    const room = new SharedTables({ links, membership, clock, logger: silentLogger, metrics: new CountedMetrics() });
-    const table = room.open('t');
-    await room.start();
-    running.push(room);
+    const capacity = new SharedTables({
+      links,
+      membership,
+      clock,
+      logger: silentLogger,
+      metrics: new CountedMetrics(),
+    });
+    const table = capacity.open('t');
+    await capacity.start();
+    running.push(capacity);
     return { node, table };
   }
 });

@@ -11,9 +11,9 @@ checkTables({ describe, it }, 'the table room', async (): Promise<TablesFixture>
   const hub = new MemoryLinks(simulator);
   const start = async ({ links, membership }: MemoryNode): Promise<SharedTables> => {
     const metrics = new CountedMetrics();
-    const room = new SharedTables({ links, membership, clock: simulator, logger: silentLogger, metrics });
-    await room.start();
-    return room;
+    const capacity = new SharedTables({ links, membership, clock: simulator, logger: silentLogger, metrics });
+    await capacity.start();
+    return capacity;
   };
   const [oneNode, twoNode] = [hub.add('one'), hub.add('two')];
   const [one, two] = [await start(oneNode), await start(twoNode)];

@@ -51,7 +51,7 @@ describe('the API tokens of a cluster', function suite() {
     assert.deepEqual([await create('admin@acme'), await create('admin@zeta'), await create('root')], [429, 429, 200]);
   });
 
-  it('are limited in all, with room for those who have few @slow', async () => {
+  it('are limited in all, with capacity for those who have few @slow', async () => {
     await store(usersOf(50, ''));
     for (let count = 0; count < 10; count += 1) assert.equal(await create('admin@acme'), 200);
     assert.deepEqual([await create('admin@acme'), await create('root')], [429, 200]);

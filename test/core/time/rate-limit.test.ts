@@ -48,7 +48,7 @@ describe('a limit for each period', () => {
     const limit = new WindowLimit(2, 1000);
     const taken = [500, 600, 700, 1499, 1500, 1500, 1500].map((nowMs) => limit.take(nowMs));
     assert.deepEqual(taken, [true, true, false, false, true, true, false]);
-    assert.deepEqual([limit.hasRoom(2499), limit.hasRoom(2500)], [false, true]);
+    assert.deepEqual([limit.hasCapacity(2499), limit.hasCapacity(2500)], [false, true]);
   });
 });
 

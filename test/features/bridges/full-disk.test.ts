@@ -13,7 +13,7 @@ describe('a bridge on a full disk', function () {
       .flatMap(({ kind, subject }) => (subject.startsWith('bridge up') ? kind : []));
   }
 
-  it('says that it refuses messages, and goes on when there is room', async () => {
+  it('says that it refuses messages, and goes on when there is space', async () => {
     const lab = await new BridgeLab().open();
     const { faults } = lab.cluster.disk('a');
     faults.totalBytes = 1;
@@ -28,7 +28,7 @@ describe('a bridge on a full disk', function () {
     assert.deepEqual(concerns(lab), []);
   });
 
-  it('says that it has no queue, and makes it when there is room', async () => {
+  it('says that it has no queue, and makes it when there is space', async () => {
     const lab = await new BridgeLab().open();
     const { faults } = lab.cluster.disk('a');
     faults.totalBytes = 1;
@@ -59,7 +59,7 @@ describe('a bridge on a full disk', function () {
     await cluster.settle(node.bridges.send('up', '/plant/1', 'last'));
   });
 
-  it('forwards what a rule with state has found meanwhile, when there is room', async () => {
+  it('forwards what a rule with state has found meanwhile, when there is space', async () => {
     const lab = await new BridgeLab().open();
     const rule = '{ name: pair, from: /in, window: 1s, aggregate: { samples: count }, to: /plant/pair }';
     await lab.cluster.settle(runRuleText(lab.node, rule));

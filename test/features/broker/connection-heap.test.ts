@@ -42,7 +42,7 @@ describe('what a connection of a broker keeps in the heap', () => {
     assert.deepEqual([second.take(), first.closed], [['disconnect 0x97'], false]);
   });
 
-  it('counts with the aliases that it gets, and gets no more of them without room', async () => {
+  it('counts with the aliases that it gets, and gets no more of them without capacity', async () => {
     const fixture = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 50_000 }) });
     const reader = await subscribed(
       fixture,

@@ -337,7 +337,7 @@ describe('a broker whose queues fill the heap', () => {
   });
 
   for (const topic of ['a', '$p2p/away/a']) {
-    it(`with replication acknowledges no message on ${topic} that its slot has no room for`, async () => {
+    it(`with replication acknowledges no message on ${topic} that its slot has no capacity for`, async () => {
       const losses: string[] = [];
       const onLoss = (why: string): void => void losses.push(why);
       const fixture = await start({ readHeap, onLoss, copies: 3, inFlightMax: 1000 });

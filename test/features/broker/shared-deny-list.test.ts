@@ -19,7 +19,7 @@ async function start(cluster: SimCluster, name: string): Promise<{ list: DenyLis
 }
 
 describe('the deny list of a cluster', () => {
-  it('holds on a full disk, and is stored when there is room again', async () => {
+  it('holds on a full disk, and is stored when there is capacity again', async () => {
     const cluster = new SimCluster(1, ['a']);
     const { list, shared } = await start(cluster, 'a');
     const { faults, names } = cluster.disk('a');

@@ -73,7 +73,7 @@ describe('an MQTT message that must be handled', function handled() {
     assert.equal(brokers.cluster.running.filter((node) => brokers.broker(node).counters.messagesRefused > 0).length, 1);
   });
 
-  it('is not acknowledged while there is no room to retain it', async () => {
+  it('is not acknowledged while there is no capacity to retain it', async () => {
     const fixture = await new BrokerFixture({ confirm: 'handled', retainedMax: 1 }).start();
     assert.equal((await tryOnce(fixture, 4, message('a', 'x', 1, true))).length, 1);
     assert.deepEqual(await tryOnce(fixture, 4, message('b', 'x', 1, true)), []);

@@ -20,7 +20,7 @@ async function fillDisk(seed: number): Promise<EdgePair> {
 }
 
 describe('an edge with a full disk', () => {
-  it('sends what it has, and records again when there is room', async () => {
+  it('sends what it has, and records again when there is space', async () => {
     const pair = await fillDisk(71);
     await pair.cluster.pass(150_000);
     assert.deepEqual(await pair.values('hub', 'all'), [1, 2]);
@@ -32,7 +32,7 @@ describe('an edge with a full disk', () => {
     await pair.stop();
   });
 
-  it('stores its position when there is room', async () => {
+  it('stores its position when there is space', async () => {
     const pair = await fillDisk(72);
     await pair.cluster.pass(30_000);
     pair.cluster.disk('edge').faults.totalBytes = soundDisk().totalBytes;

@@ -5,7 +5,7 @@ import { Usage } from '../../../src/cluster/access/usage.js';
 import { PushQueue } from '../../../src/core/collections/push-queue.js';
 import { readField } from '../../../src/core/errors.js';
 import type { EdgeMethods, ChannelMessage } from '../../../src/features/edge/edge-contract.js';
-import { EdgeRoom } from '../../../src/features/edge/limits/edge-room.js';
+import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.js';
 import { HubPort } from '../../../src/features/edge/hub-port.js';
 import { usageOf } from '../../../src/host/node-usage.js';
 import type { ServiceClient } from '../../../src/cluster/rpc/service-types.js';
@@ -97,7 +97,7 @@ describe('what an edge makes its hub hold', () => {
       messages.push(part);
       assert.equal((await pair.settle(positions.next())).value, 1);
     }
-    mock.method(EdgeRoom.prototype, 'enter', () => new Promise(() => undefined));
+    mock.method(EdgeCapacity.prototype, 'enter', () => new Promise(() => undefined));
     for (let count = 0; count < 6; count += 1) messages.push(part);
     await assert.rejects(pair.settle(positions.next()), { code: 'overloaded' });
   });

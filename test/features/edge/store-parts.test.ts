@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
 import { deflate, deflateAtOnce } from '../../../src/io/nodejs/deflate.js';
 import type { ChannelMessage } from '../../../src/features/edge/edge-contract.js';
-import { EdgeRoom } from '../../../src/features/edge/limits/edge-room.js';
+import { EdgeCapacity } from '../../../src/features/edge/limits/edge-capacity.js';
 import { storeParts } from '../../../src/features/edge/store-parts.js';
 import type { Transfer } from '../../../src/state/streams/stream-host.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
@@ -38,7 +38,11 @@ async function store(messages: readonly ChannelMessage[]): Promise<readonly Tran
     return transfer.next;
   };
   const positions: number[] = [];
-  for await (const position of storeParts(messagesOf(messages), { open, compressor: deflate, room: new EdgeRoom() })) {
+  for await (const position of storeParts(messagesOf(messages), {
+    open,
+    compressor: deflate,
+    capacity: new EdgeCapacity(),
+  })) {
     positions.push(position);
   }
   assert.deepEqual(
@@ -112,10 +116,10 @@ describe('the parts that a hub gets', () => {
     await fc.assert(property, fuzzRuns());
   });
 
-  it('take the room of their edge, however many channels it opens, and give it back', async () => {
+  it('take the capacity of their edge, however many channels it opens, and give it back', async () => {
     const ends: (() => void)[] = [];
     const open = () => (): Promise<number> => new Promise((resolve) => void ends.push(() => resolve(2)));
-    const deps = { open, compressor: deflate, room: new EdgeRoom() };
+    const deps = { open, compressor: deflate, capacity: new EdgeCapacity() };
     const messages = [opening, recordsPart(1, 12 * 1024 * 1024)];
     const channels = Array.from({ length: 7 }, async () => {
       for await (const position of storeParts(messagesOf(messages), deps)) assert.equal(position, 2);

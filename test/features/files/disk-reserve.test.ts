@@ -73,7 +73,7 @@ describe('the reserve that files leave on the disks', function suite() {
     await checkRecovered();
   });
 
-  it('holds for the copy that replaces a lost one, which is made when there is room @slow', async () => {
+  it('holds for the copy that replaces a lost one, which is made when there is space @slow', async () => {
     sim = new SimCluster(1, three);
     await sim.settle(Promise.all(three.map((name) => sim.start(name, { data: '/data', registry: { voters } }))));
     await sim.pass(3000);

@@ -272,7 +272,7 @@ describe('the store of files', function suite() {
     await assert.rejects(fetch(ticket), { code: 'unauthorized' });
   });
 
-  it('keeps to its quota, also if several nodes take the room at once @slow', async () => {
+  it('keeps to its quota, also if several nodes take the space at once @slow', async () => {
     await startThree({ ...withoutReplication, files: { bytesMax: 2500, countMax: 3 } });
     const results = await sim.settle(Promise.allSettled(three.map((name) => at(name).put(name, inPieces(small)))));
     const refused = results.flatMap((one) => (one.status === 'rejected' ? String(one.reason) : []));
@@ -294,11 +294,11 @@ describe('the store of files', function suite() {
     await assert.rejects(put('one', makeBytes(1000, 3)), { code: 'too-large' });
   });
 
-  it('has room for 1,000 files by default @slow', async () => {
+  it('has space for 1,000 files by default @slow', async () => {
     await startOne();
     await put('one', small);
     const { registry } = sim.node('a');
-    // Copies of its key take the room, which is much faster than uploads.
+    // Copies of its key take the space, which is much faster than uploads.
     const { value } = must(await sim.settle(registry.get('/scalebus-files/stored/one')), 'the key of the file');
     await sim.settle(
       Promise.all(Array.from({ length: 998 }, (_, id) => registry.put(`/scalebus-files/stored/f${id}`, value))),

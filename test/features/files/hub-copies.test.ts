@@ -160,7 +160,7 @@ describe('the files of a hub at its edge', function suite() {
     assert.equal(await fetchParts(ticket), sha256);
   });
 
-  it('keep to their room, and end with the file at the hub @slow', async () => {
+  it('keep to their space, and end with the file at the hub @slow', async () => {
     const first = await start({ hubBytesMax: 2 * mebibyte });
     const [second, large] = [await store('two', bytes), await store('three', makeBytes(2 * mebibyte + 1))];
     await fetchParts(first.ticket);

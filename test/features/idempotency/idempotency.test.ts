@@ -246,7 +246,7 @@ describe('a call with an idempotency key', () => {
     assert.equal(runs, 0);
   });
 
-  it('finds no room in a full bucket, until its keys have expired', () => {
+  it('finds no capacity in a full bucket, until its keys have expired', () => {
     const value = JSON.stringify({
       format: 1,
       input: 'i',

@@ -298,7 +298,7 @@ describe('a delayed run', () => {
     assert.ok(lateMs >= 0 && lateMs < 50, `${lateMs} ms late`);
   });
 
-  it('is refused while too many are delayed, which leaves room for other runs', async () => {
+  it('is refused while too many are delayed, which leaves capacity for other runs', async () => {
     await startNodes('a');
     await define('a', {});
     let count = 0;

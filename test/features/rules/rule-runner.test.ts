@@ -58,7 +58,7 @@ describe('running rules', () => {
 
   it('pass at most one event of a key in a while', async () => {
     const { alarms, report, simulator } = await running(`${hot}everyMs: 5000\nkey: device\n`);
-    for (const room of ['r1', 'r2', 'r1', 'r1']) report(room, 35);
+    for (const capacity of ['r1', 'r2', 'r1', 'r1']) report(capacity, 35);
     assert.deepEqual(
       alarms.map(([topic]) => topic),
       ['/alarm/r1', '/alarm/r2'],
@@ -234,7 +234,7 @@ interface Running {
   readonly runner: RuleRunner;
   /** What came on `/alarm/*`. */
   readonly alarms: [topic: string, value: unknown][];
-  readonly report: (room: string, temperature: number) => void;
+  readonly report: (capacity: string, temperature: number) => void;
 }
 
 async function running(text: string): Promise<Running> {
@@ -244,8 +244,8 @@ async function running(text: string): Promise<Running> {
   const bus = cluster.bus('observer');
   const alarms: [string, unknown][] = [];
   bus.subscribe('/alarm/*', ({ topic, value }) => void alarms.push([topic, value]));
-  const report = (room: string, temperature: number): void => {
-    bus.publish(`/device/room/${room}/message/property/report`, { properties: { temperature } });
+  const report = (capacity: string, temperature: number): void => {
+    bus.publish(`/device/room/${capacity}/message/property/report`, { properties: { temperature } });
   };
   return { simulator, cluster, bus, runner, alarms, report };
 }

@@ -59,13 +59,13 @@ describe('a rule whose outputs wait for a sink', () => {
     assert.deepEqual([await give(1), await give(1), await give(0)], ['waits', 'overloaded', 'kept']);
   });
 
-  it('has room for the outputs of rules, so that a ring of full rules goes on', async () => {
+  it('has capacity for the outputs of rules, so that a ring of full rules goes on', async () => {
     const { give } = await startRule(passOn, { queueMax: 1 });
     const outcomes = [await give(1), await give(1, { 'rule-hops': '1' }), await give(1, { 'rule-hops': '1000' })];
     assert.deepEqual(outcomes, ['waits', 'waits', 'overloaded']);
   });
 
-  it('with state refuses a report for which it has no room, and drops none @slow', async () => {
+  it('with state refuses a report for which it has no capacity, and drops none @slow', async () => {
     const { give, runner } = await startRule(
       "{ name: r, from: /in, each: 'string(value.n)', alarm: { raise: 'true' }, to: /out }",
     );

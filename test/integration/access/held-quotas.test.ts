@@ -17,7 +17,7 @@ describe('the quotas for things that a login holds', function suite() {
   });
   after(() => site.stop());
 
-  /** Two clients of one login share two devices, and a client that leaves makes room. */
+  /** Two clients of one login share two devices, and a client that leaves makes space. */
   async function tryDevices(username: string, url?: string): Promise<void> {
     const [one, two] = [await site.connect({ username }, url), await site.connect({ username }, url)];
     const report = async (client: typeof one, id: string): Promise<boolean> =>

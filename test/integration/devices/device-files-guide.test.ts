@@ -136,7 +136,7 @@ describe('import and export of devices', function () {
     assert.deepEqual(readdirSync(dirname(path)), ['bad.csv']);
   });
 
-  it('count the room of each tenant across the rows of a dry run', async () => {
+  it('count the capacity of each tenant across the rows of a dry run', async () => {
     const lines: unknown[] = [];
     const work = { terminal: new KeptTerminal(), print: (_value: unknown, line: string) => lines.push(line) };
     const path = brokers.file('three.csv', 'id\ntenant--a.p/a\ntenant--a.p/b\ntenant--b.p/a\ntenant--a.p/c');

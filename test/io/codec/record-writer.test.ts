@@ -26,16 +26,16 @@ describe('record writer', () => {
     );
   });
 
-  it('writes a long text whole with any room, and grows the writer only if the text needs it', () => {
+  it('writes a long text whole with any space, and grows the writer only if the text needs it', () => {
     const records = new RecordWriter();
     records.learn(['a']);
     for (const text of ['a', 'é', '€', '😀'].flatMap((one) => [one.repeat(100), `${'a'.repeat(100)}${one}`])) {
       const byteCount = Buffer.byteLength(text);
-      for (let room = 90; room < 420; room += 1) {
-        const writer = new ByteWriter(room);
+      for (let capacity = 90; capacity < 420; capacity += 1) {
+        const writer = new ByteWriter(capacity);
         assert.ok(records.write(text, writer));
         assert.equal(readByMsgpackr(writer.take(), [['a']]), text);
-        if (room >= byteCount + 8) assert.equal(writer.buffer.length, room);
+        if (capacity >= byteCount + 8) assert.equal(writer.buffer.length, capacity);
       }
     }
   });

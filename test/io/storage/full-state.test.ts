@@ -27,7 +27,7 @@ describe('a full state store', () => {
     table.put('c', bytes(1500));
   });
 
-  it('takes changes that need no more room', async () => {
+  it('takes changes that need no more space', async () => {
     const state = await openFull();
     const before = state.size.bytes;
     state.table('t').put('a', bytes(1000));

@@ -4,7 +4,7 @@ import { ReadingShare } from '../../../src/io/transport/reading-share.js';
 import { TurnClock } from './turn-clock.js';
 
 describe('datagrams that come together', () => {
-  it('are handled over several turns in their order, and each one that finds no room is reported', () => {
+  it('are handled over several turns in their order, and each one that finds no capacity is reported', () => {
     const clock = new TurnClock();
     const handled: number[] = [];
     const dropped: number[] = [];

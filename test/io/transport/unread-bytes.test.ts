@@ -80,7 +80,7 @@ describe('accepted connections that are not read', () => {
       assert.deepEqual([await large.next, await small.next, unread.bytes], ['destroyed', 'drained', 0]);
     });
 
-    it(`give their room back when their clients leave: ${name}`, async () => {
+    it(`give their capacity back when their clients leave: ${name}`, async () => {
       const unread = new UnreadBytes(Infinity);
       const { client, connection, next } = await open(create(unread));
       for (const bytes of [length, 100]) connection.write(new Uint8Array(bytes));

@@ -106,7 +106,7 @@ for (const strict of [false, true]) {
       assert.deepEqual(keysBeside(), ['k', 'left', 'right']);
     });
 
-    it('move away from a full disk, and come back when it has room', async () => {
+    it('move away from a full disk, and come back when it has space', async () => {
       const { owner, third } = await begin(strict);
       const { faults } = nodes.cluster.disk(owner);
       const { totalBytes } = faults;

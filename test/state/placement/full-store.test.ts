@@ -78,7 +78,7 @@ describe('placement with a full state store', () => {
     assert.equal(concerns(nodes, 'a').length, 1);
   });
 
-  it('hands its slots to a node with room above twice the limit, and so becomes empty', async () => {
+  it('hands its slots to a node with space above twice the limit, and so becomes empty', async () => {
     const nodes = await start(['a', 'b']);
     const { owner, copy } = nodes.placesOf('k0');
     storeOf(nodes, copy).bytesMax = 30_000;

@@ -163,7 +163,7 @@ describe('resources on their nodes', function () {
     await plant.until(() => calls.at(-1) === 'start x 3');
   });
 
-  it('reach a full disk when it has room again', async () => {
+  it('reach a full disk when it has space again', async () => {
     const plant = await Plant.of({ a: {}, b: { data: 'data' } });
     const calls: string[] = [];
     const { faults } = plant.disk('b');

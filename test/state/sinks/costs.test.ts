@@ -141,7 +141,7 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
   it('do not wait for an output that the bus has refused @slow', async () => {
     const cluster = await startPlant();
     const durablePublisher = must(durablePublisherOf(cluster.node('b')), 'the durable publisher');
-    // They leave no room for the mark by which the event passes the stream.
+    // They leave no capacity for the mark by which the event passes the stream.
     const headers = Object.fromEntries(Array.from({ length: headersMax }, (_, at) => [`h${at}`, 'text']));
     assert.throws(() => durablePublisher.keepOutput('/report/full', 20, { id: 'full', headers }), {
       code: 'too-large',

@@ -5,7 +5,7 @@ import { Delivery, SinkQueue } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the queue to a sink', () => {
-  it('repeats many events seldom while all are refused, and brings them in order when there is room', async () => {
+  it('repeats many events seldom while all are refused, and brings them in order when there is capacity', async () => {
     const clock = new Simulator({ seed: 1 });
     const full = new ClusterError('disk-full', 'the stream is full');
     const ids = Array.from({ length: 2500 }, (_, index) => String(index));

@@ -396,7 +396,7 @@ describe('the replicas of a replicated stream', () => {
     });
   }
 
-  it('use the disk of the old leader again when it has room @slow', async () => {
+  it('use the disk of the old leader again when it has space @slow', async () => {
     await begin({ strict: true });
     cluster.disk('a').faults.totalBytes = 1;
     await assert.rejects(append('b', 'refused'), { code: 'disk-full' });

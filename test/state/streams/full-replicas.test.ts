@@ -65,7 +65,7 @@ describe('a replicated stream and drop-oldest', () => {
     await assertWhole('b');
   });
 
-  it('moves to the one of two copies that has room @slow', async () => {
+  it('moves to the one of two copies that has space @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
     for (const name of ['a', 'b']) fill(name, 0.045);
     await nodes.cluster.pass(20_000);
@@ -73,7 +73,7 @@ describe('a replicated stream and drop-oldest', () => {
     await assertWhole('c');
   });
 
-  it('keeps its records while the copy that has room restarts @slow', async () => {
+  it('keeps its records while the copy that has space restarts @slow', async () => {
     await begin(['a', 'b']);
     await nodes.stop('b');
     fill('a', 0.04);
@@ -89,7 +89,7 @@ describe('a replicated stream and drop-oldest', () => {
     assert.deepEqual([hasLost('a'), (await nodes.append('a', 'later')).copies], [true, 1]);
   });
 
-  it('drops on both replicas when neither has room, and stays at its leader @slow', async () => {
+  it('drops on both replicas when neither has space, and stays at its leader @slow', async () => {
     await begin(['a', 'b']);
     for (const name of ['a', 'b']) fill(name, 0.04);
     for (let round = 0; round < 6; round += 1) {

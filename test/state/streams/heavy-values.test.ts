@@ -56,7 +56,7 @@ describe('records whose values take far more memory than their bytes', () => {
     fc.assert(property, { seed: 1 });
   });
 
-  it('are found behind more marks of removed records than the stack has room for', () => {
+  it('are found behind more marks of removed records than the stack has space for', () => {
     assert.equal(listRecords(toBatch([...Array.from({ length: 50_000 }, () => -1), 1]))[0]?.[0], 50_007);
   });
 

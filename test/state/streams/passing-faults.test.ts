@@ -28,7 +28,7 @@ function concerns(node: string): readonly string[] {
     .map(({ kind, subject }) => `${kind}: ${subject}`);
 }
 
-/** Leaves this share of the disk free, and waits until the node has seen it. Returns a function that makes room again. */
+/** Leaves this share of the disk free, and waits until the node has seen it. Returns a function that makes space again. */
 async function fill(node: string, freeShare = 0): Promise<() => Promise<void>> {
   const { faults, names } = cluster.disk(node);
   const { totalBytes } = faults;
@@ -176,7 +176,7 @@ describe('streams with faults that pass', () => {
     });
   }
 
-  it('removes a stream to make room on a disk that refuses records', async () => {
+  it('removes a stream to make space on a disk that refuses records', async () => {
     const orders = await begin(['a'], { whenFull: 'refuse' });
     await cluster.settle(orders.append(new Uint8Array(200_000)));
     await cluster.settle(orders.consumer('billing').acknowledge(0));

@@ -313,7 +313,7 @@ describe('the removal of a stream', () => {
     assert.deepEqual([notesOf('a').has('1'), notesOf('a').has('10000')], [true, false]);
   });
 
-  it('frees the room, but fails, while a replica is away and no disk can note it', async () => {
+  it('frees the space, but fails, while a replica is away and no disk can note it', async () => {
     await begin({ copies: 2 });
     nodes.cluster.kill('b', 'reset');
     nodes.cluster.disk('a').faults.totalBytes = 1;

@@ -28,7 +28,7 @@ describe('a stream at its limits', () => {
   });
 
   for (const limit of [{ events: 2 }, { bytes: 2000 }]) {
-    it(`refuses at ${JSON.stringify(limit)} until a consumer makes room`, async () => {
+    it(`refuses at ${JSON.stringify(limit)} until a consumer makes space`, async () => {
       const stream = await define({ retention: { ...limit, untilAcknowledged: true }, whenFull: 'refuse' });
       const append = (): Promise<unknown> => cluster.settle(stream.append('x'.repeat(1000)));
       await append();

@@ -8,7 +8,7 @@ export function hasName(scope: DeviceScope, name: string): boolean {
   return scope?.some(covers) ?? true;
 }
 
-/** Says whether the scope has room for devices that it does not name yet. */
+/** Says whether the scope allows devices that it does not name yet. */
 export function mayAddDevices(scope: DeviceScope): boolean {
   return scope?.some((one) => one === '*' || /^[^/=]+\/\*$/.test(one)) ?? true;
 }

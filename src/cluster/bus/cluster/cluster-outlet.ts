@@ -68,7 +68,7 @@ export class ClusterOutlet implements Outlet {
   readonly #events: EventEncoder;
   readonly #meter: BusMetrics;
   readonly #faults: FaultLog;
-  readonly #roomWaiters = new Set<() => void>();
+  readonly #capacityWaiters = new Set<() => void>();
   #unlisten: Unlisten[] = [];
   #isRunning = false;
   #isStopped = false;
@@ -95,12 +95,12 @@ export class ClusterOutlet implements Outlet {
         onUnsent: (lane, count) => this.#onUnsent(lane, count),
         onRefused: (lane) => this.#onRefused(lane),
         onMalformed: (lane) => onMalformed(this.#peers.find(lane.node)),
-        onRoom: () => this.#notifyRoom(),
+        onCapacity: () => this.#notifyCapacity(),
       },
       onEnded: (peer) => this.#acceptor.ended(peer),
       onMalformedRow: (peer, key) => this.#onMalformedRow(peer, key),
       onGroups: (peer, groups) => this.#checkStrategies(peer, groups),
-      onRoom: () => this.#notifyRoom(),
+      onCapacity: () => this.#notifyCapacity(),
     });
   }
 
@@ -129,7 +129,7 @@ export class ClusterOutlet implements Outlet {
     for (const unlisten of this.#unlisten) unlisten();
     this.#unlisten = [];
     this.#peers.close();
-    this.#notifyRoom();
+    this.#notifyCapacity();
   }
 
   /** See `InterestWriter.leaveGroups`. */
@@ -298,17 +298,17 @@ export class ClusterOutlet implements Outlet {
     return this.peers().map(peerToLinkInfo);
   }
 
-  hasRoom(route: Route): boolean {
+  hasCapacity(route: Route): boolean {
     const { peers, lanes } = this.#asRoute(route);
     return (
-      peers.every((peer) => peer.shared.hasRoom) &&
-      lanes.every(({ peer, key }) => peer.ownLanes.get(key)?.hasRoom !== false)
+      peers.every((peer) => peer.shared.hasCapacity) &&
+      lanes.every(({ peer, key }) => peer.ownLanes.get(key)?.hasCapacity !== false)
     );
   }
 
-  whenRoom(run: () => void): void {
+  whenCapacity(run: () => void): void {
     if (this.#isStopped) run();
-    else this.#roomWaiters.add(run);
+    else this.#capacityWaiters.add(run);
   }
 
   /** Only this class makes routes, so the cast back to its own type is safe. */
@@ -411,10 +411,10 @@ export class ClusterOutlet implements Outlet {
     this.#faults.warn(text, node, { node, row });
   }
 
-  #notifyRoom(): void {
-    if (this.#roomWaiters.size === 0) return;
-    const waiters = [...this.#roomWaiters];
-    this.#roomWaiters.clear();
+  #notifyCapacity(): void {
+    if (this.#capacityWaiters.size === 0) return;
+    const waiters = [...this.#capacityWaiters];
+    this.#capacityWaiters.clear();
     for (const run of waiters) run();
   }
 }

@@ -69,7 +69,7 @@ export class Forwarding implements BusForwarding {
   #findConfirmation({ peers }: PeerRoute): SharedConfirmation {
     const key = (peers.length === 1 ? peers[0] : undefined) ?? peers.map(({ id }) => id.name).join(' ');
     const open = this.#confirmations.get(key);
-    if (open?.hasRoom === true) return open;
+    if (open?.hasCapacity === true) return open;
     const { clock } = this.#deps;
     if (this.#confirmations.size === 0) clock.afterTurn(() => this.#confirmations.clear());
     const confirmation = new SharedConfirmation(clock);

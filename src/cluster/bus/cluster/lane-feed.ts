@@ -3,8 +3,8 @@ import type { Subscriber } from '../subscriber.js';
 
 /**
  * Shares the queue of one lossless subscription among the lanes of all peers. A lane gets credit for an item only when
- * there is room for all events of that item. Each lane brings room for one item, so that idle lanes cannot starve the
- * others. A quarter of the common room is left for events of this node.
+ * there is capacity for all events of that item. Each lane brings capacity for one item, so that idle lanes cannot starve the
+ * others. A quarter of the common capacity is left for events of this node.
  */
 export class LaneFeed {
   readonly #subscriber: Subscriber;
@@ -23,8 +23,8 @@ export class LaneFeed {
 
   add(lane: FedLane): void {
     this.#granted.set(lane, 0);
-    this.#subscriber.state.laneRoom += this.#batchMax;
-    this.#subscriber.state.laneRoomKept += this.#batchMax;
+    this.#subscriber.state.laneCapacity += this.#batchMax;
+    this.#subscriber.state.laneCapacityKept += this.#batchMax;
     this.#grant();
   }
 
@@ -34,12 +34,12 @@ export class LaneFeed {
     if (granted !== undefined && granted > 0) {
       this.#granted.set(lane, granted - 1);
       this.#subscriber.state.reserved -= this.#batchMax;
-      if (granted === 1) this.#subscriber.state.laneRoomKept += this.#batchMax;
+      if (granted === 1) this.#subscriber.state.laneCapacityKept += this.#batchMax;
     }
     this.#grant();
   }
 
-  /** Gives credit for one item to each lane in turn, while there is room. */
+  /** Gives credit for one item to each lane in turn, while there is capacity. */
   #grant(): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
@@ -49,7 +49,7 @@ export class LaneFeed {
       for (const [lane, granted] of this.#granted) {
         if (granted >= grantedMax || !this.#hasPlace(granted)) continue;
         this.#subscriber.state.reserved += this.#batchMax;
-        if (granted === 0) this.#subscriber.state.laneRoomKept -= this.#batchMax;
+        if (granted === 0) this.#subscriber.state.laneCapacityKept -= this.#batchMax;
         // Moves the lane to the end, so that others come first next time.
         this.#granted.delete(lane);
         this.#granted.set(lane, granted + 1);
@@ -67,21 +67,21 @@ export class LaneFeed {
       if (lane.isOpen) continue;
       this.#granted.delete(lane);
       this.#subscriber.state.reserved -= granted * this.#batchMax;
-      this.#subscriber.state.laneRoom -= this.#batchMax;
-      if (granted === 0) this.#subscriber.state.laneRoomKept -= this.#batchMax;
+      this.#subscriber.state.laneCapacity -= this.#batchMax;
+      if (granted === 0) this.#subscriber.state.laneCapacityKept -= this.#batchMax;
     }
   }
 
   /**
-   * The first item of a lane always has its own room. For more items it needs common room, not counting the room of
+   * The first item of a lane always has its own capacity. For more items it needs common capacity, not counting the capacity of
    * lanes without credit.
    */
   #hasPlace(granted: number): boolean {
-    const { room, state } = this.#subscriber;
-    const { reserved, laneRoom, laneRoomKept } = state;
-    if (granted === 0) return room >= this.#batchMax;
-    const isCommon = reserved + laneRoomKept + this.#batchMax <= this.#reservedMax + laneRoom;
-    return isCommon && room - laneRoomKept >= this.#batchMax;
+    const { capacity, state } = this.#subscriber;
+    const { reserved, laneCapacity, laneCapacityKept } = state;
+    if (granted === 0) return capacity >= this.#batchMax;
+    const isCommon = reserved + laneCapacityKept + this.#batchMax <= this.#reservedMax + laneCapacity;
+    return isCommon && capacity - laneCapacityKept >= this.#batchMax;
   }
 }
 

@@ -23,7 +23,7 @@ export interface PeerDirectoryDeps {
   /** A subscription of the peer cannot be read, so it gets no events. */
   onMalformedRow(peer: Peer, key: string): void;
   /** A waiting source may be able to continue, because a peer, its link or its interest changed. */
-  onRoom(): void;
+  onCapacity(): void;
 }
 
 /**
@@ -90,7 +90,7 @@ export class PeerDirectory {
     peer.wasLinked = true;
     peer.retired = [];
     for (const lane of peer.outLanes()) lane.attach(link);
-    this.#deps.onRoom();
+    this.#deps.onCapacity();
   }
 
   memberChanged(kind: string, member: NodeId): void {
@@ -100,7 +100,7 @@ export class PeerDirectory {
       if (member.epoch >= peer.id.epoch) this.#end(peer);
     } else if (peer.isLifeOf(member)) {
       peer.isSuspect = kind === 'suspect';
-      this.#deps.onRoom();
+      this.#deps.onCapacity();
     }
   }
 
@@ -120,7 +120,7 @@ export class PeerDirectory {
     if (interest?.kind === 'pattern' && interest.interest.groups.length > 0) {
       this.#deps.onGroups(peer, interest.interest.groups);
     }
-    this.#deps.onRoom();
+    this.#deps.onCapacity();
   }
 
   /** Ends every lane gracefully, because the bus stops. */
@@ -145,7 +145,7 @@ export class PeerDirectory {
     for (const lane of peer.outLanes()) lane.end();
     for (const lane of peer.inLanes.values()) lane.close();
     this.#deps.onEnded(peer);
-    this.#deps.onRoom();
+    this.#deps.onCapacity();
   }
 
   #createLane(id: NodeId, key: string, batchMax: number): OutLane {
@@ -164,7 +164,7 @@ export class PeerDirectory {
     this.routes.clear(peer);
     for (const lane of peer.ownLanes.values()) lane.close();
     peer.ownLanes.clear();
-    this.#deps.onRoom();
+    this.#deps.onCapacity();
   }
 
   /** Opens or ends the lane of a lossless subscription of a peer. */
@@ -174,7 +174,7 @@ export class PeerDirectory {
     if (want?.kind !== 'lane') {
       if (lane !== undefined) retire(peer, lane);
       peer.ownLanes.delete(key);
-      this.#deps.onRoom();
+      this.#deps.onCapacity();
     } else if (lane === undefined && peer.ownLanes.size < ownLanesMax) {
       const opened = this.#createLane(peer.id, key, want.interest.batchMax);
       peer.ownLanes.set(key, opened);

@@ -197,9 +197,9 @@ export class PeerMember implements RouteMember {
     return this.lanes.reduce((sum, lane) => sum + lane.inFlight, 0);
   }
 
-  get hasRoom(): boolean {
-    if (this.lanes.length === 0) return this.peer.shared.hasRoom;
-    return this.#isAnyEnough ? this.lanes.some(laneHasRoom) : this.lanes.every(laneHasRoom);
+  get hasCapacity(): boolean {
+    if (this.lanes.length === 0) return this.peer.shared.hasCapacity;
+    return this.#isAnyEnough ? this.lanes.some(laneHasCapacity) : this.lanes.every(laneHasCapacity);
   }
 
   get usable(): boolean {
@@ -223,15 +223,15 @@ class MemberLane implements RouteLane {
     return this.#peer.ownLanes.get(this.key)?.inFlight ?? 0;
   }
 
-  get hasRoom(): boolean {
-    return this.#peer.ownLanes.get(this.key)?.hasRoom === true;
+  get hasCapacity(): boolean {
+    return this.#peer.ownLanes.get(this.key)?.hasCapacity === true;
   }
 }
 
 const noLanes: readonly RouteLane[] = [];
 
-function laneHasRoom(lane: RouteLane): boolean {
-  return lane.hasRoom;
+function laneHasCapacity(lane: RouteLane): boolean {
+  return lane.hasCapacity;
 }
 
 /** Throws `group-conflict` when a peer uses another strategy for the group. */

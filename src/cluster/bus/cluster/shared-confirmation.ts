@@ -25,7 +25,7 @@ export class SharedConfirmation implements ConfirmListener {
     });
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.#isClosed && this.#copies < copiesMax;
   }
 

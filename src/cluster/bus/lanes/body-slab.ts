@@ -11,7 +11,7 @@ export class BodySlab {
   #spare: OpenChunk | undefined;
   #chunkBytes = chunkMinBytes;
   /** The expected size of the next event: the largest recent one, decreasing over time. */
-  #roomBytes = roomMinBytes;
+  #capacityBytes = capacityMinBytes;
 
   /** Lends a chunk; new bytes go behind the old ones. A nested call gets another chunk. */
   take(): OpenChunk {
@@ -29,11 +29,11 @@ export class BodySlab {
     if (writer.buffer !== open.chunk.bytes) this.#move(open);
     const { chunk } = open;
     chunk.hold();
-    // Each of the next events would get a chunk of this size, however short it is, and a lane would have room for only one of them.
+    // Each of the next events would get a chunk of this size, however short it is, and a lane would have space for only one of them.
     // A link sends such a chunk by reference, so it is never released.
     if (writer.buffer.length > keptBytesMax) return chunk;
-    if (eventBytes + headBytes > this.#roomBytes) this.#fit(eventBytes + headBytes);
-    if (writer.buffer.length - writer.length >= this.#roomBytes) this.#spare = open;
+    if (eventBytes + headBytes > this.#capacityBytes) this.#fit(eventBytes + headBytes);
+    if (writer.buffer.length - writer.length >= this.#capacityBytes) this.#spare = open;
     else this.#close(chunk, eventBytes);
     return chunk;
   }
@@ -53,17 +53,17 @@ export class BodySlab {
   /** The chunk takes no more events. Its last one had `eventBytes`. */
   #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
-    if (this.#roomBytes <= roomMinBytes) return;
+    if (this.#capacityBytes <= capacityMinBytes) return;
     // Above `chunkMaxBytes` a chunk closes after a few short events, so a slow decrease would waste many long chunks.
-    const earlierBytes = this.#roomBytes > chunkMaxBytes ? 0 : this.#roomBytes * kept;
-    this.#fit(Math.max(roomMinBytes, eventBytes + headBytes, earlierBytes));
+    const earlierBytes = this.#capacityBytes > chunkMaxBytes ? 0 : this.#capacityBytes * kept;
+    this.#fit(Math.max(capacityMinBytes, eventBytes + headBytes, earlierBytes));
   }
 
   #fit(expectedBytes: number): void {
     // `give` learns nothing from a longer chunk, so that size would stay for ever.
-    const roomBytes = Math.min(expectedBytes, keptBytesMax);
-    this.#roomBytes = roomBytes;
-    const wanted = Math.max(roomBytes, Math.min(chunkMaxBytes, Math.max(chunkMinBytes, roomBytes * eventsMin)));
+    const capacityBytes = Math.min(expectedBytes, keptBytesMax);
+    this.#capacityBytes = capacityBytes;
+    const wanted = Math.max(capacityBytes, Math.min(chunkMaxBytes, Math.max(chunkMinBytes, capacityBytes * eventsMin)));
     this.#chunkBytes = Math.ceil(wanted / stepBytes) * stepBytes;
   }
 }
@@ -151,7 +151,7 @@ const freeBytesMax = 8_388_608;
 const eventsMin = 8;
 
 /** Most events fit into this. A chunk with less free space takes no more events. */
-const roomMinBytes = 512;
+const capacityMinBytes = 512;
 /** Upper bound for the part of a record before its value. */
 const headBytes = 64;
 /** How much of the expected size remains after each full chunk. */

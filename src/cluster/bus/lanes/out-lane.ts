@@ -24,8 +24,8 @@ export interface OutLaneHost {
   onRefused(lane: OutLane): void;
   /** The peer sent a malformed frame. */
   onMalformed(lane: OutLane): void;
-  /** There is room again after `hasRoom` was false. */
-  onRoom(lane: OutLane): void;
+  /** There is capacity again after `hasCapacity` was false. */
+  onCapacity(lane: OutLane): void;
 }
 
 /** Options of a lane. */
@@ -103,10 +103,10 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /** False while many events wait, so that a lossless source should pause. */
-  get hasRoom(): boolean {
-    const room = this.#window.unsentCount < this.#options.window.eventsMax / 2;
-    if (!room) this.#wasFull = true;
-    return room;
+  get hasCapacity(): boolean {
+    const capacity = this.#window.unsentCount < this.#options.window.eventsMax / 2;
+    if (!capacity) this.#wasFull = true;
+    return capacity;
   }
 
   /** True when every accepted event is acknowledged, and so is the final number if there is one. */
@@ -359,9 +359,9 @@ export class OutLane implements LaneStreamOwner {
       this.#frames.writeFinal(channel);
       channel.complete();
     }
-    if (this.#wasFull && this.hasRoom) {
+    if (this.#wasFull && this.hasCapacity) {
       this.#wasFull = false;
-      this.#host.onRoom(this);
+      this.#host.onCapacity(this);
     }
     if (this.#confirms.size > 0 && this.#link !== undefined) this.#written.handedOver(this.#link, this.#window.sent);
   }

@@ -15,13 +15,13 @@ export interface Candidate {
   readonly members: number;
   /** Events sent to it that are not known to be done. */
   readonly inFlight: number;
-  /** True when it has no room for one more event. Strategies that are free to choose avoid it. */
+  /** True when it has no capacity for one more event. Strategies that are free to choose avoid it. */
   readonly isFull: boolean;
 }
 
 /**
  * Chooses the member of a group that gets an event. Returns its index, or -1 without candidates. `oldest` and `by-key`
- * always choose the same candidate; the other strategies avoid full candidates as long as one has room.
+ * always choose the same candidate; the other strategies avoid full candidates as long as one has capacity.
  */
 export function chooseCandidate(
   strategy: CurrentGroupStrategy,
@@ -41,13 +41,13 @@ export function isFreeStrategy(strategy: CurrentGroupStrategy): boolean {
   return strategy !== 'oldest' && strategy !== 'by-key';
 }
 
-/** Selects the candidates for a random choice: those with room first, and of these the local ones for `local-first`. */
+/** Selects the candidates for a random choice: those with capacity first, and of these the local ones for `local-first`. */
 function findEligible(
   strategy: CurrentGroupStrategy,
   candidates: readonly Candidate[],
 ): (candidate: Candidate) => boolean {
-  const someHaveRoom = candidates.some(({ isFull }) => !isFull);
-  const isFit = ({ isFull }: Candidate): boolean => !isFull || !someHaveRoom;
+  const someHaveCapacity = candidates.some(({ isFull }) => !isFull);
+  const isFit = ({ isFull }: Candidate): boolean => !isFull || !someHaveCapacity;
   const localOnly = strategy === 'local-first' && candidates.some((candidate) => candidate.local && isFit(candidate));
   return (candidate) => isFit(candidate) && (candidate.local || !localOnly);
 }

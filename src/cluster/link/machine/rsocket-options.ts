@@ -14,7 +14,7 @@ export interface EngineOptions {
   readonly assemblyMaxBytes: number;
   /** Most streams that each side may have open at one time. @defaultValue 65536 */
   readonly streamsMax: number;
-  /** Longer payloads are sent by reference, in fragments. At most a third of a slab. @defaultValue 16896: 16 KiB and room for metadata */
+  /** Longer payloads are sent by reference, in fragments. At most a third of a slab. @defaultValue 16896: 16 KiB and space for metadata */
   readonly longPayloadBytes: number;
   /** Payload bytes of one fragment. With some libraries the time to join fragments grows with their number squared. @defaultValue 65536 */
   readonly fragmentMaxBytes: number;

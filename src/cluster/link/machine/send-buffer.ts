@@ -48,12 +48,12 @@ export class SendBuffer {
   }
 
   /**
-   * Returns an offset in `slab` with room for `byteCount`, which MUST be above 0. The caller MUST fill all of it. Callers limit the length;
+   * Returns an offset in `slab` with space for `byteCount`, which MUST be above 0. The caller MUST fill all of it. Callers limit the length;
    * if one does not, it gets a slab of its own instead of an exception.
    */
   reserve(byteCount: number): number {
     if (this.#at - this.#start >= flushBytes && this.#isFlushedBefore(byteCount)) this.flush();
-    if (this.#at + byteCount > this.slab.length) this.#makeRoom(byteCount);
+    if (this.#at + byteCount > this.slab.length) this.#makeSpace(byteCount);
     const at = this.#at;
     if (at === this.#start) this.#pool.buffersWaiting += 1;
     this.#at = at + byteCount;
@@ -102,7 +102,7 @@ export class SendBuffer {
     return byteCount < shortFrameBytes ? this.#at - this.#start >= shortFlushBytes : byteCount < largeFrameBytes;
   }
 
-  #makeRoom(byteCount: number): void {
+  #makeSpace(byteCount: number): void {
     this.flush();
     if (this.#start === 0 && byteCount <= this.slab.length) return;
     if (this.slab.length > 0) this.#lent.push(this.slab);

@@ -21,7 +21,7 @@ export interface Freshness {
 export interface UpdateTarget {
   /** Appends the bytes if they fit. Returns whether they did. */
   addBytes(bytes: Uint8Array): boolean;
-  readonly room: number;
+  readonly space: number;
 }
 
 /**
@@ -104,7 +104,7 @@ export class Dissemination {
     let packed = 0;
     // Collect first and count afterwards, so that no piece is packed twice.
     const packedUpdates: Update[] = [];
-    for (let count = 0; count < this.#queues.length && target.room > smallestUpdate; count += 1) {
+    for (let count = 0; count < this.#queues.length && target.space > smallestUpdate; count += 1) {
       packed += this.#packQueue(count, target, packedUpdates);
     }
     const { share, least } = this.#freshness;

@@ -54,10 +54,10 @@ export class Outbox {
   /** Sends only updates. Returns false if there were none, or none that fits. */
   sendUpdates(slot: number, out: SwimEffects): boolean {
     this.#begin(slot);
-    const before = this.#writer.room;
+    const before = this.#writer.space;
     this.#addNotice(slot);
     this.#packUpdates();
-    if (this.#writer.room === before) return false;
+    if (this.#writer.space === before) return false;
     this.#send(this.#parts.table.lifeOf(slot).address, out);
     return true;
   }
@@ -66,7 +66,7 @@ export class Outbox {
   padded(address: string, messages: readonly SwimMessage[], out: SwimEffects): void {
     this.#begin(-1);
     for (const message of messages) this.#writer.add(message);
-    this.#pad(this.#writer.room);
+    this.#pad(this.#writer.space);
     this.#send(address, out);
   }
 
@@ -161,7 +161,7 @@ export class Outbox {
 
   #pad(bytes: number): void {
     const headBytes = 3;
-    if (bytes > headBytes) this.#writer.add({ kind: 'pad', bytes: Math.min(bytes, this.#writer.room) - headBytes });
+    if (bytes > headBytes) this.#writer.add({ kind: 'pad', bytes: Math.min(bytes, this.#writer.space) - headBytes });
   }
 
   #emit(address: string, plain: Uint8Array, out: SwimEffects): void {

@@ -42,7 +42,7 @@ export class PacketWriter {
   }
 
   /** Bytes that still fit. */
-  get room(): number {
+  get space(): number {
     return this.#maxBytes - this.#writer.length;
   }
 
@@ -64,7 +64,7 @@ export class PacketWriter {
 
   /** Appends an encoded part if it fits. Returns whether it did. */
   addBytes(bytes: Uint8Array): boolean {
-    if (bytes.length > this.room) return false;
+    if (bytes.length > this.space) return false;
     this.#writer.bytes(bytes);
     return true;
   }

@@ -200,8 +200,8 @@ export class Prober {
     pickSlots(random, wanted, isRelay, this.#picked);
     const { name, epoch, address } = table.lifeOf(probe.slot);
     // The nack must arrive before the deadline, or a healthy node would count it as missing.
-    const roomMs = Math.max(1, probe.deadlineAt - now);
-    const nackMs = Math.floor(Math.min(probe.timeoutMs, roomMs) * options.nackShare);
+    const spareMs = Math.max(1, probe.deadlineAt - now);
+    const nackMs = Math.floor(Math.min(probe.timeoutMs, spareMs) * options.nackShare);
     const ask: AskMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
     for (const relay of this.#picked) this.#outbox.toMember(relay, [ask], out);
     probe.nacksDue = this.#picked.length;

@@ -205,7 +205,7 @@ export function resolveSwimOptions(given: Partial<SwimOptions> = {}): SwimOption
   if (options.pingTimeoutMs * (1 + options.nackShare) > options.probePeriodMs) {
     throw new ClusterError(
       'invalid-options',
-      `pingTimeoutMs ${options.pingTimeoutMs} leaves no room for a nack in a period of ${options.probePeriodMs} ms`,
+      `pingTimeoutMs ${options.pingTimeoutMs} leaves no time for a nack in a period of ${options.probePeriodMs} ms`,
     );
   }
   if (options.label === '' || options.label.length > 255) {

@@ -31,7 +31,7 @@ export class ItemStream<T> implements RpcStream<T> {
     return this.#read(undefined).queue;
   }
 
-  /** Counts each item from its arrival. The reading ends with `overloaded` after the items that had room. */
+  /** Counts each item from its arrival. The reading ends with `overloaded` after the items that had capacity. */
   async *readHeld(held: HeldItems): AsyncGenerator<T, void, undefined> {
     const { queue, call } = this.#read(held);
     for await (const item of queue) {

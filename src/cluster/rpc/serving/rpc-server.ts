@@ -67,7 +67,7 @@ export class RpcServer {
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
   readonly #longInputs: LongInputs;
-  /** One account leaves room for the calls of the cluster. */
+  /** One account leaves capacity for the calls of the cluster. */
   readonly #accountCallsMax: number;
   #refusing = false;
   #isDraining = false;

@@ -39,7 +39,7 @@ function unpackBlock(block: ByteReader, output: ByteWriter, bytesMax: number): v
     const distance = block.u8() + block.u8() * 0x100;
     const length = readLength(block, token & 15) + matchBytesMin;
     if (distance === 0 || distance > output.length) throw new RangeError('a block of LZ4 copies from before its start');
-    checkRoom(output, length, bytesMax);
+    checkCapacity(output, length, bytesMax);
     const start = output.open(length);
     const { buffer } = output;
     // A copy may overlap itself, so each round can take twice as much.
@@ -60,10 +60,10 @@ function readLength(block: ByteReader, start: number): number {
 }
 
 function append(output: ByteWriter, bytes: Uint8Array, bytesMax: number): void {
-  checkRoom(output, bytes.length, bytesMax);
+  checkCapacity(output, bytes.length, bytesMax);
   output.bytes(bytes);
 }
 
-function checkRoom(output: ByteWriter, length: number, bytesMax: number): void {
+function checkCapacity(output: ByteWriter, length: number, bytesMax: number): void {
   if (output.length + length > bytesMax) throw new RangeError(`it is larger than ${bytesMax} bytes`);
 }

@@ -91,7 +91,7 @@ export class SendWindow<Item extends WindowItem> {
     return this.#unread.at(-1)?.[0] ?? this.#position;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.#isFull && this.#readyCount < Math.max(1000, 2 * this.#rules.batchMessages);
   }
 

@@ -84,7 +84,7 @@ export class MqttOutbox {
       for (let message = batch.messages[batch.sent]; message !== undefined; message = batch.messages[batch.sent]) {
         const closedAt = history.closers.get(message);
         const goesAlone = history.singles > 0 || closedAt !== undefined;
-        if (machine.room <= 0 || (goesAlone && machine.oldest !== undefined)) return;
+        if (machine.capacity <= 0 || (goesAlone && machine.oldest !== undefined)) return;
         const ticket = { batch, index: batch.sent, message };
         batch.sent += 1;
         const packet = this.#toPacket(message, wallMs);

@@ -65,7 +65,7 @@ export class AskingConnection implements PacketConnection {
   constructor(deps: AskingDeps) {
     this.#deps = deps;
     ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
-    // The client has the same aliases, and decides whether there is room for them.
+    // The client has the same aliases, and decides whether there is capacity for them.
     const keep = (bytes: number): boolean => {
       deps.count(bytes);
       return true;
@@ -109,7 +109,7 @@ export class AskingConnection implements PacketConnection {
     this.#heldBytes += bytes.length;
     this.#deps.count(heldCost);
     this.#passOn();
-    return this.#hasRoom ? 'more' : 'wait';
+    return this.#hasCapacity ? 'more' : 'wait';
   }
 
   /** The connection has ended. Calls `onDone` when the client has got all that it sent before. */
@@ -157,8 +157,8 @@ export class AskingConnection implements PacketConnection {
     this.#deps.connection.destroy();
   }
 
-  get #hasRoom(): boolean {
-    if (this.#held.length > 0 && this.#deps.throttle?.hasRoom === false) return false;
+  get #hasCapacity(): boolean {
+    if (this.#held.length > 0 && this.#deps.throttle?.hasCapacity === false) return false;
     return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
   }
 
@@ -196,7 +196,7 @@ export class AskingConnection implements PacketConnection {
   #resume(): void {
     this.#state = 'ready';
     this.#passOn();
-    if (this.#hasRoom) this.#deps.connection.proceed();
+    if (this.#hasCapacity) this.#deps.connection.proceed();
     this.#settle();
   }
 

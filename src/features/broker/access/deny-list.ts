@@ -99,7 +99,7 @@ export class DenyList {
     }
     throw new ClusterError(
       'overloaded',
-      `the deny list has room for ${recordsMax} entries, ${testsMax} of them patterns or ranges; remove some`,
+      `the deny list has capacity for ${recordsMax} entries, ${testsMax} of them patterns or ranges; remove some`,
     );
   }
 

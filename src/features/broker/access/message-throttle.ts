@@ -46,10 +46,10 @@ export class MessageThrottle {
     return this.#pause !== undefined && this.#pause.untilMs - this.#deps.context.clock.now() > closedWaitMsMax;
   }
 
-  /** The heap has room for more packets that wait. */
-  get hasRoom(): boolean {
+  /** The heap has capacity for more packets that wait. */
+  get hasCapacity(): boolean {
     const { usage, payer } = this.#deps.holding;
-    return usage.hasRoomToKeep(payer.owner);
+    return usage.hasCapacityToKeep(payer.owner);
   }
 
   /** The answer to a ping that keeps the connection alive. It must not wait, or the client gives up. */

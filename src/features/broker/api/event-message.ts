@@ -39,10 +39,10 @@ export function toPublisher(clientId: string): string {
   return toOwnName(clientId).slice(0, publisherLengthMax);
 }
 
-/** A longer id would leave no room for other headers. */
+/** A longer id would leave no space for other headers. */
 const publisherLengthMax = 256;
 
-/** Adds the header `mqtt-publisher`, if the message has a client and the event has room. */
+/** Adds the header `mqtt-publisher`, if the message has a client and the event has space. */
 export function withPublisher(options: PublishOptions, { publisher }: Message): PublishOptions {
   const headers = { ...options.headers, 'mqtt-publisher': toPublisher(publisher) };
   return publisher !== '' && isWithinLimits(headers) ? { ...options, headers } : options;

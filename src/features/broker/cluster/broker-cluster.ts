@@ -281,7 +281,7 @@ export class BrokerCluster {
       chooseMember: this.#handlers.chooseMember,
       onDropped: (why, clientId, topic) => reports.drop(why, clientId, topic),
       onRetainRefused: ({ publisher, topic }) =>
-        reports.add('retainRefused', publisher, 'there is no room; see retainedMax and retainedBytesMax', topic),
+        reports.add('retainRefused', publisher, 'there is no capacity; see retainedMax and retainedBytesMax', topic),
       onExpired: (clientId, expiryMs, count) =>
         reports.add(
           'sessionsExpired',

@@ -31,7 +31,7 @@ const leaseMs = 5000;
 const filtersMax = 256;
 
 /**
- * Tells all brokers for which messages the slots of this node have no room. They then acknowledge none of these. The slot could refuse a message
+ * Tells all brokers for which messages the slots of this node have no capacity. They then acknowledge none of these. The slot could refuse a message
  * itself, but other nodes would have stored it by then, and would get it again with each repetition.
  */
 export class HeldTopics {
@@ -47,7 +47,7 @@ export class HeldTopics {
     this.#deps = deps;
   }
 
-  /** True while no node holds messages back, and the heap of this one has room. */
+  /** True while no node holds messages back, and the heap of this one has capacity. */
   get isIdle(): boolean {
     return this.#own === noHold && this.#holds.size === 0 && this.#state === 'light';
   }
@@ -57,7 +57,7 @@ export class HeldTopics {
     return this.#holds.size > 0 && [...this.#holds.values()].some(({ isCrowded }) => isCrowded);
   }
 
-  /** True if a session that wants this topic has no room in the heap of its node, and the clients of this owner must wait for it. */
+  /** True if a session that wants this topic has no capacity in the heap of its node, and the clients of this owner must wait for it. */
   has(topic: string, owner: string): boolean {
     if (this.#holds.size === 0) return false;
     const recipient = findRecipient(topic, false);
@@ -73,7 +73,7 @@ export class HeldTopics {
     else this.#holds.set(node, { isCrowded, filters, owners, untilMs: this.#deps.clock.now() + leaseMs });
   }
 
-  /** Call it after the slots have taken messages, and from time to time. It costs little while there is room. */
+  /** Call it after the slots have taken messages, and from time to time. It costs little while there is capacity. */
   review(): void {
     const { clock, users } = this.#deps;
     const isCrowded = this.#deps.isCrowded();

@@ -258,7 +258,7 @@ function combine({ command, answer: known }: Posted, next: Answer): Answer {
     return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
   }
   if (command.kind !== 'publish' || known?.kind !== 'done' || answerToCode(next) === codes.busy) return next;
-  // One slot without room is enough to withhold the acknowledgement.
+  // One slot without capacity is enough to withhold the acknowledgement.
   return known.code === codes.success || known.code === codes.busy ? known : next;
 }
 

@@ -41,7 +41,7 @@ export class CommandWindow {
     if (index < 0) return false;
     this.#waiting
       .splice(index, 1)[0]
-      ?.reject(new ClusterError('unavailable', 'the client had no room for the command'));
+      ?.reject(new ClusterError('unavailable', 'the client had no capacity for the command'));
     return true;
   }
 
@@ -63,7 +63,7 @@ export class CommandWindow {
     }
   }
 
-  /** Sends the commands that the client has room for. */
+  /** Sends the commands that the client has capacity for. */
   proceed(): void {
     while (this.#sent.size < Math.min(this.#sentMax(), 0xffff - packetIdMax)) {
       const command = this.#waiting.shift();

@@ -359,16 +359,16 @@ const ends = new Map<number | undefined, ClientEnd>([
   [codes.connectTime, 'not-authorized'],
 ]);
 
-/** As many user properties as an event can carry, with room for the header that a rule adds, and for the publisher. */
+/** As many user properties as an event can carry, with space for the header that a rule adds, and for the publisher. */
 function toHeaders(
   properties: readonly (readonly [string, string])[],
   publisher: string | undefined,
 ): Readonly<Record<string, string>> {
-  let room = headersBytesMax - 64 - (publisher === undefined ? 0 : 16 + 3 * publisher.length);
+  let capacity = headersBytesMax - 64 - (publisher === undefined ? 0 : 16 + 3 * publisher.length);
   const kept = [...new Map(properties)].filter(([name, value]) => {
     const size = 3 * (name.length + value.length);
-    if (name === '' || size > room) return false;
-    room -= size;
+    if (name === '' || size > capacity) return false;
+    capacity -= size;
     return true;
   });
   return Object.fromEntries(kept.slice(0, headersMax - (publisher === undefined ? 1 : 2)));

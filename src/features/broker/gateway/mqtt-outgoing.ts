@@ -49,7 +49,9 @@ export class MqttOutgoing {
   withdraw(message: TransportMessage): boolean {
     const index = this.#queue.findIndex((waiting) => waiting.message === message);
     if (index < 0) return false;
-    this.#queue.splice(index, 1)[0]?.reject(new ClusterError('unavailable', 'the device had no room for the message'));
+    this.#queue
+      .splice(index, 1)[0]
+      ?.reject(new ClusterError('unavailable', 'the device had no capacity for the message'));
     return true;
   }
 

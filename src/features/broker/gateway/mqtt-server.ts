@@ -145,11 +145,11 @@ export class MqttServer implements NetworkComponent {
     const { clientsMax, connectingMax } = this.#options;
     const { remote, countBytes } = connection;
     const isFull = this.#channels.size + this.#queue.size >= clientsMax;
-    const hasRoom = this.#stopping === undefined && (!isFull || this.#strangers.makeRoom(remote));
+    const hasCapacity = this.#stopping === undefined && (!isFull || this.#strangers.makeSpace(remote));
     // Another address that fills the queue must not make this one wait.
     const mayPass = this.#connecting >= connectingMax && this.#strangers.isOutnumbered(remote);
     const drop = (): void => this.#drop(connection);
-    const stranger = hasRoom ? this.#strangers.enter({ remote, drop, countBytes }) : undefined;
+    const stranger = hasCapacity ? this.#strangers.enter({ remote, drop, countBytes }) : undefined;
     if (stranger === undefined) {
       this.#counters.overLimit += 1;
       const limits = { clientsMax, connectingMax };

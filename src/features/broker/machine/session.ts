@@ -400,7 +400,7 @@ export class Session {
       freedBytes += oldest.message.keptBytes;
       this.#drop(oldest, 'queue-full');
     }
-    // A message that takes the place of a dropped one, and is no larger, needs no room.
+    // A message that takes the place of a dropped one, and is no larger, needs no capacity.
     const grows = this.queuedCount >= countBefore || delivery.message.keptBytes > freedBytes;
     const refusal = grows ? this.#findRefusal(delivery) : undefined;
     if (refusal !== undefined) {

@@ -67,15 +67,15 @@ const shortSize = 16;
 export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop): Activity {
   const byName = new Map(older.values.map((value) => [value[0], value]));
   for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
-  let room = valuesSizeMax;
+  let capacity = valuesSizeMax;
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
-    .filter(([name, , value], index) => index < propertiesMax && (room -= name.length + sizeOf(value, 0)) >= 0);
+    .filter(([name, , value], index) => index < propertiesMax && (capacity -= name.length + sizeOf(value, 0)) >= 0);
   if (values.length < byName.size) onDrop?.(tooManyText);
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
 }
 
-/** The part of `merged` that needs about no more room than `stored`: new values of known properties, unless they are longer. `onDrop` hears of other values. */
+/** The part of `merged` that needs about no more space than `stored`: new values of known properties, unless they are longer. `onDrop` hears of other values. */
 export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => void): Activity {
   const known = new Map(stored.values.map((value) => [value[0], value]));
   const fitting = merged.values.filter(([name, , value]) => {
@@ -132,7 +132,7 @@ function findReplaced(earlier: LastValue, { 5: own }: LastValue): LastValue | un
     : undefined;
 }
 
-/** Adds a line in the order of versions. The oldest line of its kind makes room. */
+/** Adds a line in the order of versions. The oldest line of its kind makes space. */
 export function addLine(log: readonly LogLine[], line: LogLine): readonly LogLine[] {
   if (log.some(([version, , node]) => version === line[0] && node === line[2])) return log;
   const all = [...log, line].toSorted((one, other) => one[0] - other[0]);

@@ -69,12 +69,12 @@ export class DeferredSlots {
 
   /** Sends the slots whose turn is the tick at this time. */
   #sendDue(at: number, slotsMax: number): void {
-    let slotRoom = slotsMax;
-    let nameRoom = namesPerTick;
+    let slotCapacity = slotsMax;
+    let nameCapacity = namesPerTick;
     for (const [slot, { since, names }] of this.#slots) {
-      if (slotRoom === 0 || nameRoom <= 0 || at - since < delayMs) break;
-      slotRoom -= 1;
-      nameRoom -= names.size;
+      if (slotCapacity === 0 || nameCapacity <= 0 || at - since < delayMs) break;
+      slotCapacity -= 1;
+      nameCapacity -= names.size;
       this.#slots.delete(slot);
       for (const name of names) this.#user.send(name);
     }

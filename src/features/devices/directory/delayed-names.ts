@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 
-/** Gets a name whose time has come. It may take others along, and then returns the number of all, at most `room`. */
-export type OnDue = (name: string, room: number) => number | void;
+/** Gets a name whose time has come. It may take others along, and then returns the number of all, at most `capacity`. */
+export type OnDue = (name: string, capacity: number) => number | void;
 
 /** Gives names back a fixed time after they were added, with one timer for all. */
 export class DelayedNames {
@@ -45,14 +45,14 @@ export class DelayedNames {
 
   #release(): void {
     const now = this.#clock.now();
-    let room = namesPerGap;
+    let capacity = namesPerGap;
     for (const [name, dueAt] of this.#dueAt) {
-      if (dueAt > now || room === 0) {
+      if (dueAt > now || capacity === 0) {
         this.#cancel = this.#clock.setTimer(after(now, Math.max(this.#gapMs, dueAt - now)), () => this.#release());
         return;
       }
       this.#dueAt.delete(name);
-      room -= this.#onDue(name, room) ?? 1;
+      capacity -= this.#onDue(name, capacity) ?? 1;
     }
     this.#cancel = undefined;
   }

@@ -25,7 +25,7 @@ export interface Applicant {
   readonly onProof?: (proof: Proof) => void;
 }
 
-/** Gives a device without an entry one that has at most its parent. False if its tenant has no room. */
+/** Gives a device without an entry one that has at most its parent. False if its tenant has no capacity. */
 export type Register = (name: string, parent?: string) => Promise<boolean>;
 
 type Refusal = readonly [verdict: DeviceVerdict, why: string];

@@ -27,7 +27,7 @@ export interface DeviceEdge {
 }
 
 const devicesMax = 100_000;
-/** Room can come without a word from this connection: an earlier one ends, a device moves, or the heap recovers. */
+/** Capacity can come without a word from this connection: an earlier one ends, a device moves, or the heap recovers. */
 const retryMs = 5000;
 
 /** At a hub: the devices of one edge, for as long as one connection lasts. */
@@ -37,7 +37,7 @@ export class EdgeDevices {
   readonly #edge: DeviceEdge;
   /** By their names at the hub. Those that are online have a handle. */
   readonly #devices = new Map<string, AttachedDevice | undefined>();
-  /** Devices that are online above the quota, the oldest first. An edge tells a state only once, so they are attached when there is room. */
+  /** Devices that are online above the quota, the oldest first. An edge tells a state only once, so they are attached when there is capacity. */
   readonly #waiting = new Map<string, () => void>();
   /** By their names at the edge: the devices whose latest values were asked for. */
   readonly #asked = new Set<string>();
@@ -97,15 +97,15 @@ export class EdgeDevices {
 
   #admit(name: string, own: string, via: string | undefined): void {
     // A device that is online has its place, also if an earlier connection of this edge has told it.
-    if (this.#held.find(name)?.edge === this.#edge.name || this.#hasRoom()) return this.#attach(name, own, via);
+    if (this.#held.find(name)?.edge === this.#edge.name || this.#hasCapacity()) return this.#attach(name, own, via);
     this.#waiting.set(name, () => this.#attach(name, own, via));
     this.#planRetry();
   }
 
-  /** Returns false if no device waits, or if there is no room. */
+  /** Returns false if no device waits, or if there is no capacity. */
   #admitNext(): boolean {
     const [attach] = this.#waiting.values();
-    if (attach === undefined || !this.#hasRoom()) return false;
+    if (attach === undefined || !this.#hasCapacity()) return false;
     attach();
     return true;
   }
@@ -121,7 +121,7 @@ export class EdgeDevices {
     if (this.#waiting.size > 0) this.#planRetry();
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return this.#edge.quota?.findRefusal('devices') === undefined;
   }
 

@@ -206,8 +206,8 @@ export class NodeDevices implements Devices {
   }
 
   /** How many more devices a tenant may register; `undefined` without a limit. */
-  findRoom(tenant: string): Promise<number | undefined> {
-    return this.#registrations.findRoom(toClusterName(tenant, ''));
+  findCapacity(tenant: string): Promise<number | undefined> {
+    return this.#registrations.findCapacity(toClusterName(tenant, ''));
   }
 
   watch(options: ScopedFilter & { readonly signal?: AbortSignal } = {}): DeviceWatch {
@@ -228,7 +228,7 @@ export class NodeDevices implements Devices {
     const name = toName(device);
     const entry = await this.#toChange(name, given);
     const trial = await this.#owner.call(name, 'tryPut', entry);
-    const room = trial.result === 'added' ? await this.#registrations.findRoom(name) : undefined;
+    const room = trial.result === 'added' ? await this.#registrations.findCapacity(name) : undefined;
     if (room === undefined || room > 0) return room === undefined ? trial : { ...trial, room };
     throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
   }

@@ -10,7 +10,7 @@ const shownMs = 3_600_000;
 const knownMax = 5000;
 const unknownMax = 1000;
 
-/** The last refusal of the devices whose records this node owns. It is only in memory, so that made-up names cost no disk. The oldest make room. */
+/** The last refusal of the devices whose records this node owns. It is only in memory, so that made-up names cost no disk. The oldest make space. */
 export class RecentRefusals {
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #known = new BoundedMap<string, Refusal>(knownMax);

@@ -36,7 +36,7 @@ export class Registrations {
     this.#waitsUntilMs = sources.context.clock.now() + missingWaitMs;
   }
 
-  /** `full`: the device is new, and its tenant has no room. Rejects if records are out of reach. */
+  /** `full`: the device is new, and its tenant has no capacity. Rejects if records are out of reach. */
   async put(name: string, given: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
@@ -58,7 +58,7 @@ export class Registrations {
   }
 
   /** How many more devices the tenant of this one may have; `undefined` without a limit. */
-  async findRoom(name: string): Promise<number | undefined> {
+  async findCapacity(name: string): Promise<number | undefined> {
     const tenant = findTenant(name);
     const most = tenant === undefined ? undefined : this.#findMax(tenant);
     if (tenant === undefined || most === undefined) return undefined;
@@ -67,7 +67,7 @@ export class Registrations {
     return most - (await tally.counted) - tally.added;
   }
 
-  /** Its room is free at once. */
+  /** Its capacity is free at once. */
   onRemoved(name: string): void {
     const tally = this.#tallies.get(findTenant(name) ?? '');
     if (tally !== undefined && Number.isFinite(tally.untilMs)) tally.untilMs = -Infinity;

@@ -27,7 +27,7 @@ import { DeferredSlots } from './deferred-slots.js';
 import { DelayedNames } from './delayed-names.js';
 import type { DirectoryUpdate, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { OutboxRoom, type Weighed } from './outbox-room.js';
+import { OutboxCapacity, type Weighed } from './outbox-capacity.js';
 import { devicesPerTurn } from './work-throttle.js';
 import type { ValueBackups } from './backups/value-backups.js';
 
@@ -83,7 +83,7 @@ export class UpdateOutbox {
   readonly #leaving: DelayedNames;
   readonly #active: DelayedNames;
   readonly #deferred: DeferredSlots;
-  readonly #room: OutboxRoom;
+  readonly #capacity: OutboxCapacity;
   #onIdle: (() => void) | undefined;
   #isStopped = false;
 
@@ -94,12 +94,12 @@ export class UpdateOutbox {
     heapLimitBytes: number = readHeapLimit(),
   ) {
     this.#context = context;
-    this.#room = new OutboxRoom(heapLimitBytes);
+    this.#capacity = new OutboxCapacity(heapLimitBytes);
     this.#owners = owners;
     this.#handlers = handlers;
     this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
-    this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name, room) =>
-      this.#sendWithSlot(name, room),
+    this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name, capacity) =>
+      this.#sendWithSlot(name, capacity),
     );
     this.#deferred = new DeferredSlots(context.clock, {
       mayWait: () => this.backups?.hasBackup === true,
@@ -149,7 +149,7 @@ export class UpdateOutbox {
       else this.#join(name, unsent, toLastValue(property, value, isPartial && hasFields(value), report));
     }
     this.#markChanged(name, unsent);
-    if (this.#room.isUrgent(unsent)) this.#send(name);
+    if (this.#capacity.isUrgent(unsent)) this.#send(name);
   }
 
   /** See `AttachedDevice.offer`. */
@@ -201,7 +201,7 @@ export class UpdateOutbox {
   }
 
   log(name: string, line: LogLine): void {
-    // Refusals of made-up names leave room for claims.
+    // Refusals of made-up names leave capacity for claims.
     const unsent = this.#open(name, unsentMax / 2);
     if (unsent === undefined) return;
     unsent.log = addLine(unsent.log, line);
@@ -225,7 +225,7 @@ export class UpdateOutbox {
 
   forget(name: string): void {
     const unsent = this.#unsent.get(name);
-    if (unsent !== undefined) this.#room.release(unsent);
+    if (unsent !== undefined) this.#capacity.release(unsent);
     if (this.#unsent.delete(name)) this.#bySlot.get(this.#owners.slotOf(name))?.delete(name);
     this.backups?.release(name);
   }
@@ -275,7 +275,7 @@ export class UpdateOutbox {
   #join(name: string, unsent: Unsent, next: LastValue): void {
     const last = unsent.values?.get(next[0]);
     const joined = joinValues(last, next, (why) => this.#handlers.reportDrop(name, why));
-    if (this.#room.change(unsent, weighValue(joined) - weighValue(last))) unsent.values?.set(next[0], joined);
+    if (this.#capacity.change(unsent, weighValue(joined) - weighValue(last))) unsent.values?.set(next[0], joined);
     else this.#handlers.reportDrop(name, 'large latest values come faster than their records can take them');
   }
 
@@ -310,12 +310,12 @@ export class UpdateOutbox {
   }
 
   /** Other devices of the slot go along before their time, because a write costs more than a device in it. Returns the number of all. */
-  #sendWithSlot(name: string, room: number): number {
+  #sendWithSlot(name: string, capacity: number): number {
     const slot = this.#owners.slotOf(name);
     let count = 1;
     this.#send(name, slot);
     for (const other of this.#bySlot.get(slot) ?? []) {
-      if (count === room) break;
+      if (count === capacity) break;
       if (!this.#active.delete(other)) continue;
       this.#send(other, slot);
       count += 1;
@@ -378,7 +378,7 @@ export class UpdateOutbox {
       const unsent = this.#unsent.get(name);
       if (unsent?.values === undefined || unsent.values.size === 0) continue;
       unsent.values.clear();
-      this.#room.release(unsent);
+      this.#capacity.release(unsent);
       this.#handlers.reportDrop(name, 'its latest values were sent with one that cannot be stored');
     }
   }

@@ -6,7 +6,7 @@ export const devicesPerTurn = 32;
 /** Bytes that take as long to decode as the work on one device, if they are all small objects. */
 export const bytesPerDevice = 2000;
 
-const hasRoom = Promise.resolve();
+const hasCapacity = Promise.resolve();
 
 /** Spreads work on many devices over turns of the event loop, so that other work never waits long. */
 export class WorkThrottle {
@@ -19,11 +19,11 @@ export class WorkThrottle {
     this.#clock = clock;
   }
 
-  /** Resolves when there is room for the work on this many devices, in the order of the calls. */
+  /** Resolves when there is capacity for the work on this many devices, in the order of the calls. */
   take(devices: number): Promise<void> {
     if (this.#waiting.size === 0 && this.#used < devicesPerTurn) {
       this.#used += devices;
-      return hasRoom;
+      return hasCapacity;
     }
     return new Promise((resolve) => {
       this.#waiting.add({ devices, resolve });

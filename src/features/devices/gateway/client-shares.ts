@@ -49,7 +49,7 @@ export class ClientShares {
     return holding?.usage.takeMessage(holding.payer, bytes);
   }
 
-  hasRoomForDevice(client: DeviceClient): boolean {
+  hasCapacityForDevice(client: DeviceClient): boolean {
     return this.#holdings.get(client)?.findRefusal('devices') === undefined;
   }
 

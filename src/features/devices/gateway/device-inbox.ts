@@ -104,7 +104,7 @@ export class DeviceInbox {
     if (shares && session !== undefined) return 'granted';
     const refuse = (outcome: SubscribeOutcome): SubscribeOutcome => {
       counters.filtersRefused += 1;
-      if (outcome === 'overloaded') host.reportDrop(device, `no room for the commands of ${this.#client.clientId}`);
+      if (outcome === 'overloaded') host.reportDrop(device, `no capacity for the commands of ${this.#client.clientId}`);
       return outcome;
     };
     if (this.#waiting.isCrowded && this.#client.isPooled !== true) return shares ? 'granted' : refuse('overloaded');

@@ -254,7 +254,7 @@ function settleWith(outcome: MessageOutcome | Promise<MessageOutcome>, settle: (
   return void outcome.then(end, end);
 }
 
-/** The headers of a device can fill their room, in which a bridge needs one more. Its report then goes without the order, and is not refused. */
+/** The headers of a device can fill their capacity, in which a bridge needs one more. Its report then goes without the order, and is not refused. */
 function withHeader(headers: TransportMessage['headers'], order: string): TransportMessage['headers'] {
   // Several times faster than a spread with a new field.
   const all: Record<string, string> = { [orderHeader]: order };

@@ -108,12 +108,12 @@ export class OnlineDevices {
     client.close('not-authorized');
   }
 
-  /** Gives a device to a client. Returns `undefined` if there is no room, or the client has gone. For `givesWay` and `topic` see `DevicePort`. */
+  /** Gives a device to a client. Returns `undefined` if there is no capacity, or the client has gone. For `givesWay` and `topic` see `DevicePort`. */
   open(origin: DeviceOrigin, client: DeviceClient, givesWay = false, topic?: string): DeviceSession | undefined {
     const { sessions, shares } = this.#deps;
-    // A device that comes back before its old connection has ended needs no more room.
-    const hasRoom = sessions.find(origin.device) !== undefined || shares.hasRoomForDevice(client);
-    const session = hasRoom && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
+    // A device that comes back before its old connection has ended needs no more capacity.
+    const hasCapacity = sessions.find(origin.device) !== undefined || shares.hasCapacityForDevice(client);
+    const session = hasCapacity && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
     if (session === undefined || this.#states.has(session)) return session;
     this.#deps.counters.online += 1;
     shares.countDevice(session, 1);

@@ -7,7 +7,7 @@ import type { ServiceQuestion } from '../api/service-questions.js';
 import { refToName } from '../directory/device-name.js';
 import type { Provisioner } from '../provisioning/provisioner.js';
 import { orderKeyOf } from './online-devices.js';
-import { QuestionRoom } from './question-room.js';
+import { QuestionCapacity } from './question-capacity.js';
 
 /** The most bytes of a file that one question gets. */
 const partBytesMax = 256 * 1024;
@@ -30,12 +30,12 @@ type Question<Kind> = Extract<ServiceQuestion, { readonly kind: Kind }>;
 /** Answers the questions of devices from `DeviceServices`, for all gateways of a node. */
 export class ServiceAnswers {
   readonly #deps: ServiceAnswersDeps;
-  readonly #room: QuestionRoom;
+  readonly #capacity: QuestionCapacity;
   #loading: Promise<DeviceServices> | undefined;
 
   constructor(deps: ServiceAnswersDeps) {
     this.#deps = deps;
-    this.#room = new QuestionRoom(deps.clock);
+    this.#capacity = new QuestionCapacity(deps.clock);
   }
 
   /** `bytesMax` is the largest part that the transport carries. Rejects with a `ClusterError`, or like a faulty service. */
@@ -47,9 +47,11 @@ export class ServiceAnswers {
   ): Promise<DirectoryAnswer> {
     if (question.kind === 'provision') return this.#provision(device, question, client);
     if (question.kind === 'provision-by-key') {
-      // The secret comes first, so that strangers take no room.
+      // The secret comes first, so that strangers take no capacity.
       const admitted = (await this.#deps.loadProvisioner()).admitByKey(question, client.remote);
-      return { issued: { accessToken: await this.#room.run(orderKeyOf(admitted.device), usualBytes, admitted.enrol) } };
+      return {
+        issued: { accessToken: await this.#capacity.run(orderKeyOf(admitted.device), usualBytes, admitted.enrol) },
+      };
     }
     if (question.kind === 'attributes') return this.#readAttributes(device);
     if (question.kind === 'firmware-part') return { part: await this.#readFirmware(device, question, bytesMax) };
@@ -67,7 +69,7 @@ export class ServiceAnswers {
   ): Promise<DirectoryAnswer> {
     const enrol = pass?.enrol;
     if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
-    const secret = await this.#room.run(orderKeyOf(device), usualBytes, () => enrol(refToName(device), secretName));
+    const secret = await this.#capacity.run(orderKeyOf(device), usualBytes, () => enrol(refToName(device), secretName));
     return { issued: { [secretName]: secret } };
   }
 
@@ -110,7 +112,7 @@ export class ServiceAnswers {
   #run<T>(device: DeviceRef, bytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
     this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...withoutFeatures }, ...parts));
     const loading = this.#loading;
-    return this.#room.run(orderKeyOf(device), Math.max(bytes, usualBytes), () => loading.then(work));
+    return this.#capacity.run(orderKeyOf(device), Math.max(bytes, usualBytes), () => loading.then(work));
   }
 }
 

@@ -96,7 +96,7 @@ export class Versions {
     return Math.max(toOdd(this.#last) + 1, Math.floor(wallMs) * 1000);
   }
 
-  /** A program can publish any version. One that leaves no room to count is ignored. */
+  /** A program can publish any version. One that leaves no numbers to count on is ignored. */
   see(version: number): void {
     if (Number.isInteger(version) && version < 2 ** 52) this.#last = Math.max(this.#last, version);
   }

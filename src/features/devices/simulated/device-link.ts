@@ -126,7 +126,7 @@ export class DeviceLink implements ClientOwner<Mark> {
   proceed(): void {
     if (this.#state === 'ended') return;
     const { machine } = this.#client;
-    while (machine.room > 0 && this.#connection.bufferedBytes < bufferedBytesMax) {
+    while (machine.capacity > 0 && this.#connection.bufferedBytes < bufferedBytesMax) {
       const next = this.#waiting.shift();
       if (next === undefined) break;
       machine.publish(this.#clock.now(), next[0], next[1]);

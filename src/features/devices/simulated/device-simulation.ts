@@ -14,7 +14,7 @@ export interface SimulationStats {
   readonly writes: number;
   /** Commands and writes that got an error as reply. */
   readonly refusals: number;
-  /** Messages that the broker has refused, or that found no room because it was slow. */
+  /** Messages that the broker has refused, or that found no capacity because it was slow. */
   readonly dropped: number;
   /** Devices that download or install now, and the most that did so at one time. */
   readonly updating: number;

@@ -31,7 +31,7 @@ export class WantedRecords implements RecordReviewer {
   readonly #writer: WantedWriter;
   readonly #due = new DueNames(wantedLimits);
   readonly #writing = new Set<string>();
-  /** Slots that need a walk as soon as there is room, each with the first change that it lacks. With 0, the walk reviews all records. */
+  /** Slots that need a walk as soon as there is capacity, each with the first change that it lacks. With 0, the walk reviews all records. */
   readonly #toWalk = new Map<number, number>();
   /** The number of the last change of each tenant's wishes. `undefined` stands for the operator. */
   readonly #lastChanges = new Map<string | undefined, number>();
@@ -42,7 +42,7 @@ export class WantedRecords implements RecordReviewer {
   #modelChanges: number;
   /** True for a slot that was stale when its walk began. */
   readonly #walking = new Map<number, boolean>();
-  /** Slots with devices that `#due` had no room for, or whose walk has failed. */
+  /** Slots with devices that `#due` had no capacity for, or whose walk has failed. */
   readonly #late = new Set<number>();
   readonly #alarm: Alarm;
   readonly #lateAlarm: Alarm;
@@ -173,7 +173,7 @@ export class WantedRecords implements RecordReviewer {
       void this.#write(name);
     }
     for (const [slot, change] of this.#toWalk) {
-      if (this.#walking.size >= walksMax || !this.#due.hasRoom) break;
+      if (this.#walking.size >= walksMax || !this.#due.hasCapacity) break;
       if (!this.#walking.has(slot)) void this.#walk(slot, change);
     }
     // The two clocks differ by fractions of a millisecond.
@@ -216,7 +216,7 @@ export class WantedRecords implements RecordReviewer {
     this.#alarm.set(0);
   }
 
-  /** Takes as many names as one turn has room for, and stores the states that have changed with one write. */
+  /** Takes as many names as one turn has capacity for, and stores the states that have changed with one write. */
   async #reviewSome(names: string[]): Promise<void> {
     const records = this.#records;
     const taken: string[] = [];

@@ -114,7 +114,7 @@ export class WishTable {
     if (wish === stored) return { answer: { wish, isChanged: false } };
     checkSize(wish.values);
     const value = this.#deps.wire.encode(wish);
-    if (hasValues(wish)) this.#checkRoom(target, value.length);
+    if (hasValues(wish)) this.#checkCapacity(target, value.length);
     const forgotten = this.#listForgotten(target).map((key) => ({ key, value: undefined }));
     return { answer: { wish, isChanged: wish !== present }, others: [...forgotten, { key: target, value }] };
   }
@@ -149,8 +149,8 @@ export class WishTable {
     this.#isTold = false;
   }
 
-  /** Throws `overloaded` or `disk-full`. A wish that does not grow always has room. */
-  #checkRoom(target: string, bytes: number): void {
+  /** Throws `overloaded` or `disk-full`. A wish that does not grow always has capacity. */
+  #checkCapacity(target: string, bytes: number): void {
     const tenant = findTenant(target);
     const present = this.#role.read(target);
     if (present !== undefined && bytes <= present.length) return;
@@ -168,7 +168,7 @@ export class WishTable {
       throw new ClusterError('overloaded', text);
     }
     if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
-      throw new ClusterError('overloaded', 'the cluster has no room for more desired values of tenants');
+      throw new ClusterError('overloaded', 'the cluster has no capacity for more desired values of tenants');
     }
     const fault = this.#role.findRoomFault?.(0);
     if (fault !== undefined) throw fault;

@@ -40,7 +40,7 @@ export class EdgePositions {
     const key = [kind, stream, name].join(' ');
     if (named.keys.has(key)) return;
     const bytes = named.bytes + weigh(kind, key);
-    // The edge names its logs again after a start of the hub, so stored followers must not take the room of logs.
+    // The edge names its logs again after a start of the hub, so stored followers must not take the capacity of logs.
     if (bytes + (kind === 'follower' ? named.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, named);
     named.keys.add(key);
     named.bytes = bytes;
@@ -80,7 +80,7 @@ export class EdgePositions {
   }
 
   #refuse(edge: string, named: Named): ClusterError {
-    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub has no room for more`;
+    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub has no capacity for more`;
     if (!named.isReported) {
       this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: named.keys.size, remedy });
       this.#parts.concerns.raise({ kind: 'stopped', subject: `new logs of edge ${edge}`, message, remedy });

@@ -43,7 +43,7 @@ class EdgeRun {
     await this.#run.cluster.pass(100);
     for (const name of [...hubs, ...edges]) this.#backUp(name);
     for (let step = 0; step < chaosSteps; step += 1) await this.#disturb();
-    for (const name of [...hubs, ...edges]) this.#makeRoom(name);
+    for (const name of [...hubs, ...edges]) this.#makeSpace(name);
     await this.#run.heal((name) => this.#start(name));
     this.#run.faults.push(...(await this.#run.untilRight(2000, calmMaxMs, () => this.#judge())));
     this.#isStopping = true;
@@ -54,7 +54,7 @@ class EdgeRun {
 
   async #start(name: string): Promise<void> {
     const isHub = name.startsWith('h');
-    this.#makeRoom(name);
+    this.#makeSpace(name);
     await this.#run.attempt(`start of ${name}`, this.#run.cluster.start(name, isHub ? hubOptions : edgeOptions(name)));
     if (name === 'h1') await this.#run.attempt('the stream of the hub', this.#defineAll());
   }
@@ -118,7 +118,7 @@ class EdgeRun {
     faults.totalBytes = names.usedBytes + this.#run.random.below(300);
   }
 
-  #makeRoom(name: string): void {
+  #makeSpace(name: string): void {
     this.#run.cluster.disk(name).faults.totalBytes = soundDisk().totalBytes;
   }
 

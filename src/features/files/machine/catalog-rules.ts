@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { findTenant } from '../../../core/tenant-names.js';
 
-/** What takes room: a file, an upload, or a content that is still to be deleted. */
+/** What takes space: a file, an upload, or a content that is still to be deleted. */
 export interface Occupant {
   readonly name: string;
   /** The id of its content. */
@@ -21,7 +21,7 @@ export interface Quotas {
   readonly tenant: Quota | undefined;
 }
 
-/** Says why there is no room for `wanted`, which takes the place of the occupant with the same content. */
+/** Says why there is no space for `wanted`, which takes the place of the occupant with the same content. */
 export function findRoomFault(all: readonly Occupant[], wanted: Occupant, quotas: Quotas): ClusterError | undefined {
   const others = all.filter(({ content }) => content !== wanted.content);
   const tenant = findTenant(wanted.name);
@@ -41,7 +41,7 @@ function findExcess(
   const bytes = others.reduce((sum, { size }) => sum + size, wanted.size);
   if (bytes <= bytesMax && others.length < countMax) return undefined;
   const limit = bytes > bytesMax ? `${bytesMax} bytes of files` : `${countMax} files`;
-  const text = `file ${wanted.name} has no room, because ${owner} may have ${limit}, with uploads: remove files, or raise the quota`;
+  const text = `file ${wanted.name} has no space, because ${owner} may have ${limit}, with uploads: remove files, or raise the quota`;
   return new ClusterError('too-large', text, { details: { reason: 'quota' } });
 }
 

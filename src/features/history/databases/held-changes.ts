@@ -79,7 +79,7 @@ export class HeldChanges {
     return (await (await this.#open()).info()).next ?? 1;
   }
 
-  /** Frees the room of the changes before this sequence. */
+  /** Frees the space of the changes before this sequence. */
   async trim(needed: number): Promise<void> {
     await (await this.#open()).consumer('database').acknowledge(needed - 1);
   }

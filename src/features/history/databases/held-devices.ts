@@ -138,7 +138,7 @@ export class HeldDevices {
     this.#isCatchingUp = false;
     if (this.#isTrimDue && this.#parts.held.exists) {
       await this.#trim().catch((error: unknown) =>
-        this.#warn('a history cannot free the room of the reports that have waited for a removal', error),
+        this.#warn('a history cannot free the space of the reports that have waited for a removal', error),
       );
     }
     this.#isRunning = false;

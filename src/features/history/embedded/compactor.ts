@@ -28,7 +28,7 @@ import {
 import { findNeededBytes, firstKeptDay, isOutdated, type Job, planJob } from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
 import { DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.js';
-import { Room } from './room.js';
+import { HeadroomGuard } from './headroom-guard.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
 import { type JobParts, runJob } from './run-job.js';
 import { StoreView } from './store-view.js';
@@ -48,8 +48,8 @@ export class Compactor {
   readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #pages: PageStore;
-  readonly #room: Room;
-  /** For the first table of a job that ran out of room halfway: what it asks for next time. */
+  readonly #headroom: HeadroomGuard;
+  /** For the first table of a job that ran out of space halfway: what it asks for next time. */
   readonly #largerNeeds = new WeakMap<Table, number>();
   /** For the first table of an outdated day: what its settling writes, and for how many tables that was measured. */
   readonly #measured = new WeakMap<Table, { readonly tables: number; readonly bytes: number }>();
@@ -75,7 +75,7 @@ export class Compactor {
   readonly #jobFailures: Failures;
   /** Callers that wait until all is compacted. */
   urgency = 0;
-  /** Such a caller was refused for lack of room. Its work stays due until it is done for the inbox before this sequence. */
+  /** Such a caller was refused for lack of space. Its work stays due until it is done for the inbox before this sequence. */
   owedUntil: number | undefined;
   /** What the inbox had when this leader began has been read. */
   hasReadInbox = false;
@@ -92,7 +92,7 @@ export class Compactor {
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#flushFailures = new Failures(parts, 'compaction');
     this.#jobFailures = new Failures(parts, 'merging and erasure');
-    this.#room = new Room(parts, async () => {
+    this.#headroom = new HeadroomGuard(parts, async () => {
       const { hasReplacedPages } = ledger;
       await ledger.trim(true);
       return hasReplacedPages;
@@ -137,12 +137,12 @@ export class Compactor {
     return this.#search?.isDone === true;
   }
 
-  /** True while a flush or a job waits for room on a disk. */
-  get lacksRoom(): boolean {
-    return this.#flushFailures.lacksRoom || this.#jobFailures.lacksRoom;
+  /** True while a flush or a job waits for space on a disk. */
+  get lacksHeadroom(): boolean {
+    return this.#flushFailures.lacksHeadroom || this.#jobFailures.lacksHeadroom;
   }
 
-  /** How often a work has failed for lack of room. */
+  /** How often a work has failed for lack of space. */
   get shortages(): number {
     return this.#flushFailures.shortages + this.#jobFailures.shortages;
   }
@@ -163,10 +163,10 @@ export class Compactor {
     return this.hasReadInbox ? firstKeptDay(cautiousMs(this.#parts.clock), this.#parts.keepMs) : undefined;
   }
 
-  /** For jobs, no readings expire until late ones are in tables. A flush may need their room, though. */
+  /** For jobs, no readings expire until late ones are in tables. A flush may need their space, though. */
   get #keepMs(): number {
     const mustWait = !this.hasReadInbox || this.holdsExpiry;
-    return mustWait && !this.lacksRoom ? Infinity : this.#parts.keepMs;
+    return mustWait && !this.lacksHeadroom ? Infinity : this.#parts.keepMs;
   }
 
   get isIdle(): boolean {
@@ -233,7 +233,7 @@ export class Compactor {
     this.proceed();
   }
 
-  /** Like `proceed`, and a work that lacks room looks for it now. */
+  /** Like `proceed`, and a work that lacks space looks for it now. */
   hurry(): void {
     this.#flushFailures.hurry();
     this.#jobFailures.hurry();
@@ -264,14 +264,14 @@ export class Compactor {
       presentMs: dueNowMs(clock),
       isUrgent: this.urgency > 0 || this.owedUntil !== undefined,
       isFlushing: this.#isFlushing,
-      spareBytes: this.lacksRoom ? this.#room.spareBytes : undefined,
+      spareBytes: this.lacksHeadroom ? this.#headroom.spareBytes : undefined,
     };
     for (;;) {
       const job = planJob({ ...state, manifest: this.#ledger.manifest, running: [...this.#jobs] });
       if (job === undefined) break;
       this.#jobs.add(job);
       void this.#run(
-        (work) => this.#runInRoom(job, work),
+        (work) => this.#runInHeadroom(job, work),
         this.#jobFailures,
         () => this.#jobs.delete(job),
       );
@@ -294,8 +294,8 @@ export class Compactor {
       const write = (own: Partial<JobParts>): Promise<readonly Table[]> =>
         new DeviceRewriter(rewrite, { ...parts, pause, ...own }).write();
       // The first pass stores nothing, so a refusal leaves no pages.
-      const claim = await this.#room.claim(await measureWrites(write));
-      const tables = await write({ takeRoom: claim.take }).finally(() => claim.release());
+      const claim = await this.#headroom.claim(await measureWrites(write));
+      const tables = await write({ takeHeadroom: claim.take }).finally(() => claim.release());
       await this.#commitRewrite(rewrite, tables, work);
     } catch (error) {
       const code = readField(error, 'code');
@@ -335,7 +335,7 @@ export class Compactor {
     return this.view().fresh.flatMap(({ gaps }) => gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)));
   }
 
-  /** A failure costs only room on the disk, until the next call. */
+  /** A failure costs only space on the disk, until the next call. */
   async trim(isUrgent: boolean): Promise<void> {
     if (this.#isTrimming) return;
     this.#isTrimming = true;
@@ -373,7 +373,7 @@ export class Compactor {
     if (this.#frozen === undefined) return;
     const { data, place, keptDay } = this.#frozen;
     const parts = { ...this.#writerParts(), rank: this.#ledger.manifest.rank + 1 };
-    await this.#checkRoom(data, parts);
+    await this.#checkHeadroom(data, parts);
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
     const restoresNames = this.owesNames;
@@ -393,12 +393,12 @@ export class Compactor {
     void this.trim(false);
   }
 
-  #checkRoom(data: FreshData, parts: FlushParts): Promise<void> {
+  #checkHeadroom(data: FreshData, parts: FlushParts): Promise<void> {
     const measure = (): Promise<number> => measureWrites((dry) => flushData(data, { ...parts, ...dry }));
-    return this.#room.checkFreeing(data.heapBytes, async () => (this.#frozenBytes ??= await measure()));
+    return this.#headroom.checkFreeing(data.heapBytes, async () => (this.#frozenBytes ??= await measure()));
   }
 
-  async #runInRoom(job: Job, work: Work): Promise<void> {
+  async #runInHeadroom(job: Job, work: Work): Promise<void> {
     // The job works with the state for which it was planned. Late readings and removals may come while it waits.
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
     const planned = { view, keepMs: this.#keepMs, nowMs: cautiousMs(this.#parts.clock) };
@@ -406,13 +406,13 @@ export class Compactor {
     const usualBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (usualBytes === 0) return this.#runJob(job, work, planned);
     if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
-      // Young tables leave in no other way, so this job must not wait for the room that it frees.
-      await this.#room.checkFreeing(usualBytes, () => this.#measureJob(job, planned));
+      // Young tables leave in no other way, so this job must not wait for the space that it frees.
+      await this.#headroom.checkFreeing(usualBytes, () => this.#measureJob(job, planned));
       return this.#runJob(job, work, planned);
     }
-    const claim = await this.#room.claim(Math.max(usualBytes, (first && this.#largerNeeds.get(first)) ?? 0));
+    const claim = await this.#headroom.claim(Math.max(usualBytes, (first && this.#largerNeeds.get(first)) ?? 0));
     try {
-      await this.#runJob(job, work, { ...planned, takeRoom: claim.take });
+      await this.#runJob(job, work, { ...planned, takeHeadroom: claim.take });
     } catch (error) {
       const wasTooLow = readField(error, 'code') === 'disk-full' && claim.takenBytes > usualBytes;
       if (wasTooLow && first !== undefined) this.#largerNeeds.set(first, 2 * claim.takenBytes);
@@ -440,7 +440,7 @@ export class Compactor {
     return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, shortensHours };
   }
 
-  async #runJob(job: Job, work: Work, own: Planned & Pick<JobParts, 'takeRoom'>): Promise<void> {
+  async #runJob(job: Job, work: Work, own: Planned & Pick<JobParts, 'takeHeadroom'>): Promise<void> {
     const { logger, streams } = this.#parts;
     const change = await runJob(job, this.#jobParts(own));
     await this.#pause();

@@ -4,8 +4,8 @@ import { historyParts } from './history-streams.js';
 import type { LeaderParts } from './leader-parts.js';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
-/** A work that lacks room is refused before it writes, so a try costs little. */
-const roomBackoff = { ...backoff, backoffMaxMs: 4000 };
+/** A work that lacks space is refused before it writes, so a try costs little. */
+const headroomBackoff = { ...backoff, backoffMaxMs: 4000 };
 /** The longest pause of any work while a caller waits for it. */
 const hurriedPauseMs = 4000;
 /** The first failures usually come from a stream that changes its leader. */
@@ -15,7 +15,7 @@ const quietFailures = 3;
 export class Failures {
   readonly #parts: LeaderParts;
   readonly #work: string;
-  /** All failures for lack of room so far. */
+  /** All failures for lack of space so far. */
   shortages = 0;
   #count = 0;
   #failedAtMs = -Infinity;
@@ -35,13 +35,13 @@ export class Failures {
     return this.#last;
   }
 
-  get lacksRoom(): boolean {
+  get lacksHeadroom(): boolean {
     return readField(this.#last, 'code') === 'disk-full';
   }
 
-  /** Ends the pause of a work that lacks room, and shortens any other. */
+  /** Ends the pause of a work that lacks space, and shortens any other. */
   hurry(): void {
-    this.#retryAtMs = this.lacksRoom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
+    this.#retryAtMs = this.lacksHeadroom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
   }
 
   /** A pause ends when a stream gets another leader or other copies, because their lack is the usual cause. */
@@ -55,8 +55,8 @@ export class Failures {
     this.#last = error;
     this.#places = this.#findPlaces();
     this.#failedAtMs = clock.now();
-    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.lacksRoom ? roomBackoff : backoff, this.#count);
-    if (this.lacksRoom) this.shortages += 1;
+    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.lacksHeadroom ? headroomBackoff : backoff, this.#count);
+    if (this.lacksHeadroom) this.shortages += 1;
     this.#count += 1;
     if (this.#count < quietFailures) return;
     if (this.#count === quietFailures) logger.warn('a history cannot compact', { history: streams.history, error });
@@ -64,7 +64,7 @@ export class Failures {
       kind: 'stopped',
       subject: `the ${this.#work} of history ${streams.history}`,
       message: errorText(error),
-      remedy: `${this.lacksRoom ? 'Make room on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work goes on by itself.`,
+      remedy: `${this.lacksHeadroom ? 'Free up space on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work goes on by itself.`,
     });
   }
 

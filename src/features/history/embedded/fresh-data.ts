@@ -111,7 +111,7 @@ export class FreshData {
     return this.#readings >= Math.max(readingsLeast, readingsPerBlock * this.#blocks);
   }
 
-  /** True if it should be flushed although it has room. */
+  /** True if it should be flushed although it has space. */
   isRipe(nowMs: number): boolean {
     if (this.#firstAtMs === undefined) return false;
     if (nowMs - this.#firstAtMs >= ageMaxMs) return true;

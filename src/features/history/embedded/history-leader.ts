@@ -25,9 +25,9 @@ const tickMs = 5000;
 const catchUpMs = 5000;
 /** An acknowledgement needs several turns, and waits for one slice in each. */
 const sliceMs = 0.5;
-/** `compact` tries this often for room. Replicated streams leave a full node one after the other, which takes some tries each. */
-const roomTries = { alone: 4, withCopies: 16 };
-const roomPauseMs = 500;
+/** `compact` tries this often for space. Replicated streams leave a full node one after the other, which takes some tries each. */
+const headroomTries = { alone: 4, withCopies: 16 };
+const headroomPauseMs = 500;
 const questionsMax = 64;
 const namesPerBatch = 5000;
 
@@ -125,12 +125,12 @@ export class HistoryLeader {
     });
   }
 
-  /** To ask before a write. Returns why the list of devices has no room for these. */
+  /** To ask before a write. Returns why the list of devices has no space for these. */
   expectDevices(names: readonly string[]): string | undefined {
     const { sizes, streams } = this.#parts;
     if (this.#compactor.devices.expect(names, sizes.namesBytes)) return undefined;
     const why = `their names may take ${Math.round(sizes.namesBytes)} bytes of memory on node ${streams.streams.parts.self}`;
-    return `history ${streams.history} has no room for further devices: ${why}. Remove the history of some, or give the node a larger heap`;
+    return `history ${streams.history} has no capacity for further devices: ${why}. Remove the history of some, or give the node a larger heap`;
   }
 
   /** Runs a question. Rejects with `overloaded` if too many run. */
@@ -163,7 +163,7 @@ export class HistoryLeader {
     }
   }
 
-  /** Does now all that would come later: flushes, settles the days that are over, erases removed devices, and frees the disk. Rejects with `disk-full` if it lacks room. */
+  /** Does now all that would come later: flushes, settles the days that are over, erases removed devices, and frees the disk. Rejects with `disk-full` if it lacks space. */
   async compact(cancel: CancelToken): Promise<void> {
     const { erasures } = this.#compactor;
     await this.#compactOnce(cancel);
@@ -171,14 +171,14 @@ export class HistoryLeader {
     if (this.#compactor.erasures > erasures) await this.#compactOnce(cancel);
   }
 
-  /** Corrects all that the inbox has acknowledged of a device. Rejects with `disk-full` if it lacks room, and has changed nothing then. */
+  /** Corrects all that the inbox has acknowledged of a device. Rejects with `disk-full` if it lacks space, and has changed nothing then. */
   async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
     const untilMs = clock.now() + compactMs;
     const wait = async (isDone: () => boolean, changes = compactor.changes): Promise<void> => {
-      while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {
-        if (compactor.cannotFlush && compactor.lacksRoom) throw compactor.trouble;
+      while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
+        if (compactor.cannotFlush && compactor.lacksHeadroom) throw compactor.trouble;
         if (clock.now() < untilMs) continue;
         throw new ClusterError('deadline-exceeded', `history ${streams.history} is too busy, and has changed nothing`);
       }
@@ -198,14 +198,14 @@ export class HistoryLeader {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
     const { next } = await streams.checkedEnds('inbox');
-    const tries = streams.findReplicas().length > 1 ? roomTries.withCopies : roomTries.alone;
+    const tries = streams.findReplicas().length > 1 ? headroomTries.withCopies : headroomTries.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
       const [untilMs, shortagesMax] = [clock.now() + compactMs, compactor.shortages + tries];
-      while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {
+      while (!(await this.#wait(headroomPauseMs, isDone, changes, cancel))) {
         const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
-        if (compactor.lacksRoom && compactor.shortages >= shortagesMax) {
+        if (compactor.lacksHeadroom && compactor.shortages >= shortagesMax) {
           compactor.owedUntil = next;
-          const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is room`;
+          const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is capacity`;
           throw new ClusterError('disk-full', text);
         }
         if (clock.now() >= untilMs) {

@@ -96,8 +96,8 @@ export class InboxFollower {
           if (batch.kind === 'gap' && (await this.#ledger.isReplaced())) {
             throw new ClusterError('conflict', 'another leader has compacted the inbox');
           }
-          if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeRoom();
-          await streams.streams.readingRoom?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
+          if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeSpace();
+          await streams.streams.readingCapacity?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
           if (this.#end.cancelled) return;
           this.#take(batch);
           await this.#pause();
@@ -111,7 +111,7 @@ export class InboxFollower {
     }
   }
 
-  async #makeRoom(): Promise<void> {
+  async #makeSpace(): Promise<void> {
     const compactor = this.#compactor;
     const canGoOn = (): boolean => compactor.canFreeze || this.#end.cancelled;
     this.moves.tell();

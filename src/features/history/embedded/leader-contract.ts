@@ -2,7 +2,7 @@ import { call, defineService, stream } from '../../../cluster/rpc/contract.js';
 import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
 import { onAbort } from '../../../core/abort-listener.js';
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
-import type { DiskRoom } from '../../../io/storage/disk-watch.js';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {
   DeviceSummaries,
@@ -24,7 +24,7 @@ export const leaderContract = defineService('scalebus.history-keeper', {
     compact: call({ idempotent: true }),
     rewrite: call<Rewrite>({ idempotent: true }),
     /** Every node answers for its own disk, unless its storage is no data folder. */
-    readRoom: call<undefined, DiskRoom | undefined>({ idempotent: true }),
+    readHeadroom: call<undefined, DiskHeadroom | undefined>({ idempotent: true }),
     /** See `HistoryLeader.expectDevices`. A node without a running leader refuses nothing. */
     expectDevices: call<readonly string[], string | undefined>({ idempotent: true }),
     listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
@@ -37,13 +37,13 @@ export const leaderContract = defineService('scalebus.history-keeper', {
 /** Serves the leader of this node to others. */
 export function leaderHandlers(
   seat: LeaderSeat,
-  readRoom: () => Promise<DiskRoom | undefined>,
+  readHeadroom: () => Promise<DiskHeadroom | undefined>,
 ): ServiceHandlers<typeof leaderContract.methods> {
   return {
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
     rewrite: async (rewrite, context) => (await seat.find()).rewrite(rewrite, cancelOf(context)),
-    readRoom,
+    readHeadroom,
     expectDevices: async (names) => seat.leader?.expectDevices(names),
     listDevices: async ({ product, promised }, context) =>
       (await seat.find()).listDevices(product, cancelOf(context), promised),

@@ -4,7 +4,7 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { RecordedEvent, Taken } from '../intake/history-intake.js';
 import type { OwnTimes } from '../intake/own-times.js';
 import type { HistoryStreams } from './history-streams.js';
-import type { NodeRoom } from './machine/disk-rooms.js';
+import type { NodeHeadroom } from './machine/disk-headroom.js';
 import type { Keeping } from './machine/plan-job.js';
 import type { StoreMetrics } from './store-metrics.js';
 import type { StoreSizes } from './store-sizes.js';
@@ -14,7 +14,7 @@ export interface LeaderParts extends Keeping {
   readonly streams: HistoryStreams;
   readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
   /** The disks of the nodes that hold the streams, as far as they answer. */
-  readonly readRooms: () => Promise<readonly NodeRoom[]>;
+  readonly readHeadrooms: () => Promise<readonly NodeHeadroom[]>;
   /** Says whether a node of an earlier release could become the leader of this history. */
   readonly expectsOlderNode: () => boolean;
   readonly sizes: StoreSizes;

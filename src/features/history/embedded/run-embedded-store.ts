@@ -7,7 +7,7 @@ import { EmbeddedStore } from './embedded-store.js';
 import { HistoryStreams } from './history-streams.js';
 import { leaderContract, leaderHandlers } from './leader-contract.js';
 import { LeaderSeat } from './leader-seat.js';
-import { readRooms } from './read-rooms.js';
+import { readHeadrooms } from './read-headrooms.js';
 import { createStoreMetrics } from './store-metrics.js';
 import { findStoreSizes, fitToInbox } from './store-sizes.js';
 import { watchInbox } from './watch-inbox.js';
@@ -42,7 +42,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
     keepSummariesMs,
     take,
     expectsOlderNode: older.isExpected,
-    readRooms: () => readRooms(host, streams, client),
+    readHeadrooms: () => readHeadrooms(host, streams, client),
     sizes: fitToInbox(sizes, inboxBytesMax),
     clock,
     logger,
@@ -51,7 +51,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   });
   const registration = rpc.register(
     leaderContract,
-    leaderHandlers(seat, async () => host.storage?.readRoom?.()),
+    leaderHandlers(seat, async () => host.storage?.readHeadroom?.()),
     { id: name },
   );
   // The leader may have an earlier release, or lack the option. Then all nodes choose the same other one.

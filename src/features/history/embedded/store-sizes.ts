@@ -24,7 +24,7 @@ export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreS
 /** A leader flushes when it has read this many times `freshBytes` of the inbox, however little of it was worth keeping. */
 export const inboxPerFreshByte = 4;
 
-/** Only a flush makes room in the inbox, so it must come long before the inbox is full: at a quarter. */
+/** Only a flush makes space in the inbox, so it must come long before the inbox is full: at a quarter. */
 export function fitToInbox(sizes: StoreSizes, inboxBytesMax: number): StoreSizes {
   return { ...sizes, freshBytes: Math.min(sizes.freshBytes, inboxBytesMax / 4 / inboxPerFreshByte) };
 }

@@ -10,7 +10,7 @@ export interface WriterParts {
   readonly sizes: StoreSizes;
   readonly today: number;
   /** Comes before pages of this size are appended. Rejects if they must not be. */
-  readonly takeRoom?: (bytes: number) => Promise<void>;
+  readonly takeHeadroom?: (bytes: number) => Promise<void>;
   readonly append: (shelf: Shelf, bytes: Uint8Array) => Promise<number>;
   /** The bytes that the shelf has got so far. */
   readonly offsetOf: (shelf: Shelf) => number;
@@ -109,9 +109,9 @@ export class TableWriter {
   }
 
   async #store(): Promise<void> {
-    const { takeRoom, append, offsetOf } = this.#parts;
+    const { takeHeadroom, append, offsetOf } = this.#parts;
     const { shelf } = this.#label;
-    await takeRoom?.(this.#waitingBytes);
+    await takeHeadroom?.(this.#waitingBytes);
     if (this.#refs.length === 0) this.#offset = offsetOf(shelf);
     const stored = this.#waiting.map(async ({ ref, bytes }) => ({ ...ref, sequence: await append(shelf, bytes) }));
     [this.#waiting, this.#waitingBytes] = [[], 0];

@@ -21,7 +21,7 @@ export class WideTable {
       }
     }
     if (this.#columns.size <= propertiesMax) return;
-    throw new ClusterError('too-large', `a sheet has no room for more than ${propertiesMax} properties: select some`);
+    throw new ClusterError('too-large', `a sheet cannot hold more than ${propertiesMax} properties: select some`);
   }
 
   toHeader(): string {

@@ -21,7 +21,7 @@ import type {
 import type { HistoryStores, NamedStore } from '../history-store.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { AnswerBuilder } from '../machine/answer-builder.js';
-import { AnswerRoom } from '../machine/answer-room.js';
+import { AnswerCapacity } from '../machine/answer-capacity.js';
 import { listPeriodsInSlices } from '../machine/periods.js';
 import { checkAnswerCost } from '../machine/query-cost.js';
 import type { WriteResult } from '../wires.js';
@@ -84,7 +84,7 @@ const removeFields = fields({ ...callerShape, device: data({ required: true }) }
 
 /** Answers the questions about all histories. It checks each input, and keeps to its `scope` and `tenant`. */
 export class HistoryAnswers {
-  readonly #room = new AnswerRoom(readHeapLimit());
+  readonly #capacity = new AnswerCapacity(readHeapLimit());
   readonly #deps: AnswerDeps;
   readonly #yield: () => Promise<void>;
 
@@ -119,7 +119,7 @@ export class HistoryAnswers {
     checkCost(groups * (properties?.length ?? 1));
     const builder = new AnswerBuilder({ startsMs, aggregates, fill, valuesMax });
     const pause = (): Promise<void> => {
-      this.#room.check(reader);
+      this.#capacity.check(reader);
       return asking.pause();
     };
     const nowMs = this.#deps.clock.wallMs();
@@ -137,7 +137,7 @@ export class HistoryAnswers {
       }
       return { timesMs: startsMs, series, ...toCompleteness(completeUntilMs, asking.notes) };
     } finally {
-      this.#room.release(reader);
+      this.#capacity.release(reader);
     }
   }
 
@@ -243,7 +243,7 @@ export class HistoryAnswers {
     return move(given, this.#open(cancel));
   }
 
-  /** One history after the other, so that the disks need little spare room. Resolves with their names. */
+  /** One history after the other, so that the disks need little spare space. Resolves with their names. */
   async compact(cancel: CancelToken): Promise<readonly string[]> {
     const names: string[] = [];
     for (const named of this.#deps.stores.list(undefined)) {

@@ -17,7 +17,7 @@ export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
   summary:
-    'an embedded history on one node or with copies, while its leader is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its room during compaction: each acknowledged reading counts once',
+    'an embedded history on one node or with copies, while its leader is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its free space during compaction: each acknowledged reading counts once',
   run: (seed) => new HistoryRun(seed).run(),
 };
 

@@ -2,11 +2,11 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { utf8Length } from '../../../core/text.js';
 import type { RegistryCommit, RegistryEntry, RegistryWrite } from '../../../state/registry/api/registry-backend.js';
 
-/** Keys are spread over this many buckets. One read of a bucket finds a key, the room that is left, and what has expired. */
+/** Keys are spread over this many buckets. One read of a bucket finds a key, the capacity that is left, and what has expired. */
 export const bucketCount = 1024;
 /** A bucket of this size takes no new key, so that calls cannot fill the registry. */
 const bucketBytesMax = 32_768;
-/** The longest stored answer. A bucket has room for one more beyond its limit. */
+/** The longest stored answer. A bucket has capacity for one more beyond its limit. */
 export const outcomeBytesMax = 16_384;
 /** etcd takes 128 keys in a commit. */
 const deletesMax = 32;

@@ -117,9 +117,9 @@ export class RolloutMachine {
     this.#judge();
     for (const row of rows.open) if (this.#isDue(row, nowMs)) lookAt(row);
     if (this.obstacle === undefined) {
-      let room = this.#countRoom() - rows.candidates;
+      let capacity = this.#countCapacity() - rows.candidates;
       for (const row of rows.ready) {
-        if ((room -= 1) < 0 || rows.looks >= looksAtOnce) break;
+        if ((capacity -= 1) < 0 || rows.looks >= looksAtOnce) break;
         lookAt(row);
       }
     }
@@ -225,7 +225,7 @@ export class RolloutMachine {
     }
     row.isAsking = row.work !== undefined;
     if (row.state !== 'waiting' || row.work !== undefined || this.obstacle !== undefined) return false;
-    if (this.#countRoom() <= this.rows.candidates) return false;
+    if (this.#countCapacity() <= this.rows.candidates) return false;
     this.rows.change(row, { isOnline: true, isAsking: true });
     this.#beginLook(row);
     return true;
@@ -312,7 +312,7 @@ export class RolloutMachine {
     return Math.max(0, countWave(this.#head, all.length - counts.skipped) - ordered);
   }
 
-  #countRoom(): number {
+  #countCapacity(): number {
     const free = this.#head.settings.atOnce - this.rows.open.size - this.#world.countEarlier();
     return Math.min(free, this.#countWaveRest());
   }
@@ -340,7 +340,7 @@ export class RolloutMachine {
     this.rows.change(row, { isOnline: true });
     if (this.#world.isBusy(row.device)) return this.#rest(row);
     this.#judge();
-    if (this.obstacle !== undefined || this.#countRoom() <= 0) return;
+    if (this.obstacle !== undefined || this.#countCapacity() <= 0) return;
     const nowMs = this.#world.nowMs();
     // Progress of an earlier update must not count, although the clock of its node may be ahead.
     const orderedMs = Math.floor(Math.max(nowMs, ...facts.progress.map(({ atMs }) => atMs + 1)));

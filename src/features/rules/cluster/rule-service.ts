@@ -36,7 +36,7 @@ import { hiddenText } from '../../../state/resources/api/hide-secrets.js';
 /** Registers the service `scalebus.rules` with the first call for a node. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
   const rules = new ServedRules(node);
-  // Apart from the room of the running rules, so that a full node still checks and tries.
+  // Apart from the capacity of the running rules, so that a full node still checks and tries.
   const pool = {
     freeBytes: (hostOf(node).environment.readHeap?.().limitBytes ?? Infinity) / 8,
     remedy: 'wait for other checks and dry runs, or raise --max-old-space-size',

@@ -33,7 +33,7 @@ export function createExcerpt({ clock, shorten, send }: TapParts): TapLimit {
   };
 }
 
-/** Sends once a second the first entry of each step and outcome, with their count. What has no room among 200 entries is `omitted`. */
+/** Sends once a second the first entry of each step and outcome, with their count. What does not fit among 200 entries is `omitted`. */
 export function createSummary({ clock, shorten, send }: TapParts): TapLimit {
   const steps = new Map<string, Map<string, { readonly first: RuleActivity; count: number }>>();
   let [size, omitted] = [0, 0];

@@ -15,7 +15,7 @@ import type { KnownDevice } from './known-device.js';
 export interface FactsQueueDeps {
   readonly clock: Clock;
   readonly monitor: RuleMonitor;
-  /** The room for the waiting events of a tenant. */
+  /** The capacity for the waiting events of a tenant. */
   readonly account: MemoryAccount | undefined;
   /** Rejects while the directory is out of reach. */
   load(device: string): Promise<KnownDevice>;
@@ -110,10 +110,10 @@ export class FactsQueue {
     this.#ready.clear();
   }
 
-  /** An awaited event needs only one free byte. Otherwise one that is larger than the whole room could never pass. */
+  /** An awaited event needs only one free byte. Otherwise one that is larger than the whole capacity could never pass. */
   #findRefusal({ bytes, isAwaited }: QueueItem): ClusterError | undefined {
     const { account } = this.#deps;
-    if (account !== undefined) return account.hasRoom(isAwaited ? 1 : bytes) ? undefined : account.refuse();
+    if (account !== undefined) return account.hasCapacity(isAwaited ? 1 : bytes) ? undefined : account.refuse();
     if (this.#turn.waitingBytes <= findAccountValueHeapMax(readHeapLimit())) return undefined;
     return new ClusterError('overloaded', 'too many events wait for the directory of devices');
   }

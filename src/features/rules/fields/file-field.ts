@@ -225,7 +225,7 @@ export class FileField implements RuleField {
   }
 
   /** Counts the heap of a name that follows `known` others. Reports one that is too much, and returns false. */
-  takeRoomForName(known: number): boolean {
+  takeCapacityForName(known: number): boolean {
     const { secrets, weight, expressions } = this.scope;
     if (secrets.reach === undefined || known < tenantNamesMax) {
       return weight?.add(bytesPerName * expressions.names.length) ?? true;

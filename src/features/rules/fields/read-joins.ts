@@ -23,7 +23,7 @@ export function readJoins(field: FileField | undefined, watched: readonly string
   const joins: JoinPlan[] = [];
   for (const [name, one] of field?.entries(expectedOf(ruleFields.shape.with)) ?? []) {
     const wider = one.withVariables(joins.map((join) => join.name));
-    if (!wider.takeRoomForName(joins.length)) break;
+    if (!wider.takeCapacityForName(joins.length)) break;
     if (checkName(name, one)) joins.push(readJoin(name, wider, watched));
   }
   return joins;

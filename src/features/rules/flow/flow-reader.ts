@@ -189,7 +189,7 @@ class FlowReader {
 
   #readName(field: FileField | undefined): string | undefined {
     const name = field?.read(stepFields.shape.name) ?? '';
-    if (field === undefined || name === '' || !field.takeRoomForName(this.#names.length)) return undefined;
+    if (field === undefined || name === '' || !field.takeCapacityForName(this.#names.length)) return undefined;
     if (!field.isFreeName(name) || [...this.#names, 'error', 'item'].includes(name)) {
       field.refuse('a name of letters, digits and _ that expressions do not have yet', JSON.stringify(name));
       return undefined;

@@ -51,7 +51,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
           if (work.wait === 'none') return node.handle(message, output);
           // A step that waits holds the event and the results of all steps before it.
           const bytes = waitBytes + messageToHeapBytes(message);
-          if (!steps.hasRoom(bytes)) throw steps.refuse();
+          if (!steps.hasCapacity(bytes)) throw steps.refuse();
           // An action that has begun before a suspension waits at its next step.
           const running = suspension.isOn
             ? suspension.whenOver(context.cancel).then(() => node.handle(message, output))

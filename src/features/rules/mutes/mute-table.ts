@@ -61,7 +61,7 @@ export class MuteTable {
   }
 
   /** Throws `overloaded` if the owner of a new mute has too many. */
-  checkRoom(mute: Mute): void {
+  checkCapacity(mute: Mute): void {
     const { tenant } = mute;
     const open = [...(this.#open.get(tenant)?.values() ?? []), mute];
     const most = tenant === undefined ? limits.operator : limits.tenant;

@@ -131,10 +131,10 @@ export class SharedMutes {
       throw new ClusterError('incompatible', why, { ran: false });
     }
     this.#sweep();
-    this.table.checkRoom(mute);
+    this.table.checkCapacity(mute);
     if (mute.label !== undefined) await this.#checkLabel(mute.label);
     // Other requests may have come meanwhile.
-    this.table.checkRoom(mute);
+    this.table.checkCapacity(mute);
     return { ...mute, missing: await this.#spread(mute) };
   }
 
@@ -187,7 +187,7 @@ export class SharedMutes {
       }
       await storage?.state.stored();
     } catch (error) {
-      if (this.#round % 12 === 0) logger.warn('mutes were not stored; make room in the data folder', { error });
+      if (this.#round % 12 === 0) logger.warn('mutes were not stored; free up space in the data folder', { error });
     }
   }
 

@@ -19,7 +19,7 @@ const none: ReadonlyMap<string, RunningReceiver> = new Map();
 class NodeReceivers implements QueueHost {
   readonly #host: FeatureHost;
   readonly #byTenant = new Map<string | undefined, Map<string, RunningReceiver>>();
-  readonly #rooms = new Map<string, { bytes: number }>();
+  readonly #capacities = new Map<string, { bytes: number }>();
   #isServed = false;
 
   constructor(host: FeatureHost) {
@@ -34,10 +34,10 @@ class NodeReceivers implements QueueHost {
     return this.#byTenant.get(tenant) ?? none;
   }
 
-  roomOf(tenant: string): { bytes: number } {
-    const room = this.#rooms.get(tenant) ?? { bytes: 0 };
-    this.#rooms.set(tenant, room);
-    return room;
+  capacityOf(tenant: string): { bytes: number } {
+    const capacity = this.#capacities.get(tenant) ?? { bytes: 0 };
+    this.#capacities.set(tenant, capacity);
+    return capacity;
   }
 
   isSuspended(tenant: string | undefined): boolean {
@@ -47,10 +47,10 @@ class NodeReceivers implements QueueHost {
   async start(name: string, settings: ReceiverSettings): Promise<RunningReceiver> {
     const [tenant, placement] = [findTenant(name), await this.placement()];
     const { codec } = createLocalHost(this.#host.parts);
-    const room = tenant === undefined ? undefined : this.roomOf(tenant);
+    const capacity = tenant === undefined ? undefined : this.capacityOf(tenant);
     this.#serve();
     const isSuspended = (): boolean => this.isSuspended(tenant);
-    const receiver = new RunningReceiver(this.#host, settings, { name, codec, placement, room, isSuspended });
+    const receiver = new RunningReceiver(this.#host, settings, { name, codec, placement, capacity, isSuspended });
     this.#byTenant.set(tenant, (this.#byTenant.get(tenant) ?? new Map<string, RunningReceiver>()).set(name, receiver));
     return receiver;
   }

@@ -46,7 +46,7 @@ export class RuleMessages implements StepMessages {
       logger,
       codec: host.codec,
       concerns: host.concerns,
-      room: this.#tenant === undefined ? undefined : host.queues?.roomOf(this.#tenant),
+      capacity: this.#tenant === undefined ? undefined : host.queues?.capacityOf(this.#tenant),
       isSuspended: () => host.queues?.isSuspended(this.#tenant) === true,
       expired: (count) => this.#giveUp(count, 'they could not be sent in time'),
       send: (batch) => this.#sendAgain(batch),

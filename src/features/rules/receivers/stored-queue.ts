@@ -31,7 +31,7 @@ export interface QueueHost {
   /** The receivers of a tenant, or of the operator, by their names in the cluster. */
   findReceivers(tenant: string | undefined): ReadonlyMap<string, { readonly queue: StoredQueue; waitMs(): number }>;
   /** The bytes in the queues of one tenant at this node. */
-  roomOf(tenant: string): { bytes: number };
+  capacityOf(tenant: string): { bytes: number };
   /** True while a tenant may send nothing. */
   isSuspended(tenant: string | undefined): boolean;
 }
@@ -47,7 +47,7 @@ export interface StoredQueueDeps {
   readonly concerns: Pick<Concerns, 'addCheck'> | undefined;
   /** Without it the queue stays in this process. */
   readonly placement: Pick<Placement, 'join' | 'call'> | undefined;
-  readonly room: { bytes: number } | undefined;
+  readonly capacity: { bytes: number } | undefined;
   isSuspended(): boolean;
   /** Messages with `untilMs` were given up. */
   expired?(count: number): void;
@@ -249,7 +249,7 @@ export class StoredQueue {
     logger.warn(leftOut, { [kind]: name, alarm: placeOf(alarm) });
   }
 
-  /** False if it has no room. Messages that are over must leave room for those that wait, and nobody misses them. */
+  /** False if it has no capacity. Messages that are over must leave capacity for those that wait, and nobody misses them. */
   #add(arrival: Arrival): boolean {
     const { message } = arrival;
     const machine = this.#open();
@@ -257,7 +257,7 @@ export class StoredQueue {
     if (this.#deps.routing !== undefined && message.line !== '' && message.alarm !== undefined) {
       this.#contradict(message.alarm);
     }
-    const bytes = this.#deps.room?.bytes ?? this.#bytes;
+    const bytes = this.#deps.capacity?.bytes ?? this.#bytes;
     const isOver = message.outcome !== undefined;
     // The change of an alarm is as large as the one that it replaces, but a text may be much larger.
     const mayGrow = !this.#sizes.has(keyOf(message)) || (!isOver && message.content !== undefined);
@@ -297,7 +297,7 @@ export class StoredQueue {
     if (record === undefined) this.#sizes.delete(key);
     else this.#sizes.set(key, record.length);
     this.#bytes += bytes;
-    if (this.#deps.room !== undefined) this.#deps.room.bytes += bytes;
+    if (this.#deps.capacity !== undefined) this.#deps.capacity.bytes += bytes;
   }
 
   #release(): void {

@@ -42,7 +42,7 @@ export class WaitingQueue<Item> {
     return this.#queue.peek()?.[0];
   }
 
-  /** The first item always fits. Without room for a further one, the rule reports that, and the result is false. */
+  /** The first item always fits. Without capacity for a further one, the rule reports that, and the result is false. */
   add(item: Item, bytes: number): boolean {
     const bytesMax = findAccountValueHeapMax(readHeapLimit());
     if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > 2 * bytesMax)) {

@@ -51,11 +51,11 @@ export class Backlog<Item> implements Queue {
     return this.#queue.size > 0 || !this.#deps.mayRun();
   }
 
-  /** Without room in the memory of the tenant the item is lost, and counted. */
+  /** Without capacity in the memory of the tenant the item is lost, and counted. */
   add(item: Item, bytes: number): void {
     const { clock, share, monitor } = this.#deps;
-    if (!share.events.hasRoom(bytes)) {
-      monitor.lost(1, 'its tenant has no room for them');
+    if (!share.events.hasCapacity(bytes)) {
+      monitor.lost(1, 'its tenant has no capacity for them');
       if (this.#reports.take(clock.now())) return monitor.report(share.events.refuse());
       return void (share.events.overCount += 1);
     }

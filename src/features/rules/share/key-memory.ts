@@ -1,4 +1,4 @@
-import { decodedFactor } from '../state/state-room.js';
+import { decodedFactor } from '../state/state-capacity.js';
 import type { TenantShare } from './tenant-share.js';
 
 /** What a key takes beside its record: its entries in placement, in the timers and here. */
@@ -7,7 +7,7 @@ const keyBytes = 300;
 /** Above both, a rule writes its decoded keys at once. */
 const decodedBytesMax = { tenant: 4 * 1024 * 1024, rule: 20_000 };
 
-/** New keys leave room, so that the windows of known keys can grow. */
+/** New keys leave capacity, so that the windows of known keys can grow. */
 const newKeysFillMax = 0.75;
 
 interface SlotMemory {
@@ -34,8 +34,8 @@ export class KeyMemory {
     return this.#of(slot).keys.has(key);
   }
 
-  /** Throws `overloaded` unless there is room for an event of a key. `forgetOne` makes room, if it can. */
-  checkRoom(isNew: boolean, forgetOne: () => boolean): void {
+  /** Throws `overloaded` unless there is capacity for an event of a key. `forgetOne` makes space, if it can. */
+  checkCapacity(isNew: boolean, forgetOne: () => boolean): void {
     const { keys } = this.#share;
     while (keys.fill >= (isNew ? newKeysFillMax : 1)) {
       if (!forgetOne()) throw keys.refuse();

@@ -3,7 +3,7 @@ import type { Budget } from '../../../expression/budget.js';
 import { SharedTables } from './shared-tables.js';
 import { Suspension } from './suspension.js';
 
-/** The parts of `ruleBytesMax`, with their names for people. Each has its own room, so a flood of events cannot take that of an alarm. */
+/** The parts of `ruleBytesMax`, with their names for people. Each has its own capacity, so a flood of events cannot take that of an alarm. */
 const parts = {
   keys: [1 / 2, 'keys, windows and latest values'],
   events: [1 / 8, 'events that wait'],
@@ -20,7 +20,7 @@ export type MemoryPart = keyof typeof parts;
 export class MemoryAccount {
   readonly part: MemoryPart;
   bytes: number = 0;
-  /** What was refused or forgotten for lack of room. */
+  /** What was refused or forgotten for lack of capacity. */
   overCount: number = 0;
   readonly #share: TenantShare;
 
@@ -37,7 +37,7 @@ export class MemoryAccount {
     return this.bytes / this.bytesMax;
   }
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.bytes + bytes <= this.bytesMax;
   }
 

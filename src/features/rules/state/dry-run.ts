@@ -10,7 +10,7 @@ import { KeyState, type Reading } from '../machine/key-state.js';
 import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
-import { smallRecordBytes } from './state-room.js';
+import { smallRecordBytes } from './state-capacity.js';
 
 /** The outcomes that an event can have without a change. */
 export type QuietOutcome = 'filtered' | 'held' | 'throttled';

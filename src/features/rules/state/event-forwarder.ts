@@ -120,10 +120,10 @@ export class EventForwarder {
     await queue.lastCall;
   }
 
-  /** An event with an id needs only one free byte of its tenant. Otherwise one that is larger than the whole room could never pass. */
+  /** An event with an id needs only one free byte of its tenant. Otherwise one that is larger than the whole capacity could never pass. */
   #findRefusal(bytes: number, hasId: boolean): ClusterError | undefined {
     const account = this.#deps.share?.events;
-    if (account?.hasRoom(hasId ? 1 : bytes) === false) return account.refuse();
+    if (account?.hasCapacity(hasId ? 1 : bytes) === false) return account.refuse();
     if (this.#bytes + bytes <= waitingBytesMax) return undefined;
     return new ClusterError('overloaded', 'too many events wait for the owners of their keys');
   }

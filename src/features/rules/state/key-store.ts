@@ -15,7 +15,7 @@ import { type IdleKey, IdleKeys } from './idle-keys.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
 import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
-import { decodedFactor, remedies, smallRecordBytes, type StateRoom } from './state-room.js';
+import { decodedFactor, remedies, smallRecordBytes, type StateCapacity } from './state-capacity.js';
 
 /** What the store needs. */
 export interface KeyStoreDeps {
@@ -25,7 +25,7 @@ export interface KeyStoreDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly keysMax: number;
-  readonly room: StateRoom;
+  readonly capacity: StateCapacity;
   readonly share?: TenantShare | undefined;
 }
 
@@ -71,7 +71,7 @@ export class KeyStore {
 
   /** True if the next write should not wait. A single key may stay decoded, or each of its events would cost a write. */
   get isHeavy(): boolean {
-    return this.memory?.isHeavy ?? (this.#decodedBytes > this.#deps.room.decodedBytes && this.changedCount > 1);
+    return this.memory?.isHeavy ?? (this.#decodedBytes > this.#deps.capacity.decodedBytes && this.changedCount > 1);
   }
 
   /** A key has taken the value of an event, and may hold it until the next write. */
@@ -80,9 +80,9 @@ export class KeyStore {
     this.#decodedBytes += toLiveBytes(value, keptBytesMax, true);
   }
 
-  /** Forgets large idle keys while the large keys fill their room. Returns false if they still do. A tenant has its own limit. */
-  makeLargeRoom(nowMs: number): boolean {
-    while (this.#largeBytes >= this.#deps.room.largeBytes && this.memory === undefined) {
+  /** Forgets large idle keys while the large keys fill their capacity. Returns false if they still do. A tenant has its own limit. */
+  makeLargeSpace(nowMs: number): boolean {
+    while (this.#largeBytes >= this.#deps.capacity.largeBytes && this.memory === undefined) {
       if (!this.#idleLarge.forgetOne(nowMs, this.size)) return false;
     }
     return true;
@@ -128,9 +128,9 @@ export class KeyStore {
     return { state, usedMs, usedMsMax: Math.max(usedMs, this.#mayOmitUses() ? toLatestUseMs(slot, state) : usedMs) };
   }
 
-  /** Finds a key, or makes room for it. Throws `overloaded`. */
+  /** Finds a key, or makes space for it. Throws `overloaded`. */
   open(slot: OwnedSlot, key: string, nowMs: number): KeyState {
-    if (this.memory !== undefined) this.#makeRoom(this.memory, slot, key, nowMs);
+    if (this.memory !== undefined) this.#makeSpace(this.memory, slot, key, nowMs);
     const known = this.find(slot, key);
     if (known !== undefined) return known;
     const { keysMax, monitor } = this.#deps;
@@ -326,11 +326,11 @@ export class KeyStore {
     this.size += change;
   }
 
-  #makeRoom(memory: KeyMemory, slot: OwnedSlot, key: string, nowMs: number): void {
+  #makeSpace(memory: KeyMemory, slot: OwnedSlot, key: string, nowMs: number): void {
     try {
-      memory.checkRoom(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#forgetOne(nowMs));
+      memory.checkCapacity(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#forgetOne(nowMs));
     } catch (error) {
-      this.#deps.monitor.refuse(key, 'has no room for keys', remedies.tenant);
+      this.#deps.monitor.refuse(key, 'has no capacity for keys', remedies.tenant);
       throw error;
     }
   }

@@ -254,7 +254,7 @@ export class KeyedRule {
     let isCut = false;
     for (const alarm of this.eachAlarm(afterKey, limit)) {
       alarms.push(alarm);
-      isCut = size?.add(alarm, this.#deps.room.decodedBytes) === false;
+      isCut = size?.add(alarm, this.#deps.capacity.decodedBytes) === false;
       if (isCut) break;
     }
     return {
@@ -482,8 +482,8 @@ export class KeyedRule {
 
   #findRefusal(fillMax: number): string | undefined {
     try {
-      this.state.checkRoom(fillMax);
-      this.#deps.share?.budget.checkRoom('work');
+      this.state.checkCapacity(fillMax);
+      this.#deps.share?.budget.checkCapacity('work');
       if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
       return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
     } catch (error) {

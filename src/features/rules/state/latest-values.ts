@@ -8,13 +8,13 @@ import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';
 import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';
-import { heapToRoom, smallRecordBytes, type StateRoom } from './state-room.js';
+import { heapToCapacity, smallRecordBytes, type StateCapacity } from './state-capacity.js';
 
 const topicsMax = 100_000;
 
 interface Latest {
   readonly value: unknown;
-  /** Stands for the value if the heap has no room for that. */
+  /** Stands for the value if the heap has no capacity for that. */
   readonly record: Uint8Array | undefined;
   /** See `isPartialReport`. */
   readonly isPartial: boolean;
@@ -30,7 +30,7 @@ export interface UnreadLatest {
   readonly slot: OwnedSlot | undefined;
   readonly key: string;
   readonly record: Uint8Array;
-  /** The record is damaged, or a tenant has no room for it. */
+  /** The record is damaged, or a tenant has no capacity for it. */
   readonly failed: (error: unknown, unread: UnreadLatest) => void;
 }
 
@@ -47,13 +47,13 @@ export class LatestValues {
   /** One iterator for all removals: a new one would walk over the removed entries each time. */
   #oldest: Iterator<string, undefined> | undefined;
   readonly #account: MemoryAccount | undefined;
-  readonly #room: StateRoom;
+  readonly #capacity: StateCapacity;
   #decodedBytes = 0;
   #largeBytes = 0;
 
-  /** With the account of a tenant it refuses a value for which that has no room. */
+  /** With the account of a tenant it refuses a value for which that has no capacity. */
   constructor(codec: Codec, account?: MemoryAccount, heapLimitBytes?: number) {
-    this.#room = heapToRoom(account === undefined ? heapLimitBytes : undefined);
+    this.#capacity = heapToCapacity(account === undefined ? heapLimitBytes : undefined);
     this.#codec = codec;
     this.#account = account;
   }
@@ -100,7 +100,7 @@ export class LatestValues {
     return order !== undefined && isOlderValue(0, 0, order, this.#find(topic)?.order);
   }
 
-  /** Returns the topic that had to make room. Throws `too-large` or `overloaded`. */
+  /** Returns the topic that had to make space. Throws `too-large` or `overloaded`. */
   set(topic: string, given: unknown, order?: ReportOrder): string | undefined {
     const wasLarge = (this.#find(topic)?.record?.length ?? 0) > smallRecordBytes;
     const earlier = isPartialReport(topic, given) ? this.get(topic) : undefined;
@@ -122,11 +122,11 @@ export class LatestValues {
     }
     const largeBytes = this.#largeBytes;
     this.#put(topic, value ?? null, order);
-    if (!wasLarge && this.#largeBytes > largeBytes && largeBytes >= this.#room.largeBytes) {
+    if (!wasLarge && this.#largeBytes > largeBytes && largeBytes >= this.#capacity.largeBytes) {
       this.#delete(topic);
       throw new ClusterError(
         'overloaded',
-        `latest has no room for the large value of ${topic}: raise --max-old-space-size`,
+        `latest has no capacity for the large value of ${topic}: raise --max-old-space-size`,
       );
     }
     if (this.#values.size <= topicsMax) {
@@ -178,8 +178,8 @@ export class LatestValues {
   #put(topic: string, value: unknown, order: ReportOrder | undefined = this.#values.get(topic)?.order): void {
     const known = this.#values.get(topic);
     const bytes = toBytes(topic, value);
-    if (this.#account?.hasRoom(bytes - (known?.bytes ?? 0)) === false) throw this.#account.refuse();
-    const fits = this.#decodedBytes + bytes <= this.#room.decodedBytes;
+    if (this.#account?.hasCapacity(bytes - (known?.bytes ?? 0)) === false) throw this.#account.refuse();
+    const fits = this.#decodedBytes + bytes <= this.#capacity.decodedBytes;
     const record = fits ? undefined : new Uint8Array(writeList(this.#codec, [value]));
     const latest = { value: fits ? value : undefined, record, isPartial: isPartialReport(topic, value), bytes, order };
     this.#count(known, -1);

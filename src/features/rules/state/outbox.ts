@@ -14,13 +14,13 @@ import type { TenantShare } from '../share/tenant-share.js';
 import { type DelayedOutput, DelayedOutputs } from './delayed-outputs.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
 import { outputMark, readList, writeList } from './rule-role.js';
-import { decodedFactor, smallRecordBytes, type StateRoom } from './state-room.js';
+import { decodedFactor, smallRecordBytes, type StateCapacity } from './state-capacity.js';
 
 /** What the outbox needs. */
 export interface OutboxDeps {
   readonly clock: Clock;
   readonly codec: Codec;
-  readonly room: StateRoom;
+  readonly capacity: StateCapacity;
   /** The share of a tenant. Outputs and timers wait while it is low. */
   readonly share?: TenantShare | undefined;
   /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
@@ -45,11 +45,11 @@ type StoredOutput = readonly [key: string, number: number, output: KeyOutput, al
 const mutedReminder = { change: 'repeated', muted: { id: '', untilMs: 0 } };
 
 const pauseRetryMs = 2;
-/** Running actions get more room than waiting ones, because a lack of it delays an output. */
+/** Running actions get more capacity than waiting ones, because a lack of it delays an output. */
 const begunFactor = 4;
-/** In a fuller outbox no output waits for its turn to be decoded, because events would soon find no room. */
+/** In a fuller outbox no output waits for its turn to be decoded, because events would soon find no capacity. */
 const slicedFillMax = 0.75;
-/** Timers stop at half of the room, and must not wait for delayed outputs. */
+/** Timers stop at half of the capacity, and must not wait for delayed outputs. */
 const delayedFillMax = 0.4;
 const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
@@ -162,7 +162,7 @@ export class Outbox {
 
   #hold(slot: OwnedSlot, { 0: key, 1: number, 2: output }: StoredOutput, record: Uint8Array): void {
     const decodedBytes = record.length > smallRecordBytes ? messageToHeapBytes(output) : record.length * decodedFactor;
-    const fits = this.#decodedBytes + decodedBytes <= this.#deps.room.decodedBytes;
+    const fits = this.#decodedBytes + decodedBytes <= this.#deps.capacity.decodedBytes;
     if (fits) this.#decodedBytes += decodedBytes;
     const pending: PendingOutput = {
       slot,
@@ -220,7 +220,7 @@ export class Outbox {
   readonly #runSome = (bytesMax: number): number => {
     let bytes = 0;
     while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
-      if (this.#begunBytes > begunFactor * this.#deps.room.decodedBytes) break;
+      if (this.#begunBytes > begunFactor * this.#deps.capacity.decodedBytes) break;
       const pending = this.#queue.peek();
       if (pending === undefined) break;
       if (this.#mustWait()) {

@@ -11,7 +11,7 @@ export interface PendingOutput {
   /** Later outputs of a slot have higher numbers. */
   readonly number: number;
   readonly id: string;
-  /** Its record if the heap has no room for it; `undefined` once its actions have begun. */
+  /** Its record if the heap has no capacity for it; `undefined` once its actions have begun. */
   output: KeyOutput | Uint8Array | undefined;
   readonly bytes: number;
   /** The heap that it takes while it is decoded. */

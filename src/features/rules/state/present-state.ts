@@ -220,7 +220,7 @@ export class PresentState {
     // Only the newest part is a whole report. An older one lacks the fields that have come again, and its own may have been left out since.
     for (const part of parts.slice(0, rule.plan.alarm?.readsAbsence() === true ? 1 : Infinity)) {
       const message = { ...bare, ...part };
-      keyed.state.checkRoom(0.5);
+      keyed.state.checkCapacity(0.5);
       await (facts === undefined ? begin(message) : facts.runOutput(message, begin, () => undefined));
     }
   }

@@ -16,7 +16,7 @@ import type { ChangeAnswer } from './change-questions.js';
 /** What rules with state or with `with` take from their node. */
 export interface RuleHost {
   readonly codec: Codec;
-  /** See `heapToRoom`. */
+  /** See `heapToCapacity`. */
   readonly heapLimitBytes?: number;
   /** Without it the state stays in this process. */
   cluster?(): Promise<RuleCluster>;

@@ -27,7 +27,7 @@ import type { RuleJoins } from './rule-joins.js';
 import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
 import { SeenIds } from './seen-ids.js';
-import { remedies } from './state-room.js';
+import { remedies } from './state-capacity.js';
 
 /** What the state of a rule needs. */
 export interface RuleStateDeps
@@ -132,14 +132,14 @@ export class RuleState {
   }
 
   /** Throws `overloaded` if the outputs that wait fill this part of their limit. */
-  checkRoom(fillMax: number): void {
+  checkCapacity(fillMax: number): void {
     const outputs = this.#deps.share?.outputs;
     if (outputs !== undefined && outputs.fill >= fillMax) throw outputs.refuse();
     if (this.outbox.fill < fillMax) return;
     throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
   }
 
-  /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkRoom`. */
+  /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkCapacity`. */
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
     const { store } = this;
     const { monitor, codec, scheduler } = this.#deps;
@@ -147,7 +147,7 @@ export class RuleState {
     let state: KeyState | undefined;
     let before: KeyState | undefined;
     try {
-      if (id === undefined) this.checkRoom(1);
+      if (id === undefined) this.checkCapacity(1);
       state = this.#open(slot, key, event, takenMs);
       if (this.#mayStay(slot, state, takenMs)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
@@ -396,13 +396,13 @@ export class RuleState {
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) || slot.unread?.has(key) === true ? undefined : slot;
   }
 
-  /** The key of an event. Throws `overloaded` if the rule has no room for what the event adds. */
+  /** The key of an event. Throws `overloaded` if the rule has no capacity for what the event adds. */
   #open(slot: OwnedSlot, key: string, event: RuleEvent, nowMs: number): KeyState {
     const { scheduler, monitor } = this.#deps;
-    const hasRoom = this.store.makeLargeRoom(nowMs);
+    const hasCapacity = this.store.makeLargeSpace(nowMs);
     const state = this.store.open(slot, key, nowMs);
     this.#restoreReading(slot, state);
-    if (hasRoom) return state;
+    if (hasCapacity) return state;
     scheduler?.open();
     const grown = this.#useDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
     if (grown === undefined) {
@@ -414,7 +414,7 @@ export class RuleState {
       state.heardMs = grown.heardMs;
       this.store.save(slot, state);
     }
-    throw monitor.refuse(key, 'has no room for large keys', remedies.large);
+    throw monitor.refuse(key, 'has no capacity for large keys', remedies.large);
   }
 
   #restoreReading(slot: OwnedSlot, state: KeyState): void {

@@ -20,7 +20,7 @@ import type { RuleRunnerDeps } from '../runner-options.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import type { DeviceFeed, ListedDevice } from '../state/rule-host.js';
-import { remedies } from '../state/state-room.js';
+import { remedies } from '../state/state-capacity.js';
 
 /** What a total needs. */
 export interface LiveTotalDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
@@ -110,9 +110,9 @@ export class LiveTotal {
   #count(bytes: number): void {
     const { account, monitor, heapLimitBytes = Infinity } = this.#deps;
     if (this.#isStopped) return;
-    if (bytes > 0 && !(account?.hasRoom(bytes) ?? this.#bytes + bytes <= heapLimitBytes / 16)) {
+    if (bytes > 0 && !(account?.hasCapacity(bytes) ?? this.#bytes + bytes <= heapLimitBytes / 16)) {
       const remedy = account === undefined ? 'raise --max-old-space-size' : remedies.tenant;
-      throw monitor.refuse('', 'has no room for the devices of its total', remedy);
+      throw monitor.refuse('', 'has no capacity for the devices of its total', remedy);
     }
     this.#bytes += bytes;
     if (account !== undefined) account.bytes += bytes;

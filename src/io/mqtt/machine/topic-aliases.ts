@@ -1,23 +1,23 @@
 import type { PublishPacket } from './packets.js';
 
 /** Counts the bytes of the heap by which a table of aliases grows or shrinks. */
-export interface AliasRoom {
-  /** Returns false, and counts nothing, if there is no room. */
+export interface AliasCapacity {
+  /** Returns false, and counts nothing, if there is no capacity. */
   keep(bytes: number): boolean;
 }
 
 /** The topic aliases that a client has set on this connection (MQTT 5, 3.3.2.3.4). */
 export class IncomingAliases {
   readonly #aliasMax: number;
-  readonly #room: AliasRoom;
+  readonly #capacity: AliasCapacity;
   #topics: Map<number, string> | undefined;
 
-  constructor(aliasMax: number, room: AliasRoom) {
-    this.#room = room;
+  constructor(aliasMax: number, capacity: AliasCapacity) {
+    this.#capacity = capacity;
     this.#aliasMax = aliasMax;
   }
 
-  /** The topic of a packet. `alias`: the alias is 0 or above the maximum. `unknown`: neither a topic nor a known alias. `full`: no room for it. */
+  /** The topic of a packet. `alias`: the alias is 0 or above the maximum. `unknown`: neither a topic nor a known alias. `full`: no capacity for it. */
   resolve({
     topic,
     properties: { topicAlias },
@@ -25,7 +25,7 @@ export class IncomingAliases {
     if (topicAlias === undefined) return topic === '' ? 'unknown' : { topic };
     if (topicAlias === 0 || topicAlias > this.#aliasMax) return 'alias';
     if (topic !== '') {
-      if (!this.#room.keep(findCost(topic) - findCost(this.#topics?.get(topicAlias)))) return 'full';
+      if (!this.#capacity.keep(findCost(topic) - findCost(this.#topics?.get(topicAlias)))) return 'full';
       (this.#topics ??= new Map()).set(topicAlias, topic);
       return { topic };
     }
@@ -34,14 +34,14 @@ export class IncomingAliases {
   }
 }
 
-/** The topic aliases towards a client: its first topics get one, until there are as many as it allows, or there is no room. */
+/** The topic aliases towards a client: its first topics get one, until there are as many as it allows, or there is no capacity. */
 export class OutgoingAliases {
   readonly #aliasMax: number;
   readonly #aliases = new Map<string, number>();
-  readonly #room: AliasRoom;
+  readonly #capacity: AliasCapacity;
 
-  constructor(aliasMax: number, room: AliasRoom) {
-    this.#room = room;
+  constructor(aliasMax: number, capacity: AliasCapacity) {
+    this.#capacity = capacity;
     this.#aliasMax = aliasMax;
   }
 
@@ -50,7 +50,7 @@ export class OutgoingAliases {
     const known = this.#aliases.get(topic);
     if (known !== undefined) return { alias: known, isKnown: true };
     if (this.#aliases.size >= this.#aliasMax || topic.length < shortTopicLength) return undefined;
-    if (!this.#room.keep(findCost(topic))) return undefined;
+    if (!this.#capacity.keep(findCost(topic))) return undefined;
     const alias = this.#aliases.size + 1;
     this.#aliases.set(topic, alias);
     return { alias, isKnown: false };
@@ -62,7 +62,7 @@ export class OutgoingAliases {
     // Only the last one can be given again, because the numbers are counted.
     if (alias !== this.#aliases.size) return;
     this.#aliases.delete(topic);
-    this.#room.keep(-findCost(topic));
+    this.#capacity.keep(-findCost(topic));
   }
 }
 

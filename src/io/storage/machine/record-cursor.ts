@@ -76,7 +76,7 @@ export class RecordCursor {
     return this.bytes.subarray(this.headersStart, this.valueStart);
   }
 
-  /** Passes over records that were removed. A body from outside may have more marks in a row than the stack has room for calls. */
+  /** Passes over records that were removed. A body from outside may have more marks in a row than the stack has space for calls. */
   #skip(): boolean {
     const view = this.#view;
     for (let at = this.valueEnd; this.#left > 0 && at + recordHeadBytes <= view.byteLength; at = this.valueEnd) {

@@ -7,7 +7,7 @@ export const diskOutages = ['full', 'hanging', 'noFiles'] as const;
 /** One of `diskOutages`. */
 export type DiskOutage = (typeof diskOutages)[number];
 
-/** Fills a disk, lets it hang or takes all open files from its process, and returns the repair. A full disk may still have room for a few writes. */
+/** Fills a disk, lets it hang or takes all open files from its process, and returns the repair. A full disk may still have space for a few writes. */
 export function beginDiskOutage(disk: SimDisk, outage: DiskOutage, random: Random): () => void {
   if (outage === 'hanging') return disk.hang();
   const { faults, names } = disk;

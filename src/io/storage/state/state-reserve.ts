@@ -14,7 +14,7 @@ export class StateReserve {
     this.#tables = tables;
   }
 
-  /** The bytes that the changes add, which may be negative; `undefined` if there is no room for them. */
+  /** The bytes that the changes add, which may be negative; `undefined` if there is no space for them. */
   findGrowth(changes: readonly StateChange[], bytesMax: number): number | undefined {
     let total = 0;
     let areSmall = true;
@@ -30,7 +30,7 @@ export class StateReserve {
     this.#usedBytes = Math.max(0, this.#usedBytes + bytes);
   }
 
-  /** The store has room again. */
+  /** The store has space again. */
   reset(): void {
     this.#usedBytes = 0;
   }

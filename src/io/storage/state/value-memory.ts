@@ -52,16 +52,16 @@ export class ValueMemory {
 
   #openFresh(length: number): ValueBlock {
     const block = this.#fresh;
-    if (hasRoom(block, length)) return block;
+    if (hasCapacity(block, length)) return block;
     this.#fresh = createBlock(new Uint8Array(blockBytes));
     this.#emptyIfSparse(block);
     return this.#fresh;
   }
 
-  /** The values of a sparse block take less than half of the new one, so room is left for one more. */
+  /** The values of a sparse block take less than half of the new one, so space is left for one more. */
   #openMoved(length: number): ValueBlock {
     const block = this.#moved;
-    if (hasRoom(block, length)) return block;
+    if (hasCapacity(block, length)) return block;
     this.#moved = createBlock(new Uint8Array(blockBytes));
     this.#emptyIfSparse(block);
     return this.#moved;
@@ -82,7 +82,7 @@ function createBlock(bytes: Uint8Array): ValueBlock {
   return { bytes, values: [], usedBytes: 0, end: 0 };
 }
 
-function hasRoom({ bytes, end }: ValueBlock, length: number): boolean {
+function hasCapacity({ bytes, end }: ValueBlock, length: number): boolean {
   return end + length <= bytes.length;
 }
 

@@ -9,7 +9,7 @@ import type { SlotState } from '../machine/slot-state.js';
 import type { PlacementRole } from '../api.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { sameTurnKeysMax, SlotTables, togetherKeysMax, type UnstoredSlot, WritePlan } from './slot-tables.js';
-import { isStoreFull } from './store-room.js';
+import { isStoreFull } from './store-capacity.js';
 import { factsKey, type RoleFacts, StoredFormat, strictKey } from './stored-format.js';
 
 /** What the store of a role needs. */
@@ -34,7 +34,7 @@ export class RoleStore {
   #waiting: (() => void)[] = [];
   #isWriting = false;
   #failingSince: MonotonicMs | undefined;
-  /** Since when changes wait for room in the state store. */
+  /** Since when changes wait for space in the state store. */
   #heldSince: MonotonicMs | undefined;
   /** Writes that wait for the disk, and when the wait began or one of them ended. */
   #pending = 0;
@@ -88,7 +88,7 @@ export class RoleStore {
     return isStoreFull(this.#deps.state);
   }
 
-  /** True if changes wait for room in the state store. */
+  /** True if changes wait for space in the state store. */
   get isHeld(): boolean {
     return this.#heldSince !== undefined;
   }
@@ -192,7 +192,7 @@ export class RoleStore {
     else this.#flush();
   }
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     if (!isStoreFull(this.#deps.state, acceptedFactor)) return true;
     let growth = 0;
     for (const [slot, { contents }] of this.#unstored) growth += weigh(contents) - (this.#weights[slot] ?? 0);
@@ -213,7 +213,7 @@ export class RoleStore {
 
   #flush(): void {
     if (this.#isClosed) return;
-    if (!this.#hasRoom()) return this.#hold();
+    if (!this.#hasCapacity()) return this.#hold();
     this.#heldSince = undefined;
     const plan = new WritePlan();
     if (!this.#areFactsStored) {
@@ -281,7 +281,7 @@ export class RoleStore {
   }
 }
 
-/** About the room that the records of a slot take. */
+/** About the space that the records of a slot take. */
 function weigh({ bytes, records }: SlotContents): number {
   return bytes + 64 * records.size;
 }

@@ -223,7 +223,7 @@ export class RegistryServer {
       return Promise.reject(new ClusterError('unavailable', `node ${this.#deps.nodeName} is stopping`));
     }
     this.#opening ??= this.#openVoter().catch((error: unknown) => {
-      // The next attempt may find room on the disk.
+      // The next attempt may find space on the disk.
       this.#opening = undefined;
       throw error;
     });
@@ -276,7 +276,7 @@ export class RegistryServer {
     await Promise.allSettled([this.#opening]);
     if (this.#isStopped || this.#fault === undefined) return;
     const opening = (async () => {
-      // A checkpoint that fails half-way would use up the little room that there is.
+      // A checkpoint that fails half-way would use up the little space that there is.
       if (storage !== undefined) await probeDisk(storage.state);
       // Closing can only repeat the error that has stopped the voter.
       await Promise.allSettled([this.#voter?.stop()]);

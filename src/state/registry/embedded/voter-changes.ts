@@ -37,7 +37,7 @@ export class VoterChanges {
   /** They are dropped with the leadership: the client repeats its request at the next leader. */
   readonly #steps = new Set<() => void>();
   readonly #askedAt = new Map<string, number>();
-  /** The last leader may have removed this voter only to make room for its new id. It is asked until it answers, or until `untilMs`. */
+  /** The last leader may have removed this voter only to make space for its new id. It is asked until it answers, or until `untilMs`. */
   #dropped: { readonly voter: Voter; readonly untilMs: number } | undefined;
 
   constructor(deps: VoterDeps, machine: RaftMachine, group: string) {
@@ -73,7 +73,7 @@ export class VoterChanges {
   }
 
   /**
-   * The new voter is added before the old one is removed, so the next leader can finish what this one has begun. A full list has no room for
+   * The new voter is added before the old one is removed, so the next leader can finish what this one has begun. A full list has no space for
    * both. There the new one gets the log, the old one is removed, and the new one is added. One entry for both changes would allow two majorities.
    */
   async #replace({ id: oldId, address }: Voter): Promise<void> {
@@ -83,10 +83,10 @@ export class VoterChanges {
     try {
       const id = await this.#enlist(address);
       if (id === oldId) return;
-      await this.#repeat(() => !isListed() || this.#admit({ id, address }) || this.#waitsForRoom(id));
-      const needsRoom = isListed() && this.#waitsForRoom(id);
+      await this.#repeat(() => !isListed() || this.#admit({ id, address }) || this.#waitsForSpace(id));
+      const needsSpace = isListed() && this.#waitsForSpace(id);
       await this.#repeat(() => this.#remove(address, { id: oldId }));
-      if (needsRoom) await this.#admitDropped({ id, address });
+      if (needsSpace) await this.#admitDropped({ id, address });
       logger.warn(replacedText, { address });
     } catch (error) {
       logger.debug('a voter does not answer', { address, error });
@@ -132,7 +132,7 @@ export class VoterChanges {
   }
 
   /** A new voter has the log, but the list is full. */
-  #waitsForRoom(id: string): boolean {
+  #waitsForSpace(id: string): boolean {
     const { log, progress } = this.#machine;
     if (log.voters.length < votersMax || log.voters.some((voter) => voter.id === id)) return false;
     return (progress?.get(id)?.match ?? 0) >= Math.max(log.votersIndex, this.#machine.commit - lagMax);

@@ -44,7 +44,7 @@ export function readMark(state: StateStore): LogMark {
   return { generation: reader.varint(), end: reader.varint(), voters: reader.varint() };
 }
 
-/** Stores the mark once more, which shows cheaply whether the disk has room. Rejects with `disk-full` or `disk-failed`. */
+/** Stores the mark once more, which shows cheaply whether the disk has space. Rejects with `disk-full` or `disk-failed`. */
 export async function probeDisk(state: StateStore): Promise<void> {
   const table = state.table('registry');
   table.put('mark', table.get('mark') ?? emptyBytes);

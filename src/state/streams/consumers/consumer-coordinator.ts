@@ -469,7 +469,7 @@ export class ConsumerCoordinator {
         kind: 'stopped',
         subject: `dead letters of ${consumerSubject(stream, this.name)}`,
         message: `Event ${sequence} cannot go to the dead-letter stream, and later events of its key wait: ${errorText(error)}`,
-        remedy: 'Bring the dead-letter stream back, or make room in it. The consumer goes on by itself.',
+        remedy: 'Bring the dead-letter stream back, or free up space in it. The consumer goes on by itself.',
       });
       clock.setTimer(after(clock.now(), buryAgainMs), () => void this.#bury(sequence, attempt, reason, hasCrashed));
     }

@@ -116,7 +116,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
       const isLight = valueBytes < weighedBytesMin || event.value instanceof Uint8Array;
       const heapBytes = isLight ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
-      // The event may come in the context of a writer, of a connection, or of the handler that has made room for it.
+      // The event may come in the context of a writer, of a connection, or of the handler that has made space for it.
       const result = runOutside(() =>
         this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed),
       );

@@ -6,7 +6,7 @@ import { consumerSubject } from './consumer-options.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { batchesToPieces, countBytes } from '../reading/cut-batches.js';
 import { EventReader } from '../reading/event-reader.js';
-import { type ReadingRoom, turnBytes } from '../reading/reading-room.js';
+import { type ReadingCapacity, turnBytes } from '../reading/reading-capacity.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
 
@@ -122,17 +122,17 @@ export class MemberSession implements LocalMember {
     return this.#stored;
   }
 
-  /** Decodes the events that wait and passes them on, as far as the user has room. */
+  /** Decodes the events that wait and passes them on, as far as the user has capacity. */
   resume(): void {
-    const { readingRoom, turns } = this.#parts;
+    const { readingCapacity, turns } = this.#parts;
     for (let [first] = this.#waiting; first !== undefined; [first] = this.#waiting) {
       if (this.#isDecoding || this.#user.isFull === true) return;
       if (first.turn === 'needed') turns.ask(this);
       if (first.turn === 'needed' || (first.turn === undefined && turns.isHolding)) return this.#planRenewal();
       const piece = first.pieces.next().value;
       if (piece === undefined) this.#waiting.shift();
-      else if (readingRoom === undefined || countBytes(piece) <= turnBytes) this.#pass(piece, first.attempts);
-      else void this.#passLarge(piece, first, readingRoom);
+      else if (readingCapacity === undefined || countBytes(piece) <= turnBytes) this.#pass(piece, first.attempts);
+      else void this.#passLarge(piece, first, readingCapacity);
     }
   }
 
@@ -283,11 +283,11 @@ export class MemberSession implements LocalMember {
   }
 
   /** The piece is dropped if the session ends or joins again meanwhile, because the leader then delivers it again. */
-  async #passLarge(piece: readonly LogBatch[], from: WaitingDeliveries, room: ReadingRoom): Promise<void> {
+  async #passLarge(piece: readonly LogBatch[], from: WaitingDeliveries, capacity: ReadingCapacity): Promise<void> {
     const isWanted = (): boolean => this.#waiting[0] === from;
     this.#isDecoding = true;
     try {
-      await room.decodeLarge(this.#reader.prepare(piece, isWanted));
+      await capacity.decodeLarge(this.#reader.prepare(piece, isWanted));
       if (isWanted()) this.#pass(piece, from.attempts);
     } catch (error) {
       if (isWanted()) this.#lose(ClusterError.from(error, 'internal'));

@@ -199,8 +199,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#find(request.stream, request.id).check(request);
   }
 
-  async tryDisk({ stream, id, needsRoom }: DiskRequest): Promise<void> {
-    await this.#find(stream, id).tryDisk(needsRoom === true);
+  async tryDisk({ stream, id, needsRoom: needsSpace }: DiskRequest): Promise<void> {
+    await this.#find(stream, id).tryDisk(needsSpace === true);
   }
 
   async drop(removal: Removal): Promise<DropAnswer> {

@@ -2,7 +2,7 @@ import type { ZoneOf } from '../../../host/zones.js';
 import type { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { Copies } from '../../../host/copies.js';
-import type { DiskRoom } from '../../../io/storage/disk-watch.js';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 import type { DegradedNodes } from '../../placement/api/degraded-nodes.js';
 import type { Registry } from '../../registry/api.js';
 import type { LocalStreams } from '../local-streams.js';
@@ -32,7 +32,7 @@ export interface CopyParts extends Pick<
   /** The option `copies` of this node. */
   readonly ownCopies: Copies | undefined;
   /** Looks at the disk of this node. Only a data folder has it. */
-  readonly readRoom: (() => Promise<DiskRoom>) | undefined;
+  readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
   readonly peer: (node: string) => CopyPeer;
   /** Lets each member publish an event on this topic. Resolves with their names. */
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;

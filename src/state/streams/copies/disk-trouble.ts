@@ -1,6 +1,6 @@
 import type { Clock } from '../../../core/clock.js';
 import { readField } from '../../../core/errors.js';
-import type { DiskRoom } from '../../../io/storage/disk-watch.js';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 
 /** A disk that has not answered after this time counts as hanging. */
 const hangMs = 6000;
@@ -51,8 +51,8 @@ export class DiskTrouble {
 }
 
 /** True if the disk of this node refuses new values now. */
-export async function isDiskFull(readRoom: (() => Promise<DiskRoom>) | undefined): Promise<boolean> {
-  return ((await readRoom?.())?.untilFullBytes ?? 0) < 0;
+export async function isDiskFull(readHeadroom: (() => Promise<DiskHeadroom>) | undefined): Promise<boolean> {
+  return ((await readHeadroom?.())?.untilFullBytes ?? 0) < 0;
 }
 
 /** True if a disk is full or has failed. */

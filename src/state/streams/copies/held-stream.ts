@@ -23,7 +23,7 @@ import { keepFileReserve } from './keep-file-reserve.js';
 import { createPlaceholder, type SequenceRange } from './damage.js';
 import { type Repair, Repairs } from './repairs.js';
 
-/** So much free space is room for a stream of any size. */
+/** So much free space is enough for a stream of any size. */
 const regainedBytes = 0x4000_0000;
 
 /** What a node stores about a replicated stream. */
@@ -89,7 +89,7 @@ export class HeldStream {
   readonly #mayDropAlone: (isFull: boolean) => boolean;
   /** The oldest record of the leader, as its last update said. */
   #leaderFirst = 0;
-  /** This node has deleted records for its disk, and has had little room since. */
+  /** This node has deleted records for its disk, and has had little space since. */
   #hasDropped = false;
 
   /** `mayDropAlone` says whether a disk that is nearly full may take records that no other leader has given up. */
@@ -205,12 +205,12 @@ export class HeldStream {
   }
 
   /** Rejects with `disk-full` if this node would have to delete records as the leader. */
-  async checkRoom(): Promise<void> {
-    const { readRoom, self } = this.#parts;
-    const room = await readRoom?.();
-    // The room of one deleted file does not count. Otherwise two full replicas would hand the stream back and forth.
+  async checkSpace(): Promise<void> {
+    const { readHeadroom, self } = this.#parts;
+    const headroom = await readHeadroom?.();
+    // The space of one deleted file does not count. Otherwise two full replicas would hand the stream back and forth.
     const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
-    if (room !== undefined && room.untilShortBytes < neededBytes) {
+    if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
     }
     this.#hasDropped = false;

@@ -1,25 +1,25 @@
 import { ClusterError } from '../../../core/errors.js';
-import { roomForFiles } from '../../../io/storage/disk-watch.js';
+import { spaceForFiles } from '../../../io/storage/disk-watch.js';
 import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate } from './copy-peer.js';
 
 /**
- * Calls `write` for a new copy of a file, or rejects with `disk-full`. An upload asks its replicas for room, but nobody has asked a node that gets
- * the file later. A file deletes no records to make room.
+ * Calls `write` for a new copy of a file, or rejects with `disk-full`. An upload asks its replicas for space, but nobody has asked a node that gets
+ * the file later. A file deletes no records to make space.
  */
 export async function keepFileReserve(
-  { readRoom, self, arrivingFiles }: CopyParts,
+  { readHeadroom, self, arrivingFiles }: CopyParts,
   batches: CopyUpdate['batches'],
   write: () => Promise<void>,
 ): Promise<void> {
   const bytes = batches.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
-  // After the loss of a node all its files come at once, and each would find the same room.
+  // After the loss of a node all its files come at once, and each would find the same space.
   arrivingFiles.bytes += bytes;
   const neededBytes = arrivingFiles.bytes;
   try {
-    const room = bytes === 0 ? undefined : await readRoom?.();
-    if (room !== undefined && roomForFiles(room) < neededBytes) {
-      const text = `the disk of node ${self} has no room for a replica, because files leave a reserve`;
+    const headroom = bytes === 0 ? undefined : await readHeadroom?.();
+    if (headroom !== undefined && spaceForFiles(headroom) < neededBytes) {
+      const text = `the disk of node ${self} has no space for a replica, because files leave a reserve`;
       throw new ClusterError('disk-full', text);
     }
     await write();

@@ -163,8 +163,8 @@ export class RemovedStreams {
 
   async #store(id: string): Promise<void> {
     if (!this.#table.has(id)) {
-      // The storage refuses new values until it has seen the room.
-      await this.#parts.readRoom?.();
+      // The storage refuses new values until it has seen the space.
+      await this.#parts.readHeadroom?.();
       this.#table.put(id, this.#ids.get(id) ?? textToBytes(this.#parts.self));
     }
     await this.#parts.store.stored();

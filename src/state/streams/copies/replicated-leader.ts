@@ -12,7 +12,7 @@ import { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import { handOverRecording, type Standby } from './recording-handover.js';
-import { RoomSearch } from './room-search.js';
+import { SpaceSearch } from './space-search.js';
 import { StreamMerger } from './stream-merger.js';
 import type { StrictEntry } from './strict-entry.js';
 
@@ -29,7 +29,7 @@ const markMs = 5000;
 export class ReplicatedLeader {
   readonly confirmations: Confirmations;
   readonly copies: CopySet;
-  readonly room: RoomSearch;
+  readonly space: SpaceSearch;
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   readonly #state: ConfirmedState;
@@ -56,7 +56,7 @@ export class ReplicatedLeader {
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
     const leader = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
     this.copies = new CopySet({ ...leader, onChange: () => this.#claim() }, parts);
-    this.room = new RoomSearch(held, parts, () => ({ complete: this.copies.names, able: this.#findRefuges() }));
+    this.space = new SpaceSearch(held, parts, () => ({ complete: this.copies.names, able: this.#findRefuges() }));
     this.#entryCheckedAt = parts.clock.now();
     this.#markedAt = parts.clock.now();
   }
@@ -150,8 +150,11 @@ export class ReplicatedLeader {
     if (successor === undefined || isReplaced || this.mustHandOver || directory.find(stream)?.home !== self) {
       return undefined;
     }
-    if (successor === this.room.refuge) {
-      logger.warn('the disk is nearly full, so a stream moves to a replica that has room', { stream, copy: successor });
+    if (successor === this.space.refuge) {
+      logger.warn('the disk is nearly full, so a stream moves to a replica that has free space', {
+        stream,
+        copy: successor,
+      });
       await this.handOverRecording(successor);
     } else if (successor === this.copies.relief) await this.handOverRecording(successor);
     await this.drain(this.#movedError());
@@ -206,7 +209,7 @@ export class ReplicatedLeader {
   }
 
   get #successor(): string | undefined {
-    return this.room.refuge ?? this.copies.successor ?? this.copies.relief;
+    return this.space.refuge ?? this.copies.successor ?? this.copies.relief;
   }
 
   /**
@@ -221,7 +224,7 @@ export class ReplicatedLeader {
     return last === undefined ? [] : replicasOfTerm(last).filter((name) => name !== this.#parts.self);
   }
 
-  /** If no copy has room either, the stream stays: without a leader, nobody could read it. */
+  /** If no copy has space either, the stream stays: without a leader, nobody could read it. */
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isTryingCopy = true;
@@ -239,7 +242,7 @@ export class ReplicatedLeader {
     this.#isTryingCopy = false;
   }
 
-  /** The work of a leader, such as sending a queue, makes room on its disk. It could never go on if the stream left it for a node without that work. */
+  /** The work of a leader, such as sending a queue, makes space on its disk. It could never go on if the stream left it for a node without that work. */
   #findRefuges(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;

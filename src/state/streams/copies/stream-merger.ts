@@ -3,7 +3,7 @@ import { readRecordHead } from '../machine/record-head.js';
 import { findTerm, type Term } from '../machine/term-history.js';
 import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.js';
 import { scanLog } from '../reading/log-scan.js';
-import type { IndexPlace } from '../room/index-table.js';
+import type { IndexPlace } from '../capacity/index-table.js';
 import { RecentIds } from '../stream-index.js';
 
 /** Sequences in a row. */

@@ -198,8 +198,8 @@ export class StreamReplica {
   }
 
   /** See `CopyPeer.tryDisk`. */
-  tryDisk(needsRoom: boolean): Promise<void> {
-    return this.#step(() => (needsRoom ? this.#held.checkRoom() : this.#held.save({})));
+  tryDisk(needsSpace: boolean): Promise<void> {
+    return this.#step(() => (needsSpace ? this.#held.checkSpace() : this.#held.save({})));
   }
 
   /** See `CopyPeer.standBy`. */
@@ -224,7 +224,8 @@ export class StreamReplica {
 
   /** True for a stream without a leader, if the disk here is too full for a takeover, or if it is strict and the registry knows nothing of it. */
   async isOrphan(): Promise<boolean> {
-    const isStuck = (await isDiskFull(this.#parts.readRoom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
+    const isStuck =
+      (await isDiskFull(this.#parts.readHeadroom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
     return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
   }
 
@@ -366,10 +367,10 @@ export class StreamReplica {
     return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
   }
 
-  /** A replica with room takes over within its time to wait. If none does, only deleting gives the stream a leader again. */
+  /** A replica with space takes over within its time to wait. If none does, only deleting gives the stream a leader again. */
   #mayDrop(isFull: boolean): boolean {
     const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
-    return this.#leader?.room.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
+    return this.#leader?.space.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
   }
 
   #endVacancy(): void {

@@ -16,7 +16,7 @@ export interface NewRecord {
   readonly expect?: number | undefined;
 }
 
-/** Room for all but the value of a usual record. */
+/** Space for all but the value of a usual record. */
 const overheadBytes = 96;
 /** A character of a text takes up to three bytes. */
 const topicBytesMax = 3 * topicLengthMax;

@@ -23,8 +23,8 @@ interface Waiting {
 }
 
 const retryMs = 2000;
-/** The storage writes again within 5 s after the disk has got room, and the next try follows. */
-const roomWaitMs = 5000 + retryMs;
+/** The storage writes again within 5 s after the disk has got space, and the next try follows. */
+const capacityWaitMs = 5000 + retryMs;
 
 /** The streams that were closed for a change or a removal. What the disk refuses is retried. */
 export class ClosedStreams {
@@ -69,7 +69,7 @@ export class ClosedStreams {
   /** Comes after `delete`. Rejects if the disk does not store the deletion of the rows in time. */
   async whenDeleted(name: string): Promise<void> {
     const isDone = (): boolean => !this.isDeleting(name);
-    await waitUntil(this.#parts.clock, roomWaitMs, isDone, (done) => this.#ends.add(done));
+    await waitUntil(this.#parts.clock, capacityWaitMs, isDone, (done) => this.#ends.add(done));
     if (this.#isStopped) {
       throw new ClusterError('unavailable', `the node stops while it removes stream ${name}`, { ran: true });
     }
@@ -123,7 +123,7 @@ export class ClosedStreams {
       await store.stored();
     };
     const again = (): Promise<void> => deleteFiles().then(deleteRows);
-    // The note of the removal comes first. But a full disk refuses both, and has room only when the files are gone.
+    // The note of the removal comes first. But a full disk refuses both, and has space only when the files are gone.
     await Promise.allSettled([closing, store.stored()]);
     await this.finish(name, 'deleted', deleteFiles(), again);
     await deleteRows().catch((error: unknown) => this.#retry(name, 'deleted', error, again));
@@ -173,8 +173,8 @@ export class ClosedStreams {
   }
 }
 
-/** For a removal that has freed the room, but that a restart could still undo. */
+/** For a removal that has freed the space, but that a restart could still undo. */
 export function unstoredRemovalError(name: string, cause: unknown): ClusterError {
-  const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free more room. The node retries by itself`;
+  const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free up more space. The node retries by itself`;
   return new ClusterError(ClusterError.from(cause, 'disk-failed').code, text, { cause, ran: true });
 }

@@ -37,10 +37,10 @@ export function cutBatch(batch: RecordBatch, bytesMax: number, countMax = Infini
 /** Yields the pieces, and cuts each into single records if `isTight` is true when it is reached. */
 export function* toSmallerPieces(
   pieces: Iterable<readonly LogBatch[]>,
-  room: { readonly isTight: boolean },
+  capacity: { readonly isTight: boolean },
 ): Generator<readonly LogBatch[], undefined> {
   for (const piece of pieces) {
-    if (!room.isTight) {
+    if (!capacity.isTight) {
       yield piece;
       continue;
     }

@@ -1,5 +1,5 @@
 import type { Log } from '../../../io/storage/log.js';
-import { type IndexPlace, IndexTable } from '../room/index-table.js';
+import { type IndexPlace, IndexTable } from '../capacity/index-table.js';
 import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored } from '../stream-index.js';
 
@@ -10,13 +10,13 @@ export interface KeptRecords {
   readonly count: number;
 }
 
-/** A list that grows gets room for 16 more numbers, and for half of its length. */
+/** A list that grows gets space for 16 more numbers, and for half of its length. */
 function weighList(length: number): number {
   return length === 1 ? 56 : 184 + 12 * length;
 }
 
 /**
- * The newest records of each topic, for streams that keep only those. If the heap has no room for a topic, all its records count as kept until
+ * The newest records of each topic, for streams that keep only those. If the heap has no space for a topic, all its records count as kept until
  * it has got enough new ones.
  */
 export class NewestPerTopic {
@@ -86,7 +86,7 @@ export class NewestPerTopic {
     return kept === undefined || kept.length < this.#max || sequence >= (kept[0] ?? 0);
   }
 
-  /** Gives its room in the heap back. */
+  /** Gives its space in the heap back. */
   release(): void {
     this.#kept.release();
   }

@@ -5,7 +5,7 @@ import { errorText } from '../../../core/errors.js';
 import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { batchesToPieces, countBytes, toSmallerPieces } from './cut-batches.js';
-import type { ReadingRoom } from './reading-room.js';
+import type { ReadingCapacity } from './reading-capacity.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from '../stream-host.js';
 
@@ -17,7 +17,7 @@ export interface ReadingParts {
   /** A method, so that it takes the handler of `ReadOptions`. With `convert`, that handler comes from `defineEvent`, and takes both kinds. */
   onGap(this: void, gap: StreamGap | RefusedEvent): void;
   readonly signal: AbortSignal | undefined;
-  readonly room: ReadingRoom | undefined;
+  readonly capacity: ReadingCapacity | undefined;
 }
 
 /** The events of a stream; see `StreamReading`. */
@@ -119,9 +119,9 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
         return false;
       }
       const bytes = countBytes(piece);
-      const { room } = this.#parts;
+      const { capacity } = this.#parts;
       const isOpen = (): boolean => !this.#isClosed;
-      const turn = room?.prepareLarge(this.#reader, piece, isOpen) ?? room?.findTurn(bytes);
+      const turn = capacity?.prepareLarge(this.#reader, piece, isOpen) ?? capacity?.findTurn(bytes);
       if (turn !== undefined) await turn;
       if (this.#isClosed) return false;
       const events: StreamEvent[] = [];
@@ -149,9 +149,9 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   }
 
   #hold(events: StreamEvent[], bytes: number): void {
-    // `onGap` may have closed the reading, and then nothing would give the room back.
+    // `onGap` may have closed the reading, and then nothing would give the capacity back.
     const heldBytes = this.#isClosed ? 0 : bytes;
-    this.#parts.room?.replace(this.#heldBytes, heldBytes);
+    this.#parts.capacity?.replace(this.#heldBytes, heldBytes);
     this.#heldBytes = heldBytes;
     this.#events = events;
     this.#at = 0;
@@ -161,8 +161,8 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     const chunk = this.#isClosed ? undefined : await this.#source.next();
     if (chunk === undefined || this.#isClosed) this.close();
     else {
-      const [pieces, { room }] = [batchesToPieces(chunk.batches), this.#parts];
-      this.#pieces = room === undefined ? pieces : toSmallerPieces(pieces, room);
+      const [pieces, { capacity }] = [batchesToPieces(chunk.batches), this.#parts];
+      this.#pieces = capacity === undefined ? pieces : toSmallerPieces(pieces, capacity);
     }
     return !this.#isClosed;
   }

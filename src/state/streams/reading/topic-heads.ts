@@ -1,13 +1,13 @@
 import type { Log } from '../../../io/storage/log.js';
-import { BloomFilter } from '../room/bloom-filter.js';
-import { type IndexPlace, IndexTable } from '../room/index-table.js';
+import { BloomFilter } from '../capacity/bloom-filter.js';
+import { type IndexPlace, IndexTable } from '../capacity/index-table.js';
 import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
 
 /** The size of the filter as a part of the full table. It errs for one topic in 1,000 when about ten such tables are forgotten. */
 const filterShare = 1 / 6;
 
-/** The newest record of each topic. A topic that had no room in the heap is looked up in the log, so each answer is exact. */
+/** The newest record of each topic. A topic that had no capacity in the heap is looked up in the log, so each answer is exact. */
 export class TopicHeads implements StreamIndex {
   readonly ready: Promise<void>;
   readonly #log: Log;

@@ -9,12 +9,12 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('bus/lane-feed', () => {
   it('keeps a place for a lane that waits while the others hold what they were allowed', async () => {
-    const room = new Room(1, 1);
-    const lanes = [room.open(), room.open()];
+    const capacity = new Capacity(1, 1);
+    const lanes = [capacity.open(), capacity.open()];
     const [first] = lanes;
-    if (first !== undefined) room.send(first);
-    lanes.push(room.open(), room.open());
-    await room.handleAll();
+    if (first !== undefined) capacity.send(first);
+    lanes.push(capacity.open(), capacity.open());
+    await capacity.handleAll();
     assert.deepEqual(
       lanes.map(({ allowed }) => allowed > 0),
       [true, true, true, true],
@@ -33,23 +33,23 @@ async function runSteps(
   concurrencyMax: number,
   steps: readonly (readonly [number, number])[],
 ): Promise<void> {
-  const room = new Room(queueMax, concurrencyMax);
-  const lanes: TestLane[] = [room.open()];
+  const capacity = new Capacity(queueMax, concurrencyMax);
+  const lanes: TestLane[] = [capacity.open()];
   for (const [step, draw] of steps) {
     const lane = lanes[draw % Math.max(1, lanes.length)];
-    if (step === 0 && lanes.length < 6) lanes.push(room.open());
+    if (step === 0 && lanes.length < 6) lanes.push(capacity.open());
     else if (step === 1 && lane !== undefined) lane.isOpen = false;
-    else if (step === 2) room.publishHere(draw);
-    else if (step === 3) await room.handleAll();
-    else if (lane !== undefined && lane.isOpen && lane.allowed > 0) room.send(lane);
-    assert.equal(room.lost, 0);
+    else if (step === 2) capacity.publishHere(draw);
+    else if (step === 3) await capacity.handleAll();
+    else if (lane !== undefined && lane.isOpen && lane.allowed > 0) capacity.send(lane);
+    assert.equal(capacity.lost, 0);
     // What came on a lane that ended since may still wait; nothing is promised until it is handled.
     const ended = lanes.filter(({ isOpen }) => !isOpen).length;
-    assert.ok(room.places >= -ended * room.batchMax, `${room.places} places`);
+    assert.ok(capacity.places >= -ended * capacity.batchMax, `${capacity.places} places`);
   }
-  await room.handleAll();
+  await capacity.handleAll();
   // A lane that ended is noticed with the next that opens.
-  lanes.push(room.open());
+  lanes.push(capacity.open());
   for (const lane of lanes) assert.ok(!lane.isOpen || lane.allowed > 0);
 }
 
@@ -64,7 +64,7 @@ class TestLane implements FedLane {
 }
 
 /** One lossless subscription whose handlers end when the test says so. */
-class Room {
+class Capacity {
   lost = 0;
   readonly batchMax: number;
   readonly #feed: LaneFeed;
@@ -86,7 +86,7 @@ class Room {
 
   /** What is neither taken nor promised. */
   get places(): number {
-    return this.#subscriber.room;
+    return this.#subscriber.capacity;
   }
 
   open(): TestLane {
@@ -102,9 +102,9 @@ class Room {
     this.#feed.taken(lane);
   }
 
-  /** This node's own programs publish, as long as there is room for them. */
+  /** This node's own programs publish, as long as there is capacity for them. */
   publishHere(count: number): void {
-    for (let index = 0; index < count && this.#subscriber.hasRoom; index += 1) this.#offer(false);
+    for (let index = 0; index < count && this.#subscriber.hasCapacity; index += 1) this.#offer(false);
   }
 
   async handleAll(): Promise<void> {

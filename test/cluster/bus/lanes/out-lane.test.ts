@@ -77,7 +77,7 @@ class World {
         onUnsent: () => assert.fail('everything was sent'),
         onRefused: () => assert.fail('the peer has no groups'),
         onMalformed: () => assert.fail('the peer sends nothing wrong'),
-        onRoom: () => undefined,
+        onCapacity: () => undefined,
       },
       { node: 'b', epoch: 1, key: '', window: { eventsMax: 100, bytesMax: 1e6 }, batchMax: 256, windowId: () => 1 },
     );

@@ -67,7 +67,7 @@ describe('known failures of other engines', () => {
     const best = (inFlight: number): number => Math.min(...[1, 2, 3].map(() => perRequest(inFlight)));
     const few = best(64);
     const many = best(8192);
-    // The failure was a factor of 100; the bound leaves room for caches and for a very busy machine.
+    // The failure was a factor of 100; the bound leaves space for caches and for a very busy machine.
     assert.ok(many < few * 20 + 0.01, `${few} ms with 64, ${many} ms with 8,192`);
   });
 

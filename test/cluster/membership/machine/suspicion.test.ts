@@ -113,14 +113,14 @@ describe('the adaptive ping timeout', () => {
 });
 
 describe('updates', () => {
-  const target = (room: number) => {
+  const target = (space: number) => {
     const packed: string[] = [];
     return {
       packed,
-      room,
+      space,
       addBytes(bytes: Uint8Array): boolean {
-        if (bytes.length > this.room) return false;
-        this.room -= bytes.length;
+        if (bytes.length > this.space) return false;
+        this.space -= bytes.length;
         packed.push(String(bytes[0]));
         return true;
       },

@@ -131,7 +131,7 @@ describe('handlers for which no caller waits', () => {
     assert.equal(running.length, 12);
   });
 
-  it('do not limit those while logins use up the room of all', async () => {
+  it('do not limit those while logins use up the capacity of all', async () => {
     const { a, b, running, repeat } = await start();
     let count = 0;
     const ask = (signal: AbortSignal): Promise<unknown> =>
@@ -142,7 +142,7 @@ describe('handlers for which no caller waits', () => {
     assert.equal(running.length, 7);
   });
 
-  it('leave a responder open for small requests, because its room is that of all logins', async () => {
+  it('leave a responder open for small requests, because its capacity is that of all logins', async () => {
     const { a, running, repeat } = await start();
     assert.equal(await repeat((signal) => a.bus.request('/slow', long, { signal }), 6), 'overloaded');
     const askOften = (signal: AbortSignal): Promise<unknown> =>

@@ -81,7 +81,7 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.equal(counters.clients, 1);
   });
 
-  it('disconnects a client whose messages above the size limit fill the room for waiting packets', async () => {
+  it('disconnects a client whose messages above the size limit fill the capacity for waiting packets', async () => {
     const { fixture } = await start({ packetBytesMax: 4096 });
     const client = await fixture.connect('one', { protocolVersion: 4 });
     const large = message('a', 'x'.repeat(5000), 0);

@@ -345,7 +345,7 @@ describe('a client with more topics of devices than it can carry', () => {
     const site = await new DeviceSite(['a']).start();
     const events = watchTopics(site.cluster.node('a'), '/device/room/*/message/**');
     const bridge = await site.connect('a');
-    for (let room = 0; room < 1024; room += 1) bridge.publish(`room/${room}/event/door`, '1', 0);
+    for (let capacity = 0; capacity < 1024; capacity += 1) bridge.publish(`room/${capacity}/event/door`, '1', 0);
     assert.deepEqual([await site.say(bridge, 'room/last/event/door', 2), events.length], [true, 1025]);
     assert.match(site.warnings.join(), /room\/last.*too many devices/);
   });

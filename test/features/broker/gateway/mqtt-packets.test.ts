@@ -34,7 +34,7 @@ describe('user properties of an MQTT message', () => {
     assert.ok(dropped > 0);
   });
 
-  it('leave room for the count of a rule, in number and in bytes', () => {
+  it('leave capacity for the count of a rule, in number and in bytes', () => {
     const long = Array.from({ length: 40 }, (_, index) => [`${index}`, 'y'.repeat(index === 39 ? 20 : 66)]);
     for (const properties of [
       ofCount(headersMax + 5),

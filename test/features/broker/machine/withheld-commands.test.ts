@@ -14,7 +14,7 @@ const commands: readonly Command[] = [
   { kind: 'give', clientId: 'me', message, terms, job: undefined },
 ];
 
-describe('a message for which the heap had no room', () => {
+describe('a message for which the heap had no capacity', () => {
   for (const command of commands) {
     it(`gets no acknowledgement when its ${command.kind} is repeated later, also at the next owner`, () => {
       const usage = new Usage({
@@ -55,7 +55,7 @@ describe('a message for which the heap had no room', () => {
   }
 });
 
-describe('a retained message for which the state store had no room', () => {
+describe('a retained message for which the state store had no capacity', () => {
   it('gets no acknowledgement when its command is repeated later, also at the next owner', () => {
     let isFull = true;
     const slot = createSlot([], {}, undefined, { isStoreFull: () => isFull });

@@ -52,7 +52,7 @@ describe('records of devices that fill the memory @slow', () => {
     await cluster.settle(devices.put('p/c', { settings: { long } }));
   });
 
-  it('stop growing before the state store is full, although the machine has room', async () => {
+  it('stop growing before the state store is full, although the machine has capacity', async () => {
     const { cluster, devices, fill } = await start();
     const { state } = must(hostOf(cluster.node('a')).storage, 'a data folder');
     assert.ok(state.size !== undefined && state.size.bytes > 30_000 && state.size.bytesMax === 2 ** 30);
@@ -62,7 +62,7 @@ describe('records of devices that fill the memory @slow', () => {
     assert.equal(await cluster.settle(devices.remove('p/b')), true);
   });
 
-  it('take further values and answers much longer, and then still states and values that need no room', async () => {
+  it('take further values and answers much longer, and then still states and values that need no capacity', async () => {
     const { cluster, fleet, devices, fill } = await start();
     const kept = await cluster.settle(devices.command('p/a', 'one', long, keep));
     assert.ok(kept.status === 'kept');

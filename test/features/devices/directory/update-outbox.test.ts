@@ -24,7 +24,7 @@ describe('heavy latest values that wait for their records', () => {
       },
       640_000,
     );
-    // Each takes about 22 kB, and the room is 80 kB.
+    // Each takes about 22 kB, and the capacity is 80 kB.
     const reportHeavy = (name: string): void => outbox.report(name, 1, { a: Array.from({ length: 256 }, () => ({})) });
     const changed = { more: {} };
     outbox.report('changed', 1, { a: changed });

@@ -51,7 +51,7 @@ describe('a device gateway', () => {
     );
   });
 
-  it('takes a report whose headers leave no room for its order', async () => {
+  it('takes a report whose headers leave no capacity for its order', async () => {
     const { component, cluster } = await startGateway();
     const seen: unknown[] = [];
     cluster.bus('n2').subscribe('/device/*/*/message/**', (event) => void seen.push(event.headers));

@@ -42,7 +42,7 @@ async function startWithDevices() {
 describe('the quotas of an edge', () => {
   afterEach(() => mock.restoreAll());
 
-  it('slow its records down to the rate, lose none, and leave room for live events', async () => {
+  it('slow its records down to the rate, lose none, and leave capacity for live events', async () => {
     const pair = await start({ messagesPerSecondMax: 20 });
     const live: unknown[] = [];
     pair.cluster.node('hub').bus.subscribe('/live', ({ value }) => void live.push(value));
@@ -82,7 +82,7 @@ describe('the quotas of an edge', () => {
     assert.match(JSON.stringify(raise.mock.calls.map((one) => one.arguments)), /messageMax of edge1 is 100/);
   });
 
-  it('count its online devices, and admit a refused one when there is room', async () => {
+  it('count its online devices, and admit a refused one when there is capacity', async () => {
     const { connect, listOnline } = await startWithDevices();
     const { tell } = await connect();
     tell('online', 'a', 'b', 'c', 'd', 'a');

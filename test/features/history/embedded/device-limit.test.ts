@@ -3,9 +3,9 @@ import { findStoreSizes } from '../../../../src/features/history/embedded/store-
 import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
 import { LoneHistory } from './lone-history.js';
 
-/** Room for three devices with short names. */
+/** Space for three devices with short names. */
 const settings = { sizes: { ...findStoreSizes(), namesBytes: 400 } };
-const refusal = { code: 'too-large', message: /history test has no room for further devices/ };
+const refusal = { code: 'too-large', message: /history test has no capacity for further devices/ };
 
 describe('the list of the devices of an embedded history', () => {
   it('refuses new devices when it is full, also after a restart, and takes known ones', async () => {

@@ -22,7 +22,7 @@ async function missReport(isCompacted = false): Promise<LoneHistory> {
   return history;
 }
 
-function makeRoom(history: LoneHistory): void {
+function makeSpace(history: LoneHistory): void {
   history.cluster.disk('a').faults.totalBytes = soundDisk().totalBytes;
 }
 
@@ -39,7 +39,7 @@ describe('an embedded history on a full disk', () => {
     const { completeUntilMs } = await history.cluster.settle(history.store.catchUp(allTimes, neverCancelled));
     assert.match(new Date(completeUntilMs).toISOString(), /T12:02/);
     assert.deepEqual(await history.notes({ fromMs: 0, toMs: history.todayMs }), []);
-    makeRoom(history);
+    makeSpace(history);
     await history.cluster.pass(120_000);
     assert.deepEqual(await gapsOf(history), ['12:02-12:03']);
   });
@@ -49,7 +49,7 @@ describe('an embedded history on a full disk', () => {
       const history = await missReport(isCompacted);
       await history.restart();
       assert.deepEqual(await gapsOf(history), ['12:01-12:03']);
-      makeRoom(history);
+      makeSpace(history);
       await history.cluster.pass(120_000);
       assert.deepEqual(await gapsOf(history), ['12:01-12:03']);
     });
@@ -77,9 +77,9 @@ describe('an embedded history on a full disk', () => {
     assert.deepEqual(acknowledged, [1]);
   });
 
-  it('says so after a stop that comes as soon as there is room', async () => {
+  it('says so after a stop that comes as soon as there is space', async () => {
     const history = await missReport();
-    makeRoom(history);
+    makeSpace(history);
     await history.cluster.settle(history.cluster.stop('a'));
     await history.start();
     // If the disk does not take the time of the stop, the gap begins with the last record.

@@ -115,7 +115,7 @@ describe('the leader of an embedded history', () => {
     });
   }
 
-  it('lets no day expire before its late report because a flush has failed for another reason than room', async () => {
+  it('lets no day expire before its late report because a flush has failed for another reason than space', async () => {
     const history = await new LoneHistory({ keepMs: 3.6 * dayMs }).start();
     const { cluster } = history;
     const startMs = history.todayMs - 4 * dayMs;
@@ -189,7 +189,7 @@ describe('the leader of an embedded history', () => {
     assert.deepEqual(await history.notes({ fromMs: 0, toMs: history.todayMs }), []);
   });
 
-  it('answers on a full disk, also after a restart, and compacts when there is room', async () => {
+  it('answers on a full disk, also after a restart, and compacts when there is space', async () => {
     const history = await new LoneHistory({ sizes: findStoreSizes() }).start();
     await history.write(at(history.todayMs - dayMs, 1));
     await history.notes();

@@ -20,7 +20,7 @@ describe('the readings of a slow sensor, which lie only in their summaries', () 
     return { history, points };
   }
 
-  it('come back exactly, also after a restart and for a part of an hour, and take no room of their own', async () => {
+  it('come back exactly, also after a restart and for a part of an hour, and take no space of their own', async () => {
     const { history, points } = await start();
     await history.restart();
     assert.deepEqual(await history.points(['a/1']), points);

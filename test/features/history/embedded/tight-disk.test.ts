@@ -64,7 +64,7 @@ async function removeYesterday(history: LoneHistory): Promise<void> {
 }
 
 describe('an embedded history on a tight disk', () => {
-  it('lets an erasure wait with a report, records meanwhile, and erases when there is room @slow', async () => {
+  it('lets an erasure wait with a report, records meanwhile, and erases when there is space @slow', async () => {
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
     const history = await new LoneHistory({ sizes }).start({ logger });
@@ -92,7 +92,7 @@ describe('an embedded history on a tight disk', () => {
     assert.equal((await history.points([kept])).length, 800);
   }).timeout(120_000);
 
-  it('lets the settling of a day wait, but not the expiry that makes room for it', async () => {
+  it('lets the settling of a day wait, but not the expiry that makes space for it', async () => {
     const history = await new LoneHistory({ sizes, keepMs: 3 * dayMs }).start();
     const { todayMs } = history;
     await history.write(...createPoints(todayMs - 2 * dayMs, 1, 10), ...createPoints(todayMs, 30, 10_000));
@@ -112,14 +112,16 @@ describe('an embedded history on a tight disk', () => {
     ['above the reserve', 200_000],
     ['within the reserve', 25_000],
   ] as const) {
-    it(`lets a day expire that never had the room to be settled, ${place}`, async () => {
+    it(`lets a day expire that never had the space to be settled, ${place}`, async () => {
       const history = await new LoneHistory({ sizes, keepMs: 3 * dayMs }).start();
       const disk = history.cluster.disk('a');
       await history.write(...createPoints(history.todayMs, 300, 1000));
       await history.compact();
       leaveFree(disk, freeBytes);
-      const room = await history.cluster.settle(must(hostOf(history.node).storage?.readRoom, 'a data folder')());
-      assert.equal(room.untilShortBytes < 0, place === 'within the reserve');
+      const headroom = await history.cluster.settle(
+        must(hostOf(history.node).storage?.readHeadroom, 'a data folder')(),
+      );
+      assert.equal(headroom.untilShortBytes < 0, place === 'within the reserve');
       history.setDay(1);
       await history.cluster.pass(20_000);
       assert.match(listConcerns(history), /waits for 1 MiB more/);
@@ -148,7 +150,7 @@ describe('an embedded history on a tight disk', () => {
     assert.equal(hasTraces(disk), false);
   });
 
-  it('answers after a start only when it has read its inbox, also if a job lacks room', async () => {
+  it('answers after a start only when it has read its inbox, also if a job lacks space', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const { cluster, todayMs } = history;
     await history.write(...createPoints(todayMs, 30, 10_000));
@@ -156,7 +158,7 @@ describe('an embedded history on a tight disk', () => {
     await history.write({ device: 'pump/1', timeMs: todayMs, properties: { n: 1 } });
     cluster.kill('a', 'reset');
     await cluster.settle(cluster.start('a', { data: '/data', metrics: history.counts }));
-    // The start deletes the flushed file of the inbox, which would give the job its room.
+    // The start deletes the flushed file of the inbox, which would give the job its space.
     await cluster.until(() => cluster.disk('a').names.usedBytes < 400_000);
     leaveFree(cluster.disk('a'), 200_000);
     history.setDay(1);
@@ -177,7 +179,7 @@ describe('an embedded history on a tight disk', () => {
     assert.equal((await cluster.settle(answer)).length, 1);
   });
 
-  it('flushes what fits, although it takes more room in memory, and begins no flush that does not', async () => {
+  it('flushes what fits, although it takes more space in memory, and begins no flush that does not', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const disk = history.cluster.disk('a');
     await history.write(...createPoints(history.todayMs, 30, 10_000));
@@ -189,7 +191,7 @@ describe('an embedded history on a tight disk', () => {
     assert.deepEqual([await history.recordsOf('inbox'), (await history.points([kept])).length], [0, 30]);
   });
 
-  it('does what a refused compact has asked for as soon as there is room @slow', async () => {
+  it('does what a refused compact has asked for as soon as there is space @slow', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const disk = history.cluster.disk('a');
     await history.write(...createPoints(history.todayMs - dayMs, 3, 10));

@@ -314,7 +314,7 @@ describe('the orders of each wave', () => {
     assert.equal(count(25, 75), '20/20 0/0 5/30 0/50');
   });
 
-  it('leave no room for devices that have the version already', () => {
+  it('leave no capacity for devices that have the version already', () => {
     assert.equal(count(25, 5), '20/20 0/0 5/10 0/0');
   });
 });

@@ -182,7 +182,7 @@ describe('a rule that reads its device', () => {
     assert.equal(rule.stats.counters.lost, 3);
   });
 
-  it('forgets the oldest devices when its room is full', async () => {
+  it('forgets the oldest devices when its capacity is used up', async () => {
     const { rule, directory, send } = await startLocal(echo, 20_000);
     for (const n of range(200)) send(`d${n}`, n);
     assert.equal((await rule.pass(1000)).length, 200);

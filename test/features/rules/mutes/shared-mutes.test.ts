@@ -165,9 +165,9 @@ describe('a mute', () => {
     for (let id = 0; id < 16; id += 1) table.merge(create(id, 'labels', `a=${id}`), 0);
     for (let id = 0; id < 1000; id += 1) table.merge({ ...create(id, 'ended'), isEnded: true }, 0);
     for (const tenant of ['full', 'labels', 'ended']) {
-      assert.throws(() => table.checkRoom(create(-1, tenant, 'b=1')), { code: 'overloaded' });
+      assert.throws(() => table.checkCapacity(create(-1, tenant, 'b=1')), { code: 'overloaded' });
     }
-    table.checkRoom(create(-1, 'other', 'b=1'));
+    table.checkCapacity(create(-1, 'other', 'b=1'));
     assert.deepEqual([table.sweep(9).length, table.isEmpty], [1116, true]);
   });
 

@@ -172,7 +172,7 @@ describe('long work of a rule of the operator', () => {
     assert.deepEqual([calls, stats().counters.failed], [1, 1]);
   });
 
-  it('counts the events beyond its room as lost, and reports that', async () => {
+  it('counts the events beyond its capacity as lost, and reports that', async () => {
     const { bus, seen, stats, settle } = await startRules(`{ name: r, from: /in, select: ${count}, to: /out }`);
     // Nothing reads the bytes, so they take no memory.
     const large = { 0: new Uint8Array(2 ** 30) };

@@ -53,11 +53,11 @@ describe('a rule with large values', () => {
     assert.ok((rule.runner.alarmRules()[0]?.[1].state.store.changedCount ?? Infinity) < 4);
   });
 
-  it('refuses large keys beyond its room, and still raises small alarms and clears large ones', async () => {
+  it('refuses large keys beyond its capacity, and still raises small alarms and clears large ones', async () => {
     const rule = await LocalRule.start(alarm, { host });
     await fill(rule, { hot: true, note });
     assert.deepEqual([rule.stats.state?.alarms, rule.stats.counters.failed], [20, 30]);
-    assert.match(rule.warnings.join(), /no room for large keys/);
+    assert.match(rule.warnings.join(), /no capacity for large keys/);
     rule.send('small', { hot: true });
     rule.send('cold', { hot: false, note });
     rule.send('k11', { hot: true, note });
@@ -68,7 +68,7 @@ describe('a rule with large values', () => {
     assert.deepEqual([rule.stats.counters.failed, rule.stats.counters.forgotten], [30, 1]);
   });
 
-  it('does not call a device silent whose reports find no room', async () => {
+  it('does not call a device silent whose reports find no capacity', async () => {
     const rule = await LocalRule.start(`${head}alarm: { silent: 1m }`, { host });
     rule.send('known', 1);
     await fill(rule, note);
@@ -96,7 +96,7 @@ describe('a rule with large values', () => {
     assert.match(rule.warnings.join(), /48 keys/);
   });
 
-  it('lets no known window grow beyond the room, and has room again after the windows', async () => {
+  it('lets no known window grow beyond the capacity, and has capacity again after the windows', async () => {
     const rule = await LocalRule.start(`${head}window: 1m\naggregate: { l: { last: value } }\nto: /out/x`, { host });
     await fill(rule, 1);
     await fill(rule, note);
@@ -116,7 +116,7 @@ describe('a rule with large values', () => {
     );
   });
 
-  it('keeps latest values outside the heap, and refuses large ones beyond its room', async () => {
+  it('keeps latest values outside the heap, and refuses large ones beyond its capacity', async () => {
     const rule = await LocalRule.start(`${head}with: { l: { latest: '/l/{device}' } }\nselect: '[l]'\nto: /out/x`, {
       host,
     });
@@ -128,7 +128,7 @@ describe('a rule with large values', () => {
     for (const key of ['k29', 'small', 'new-k59']) rule.send(key, 1);
     assert.deepEqual(await rule.pass(500), [[{ key: 'k29', note }], [1], [null]]);
     assert.match(rule.stats.lastError?.message ?? '', /latest/);
-    assert.match(rule.warnings.join(), /no room for latest values/);
+    assert.match(rule.warnings.join(), /no capacity for latest values/);
   });
 
   it('opens all stored alarms with a smaller heap, and lists each once in short pages', async () => {

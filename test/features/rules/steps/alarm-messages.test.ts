@@ -7,7 +7,7 @@ import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { Outbox } from '../../../../src/features/rules/state/outbox.js';
 import { OwnedSlot } from '../../../../src/features/rules/state/owned-slot.js';
 import { readList } from '../../../../src/features/rules/state/rule-role.js';
-import { heapToRoom } from '../../../../src/features/rules/state/state-room.js';
+import { heapToCapacity } from '../../../../src/features/rules/state/state-capacity.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 import { toEvent } from '../machine/machine-fixture.js';
@@ -107,7 +107,7 @@ describe('the limit of the messages about an alarm', () => {
     const [codec, slot, clock] = [createMsgpackCodec(), new OwnedSlot(0), new Simulator({ seed: 1 })];
     const ran: unknown[] = [];
     const run = (one: unknown): undefined => void ran.push(one);
-    const parts = { clock, codec, room: heapToRoom(undefined), concurrencyMax: 1 };
+    const parts = { clock, codec, capacity: heapToCapacity(undefined), concurrencyMax: 1 };
     const outbox = new Outbox({ ...parts, run, finished: () => undefined, added: () => undefined });
     const output = { ...toEvent(1), variables: {}, id: 'i', output: { change: 'raised', raisedMs: 1 } };
     outbox.delay({ slot, key: 'k', line: '', output }, 1000);

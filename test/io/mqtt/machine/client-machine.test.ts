@@ -77,7 +77,7 @@ describe('the MQTT client', () => {
     const [, sent] = packets;
     assert.ok(sent?.cmd === 'publish');
     assert.deepEqual(
-      [machine.room, sent.topic, sent.retain, sent.payload.length, sent.properties?.userProperties?.['id']],
+      [machine.capacity, sent.topic, sent.retain, sent.payload.length, sent.properties?.userProperties?.['id']],
       [1, 'wärme/温度', false, 200, 'ä'],
     );
   });

@@ -33,7 +33,7 @@ describe('the memory of a state store', () => {
     for (let round = 0; round < 30; round += 1) assert.deepEqual(table.get(`lasting ${round}`), filled(100, round));
   });
 
-  it('frees the room of deleted values without a further write', async () => {
+  it('frees the space of deleted values without a further write', async () => {
     const table = await openTable();
     for (let key = 0; key < 2000; key += 1) table.put(`${key}`, filled(1000, key));
     for (let key = 0; key < 2000; key += 1) if (key % 20 !== 0) table.delete(`${key}`);

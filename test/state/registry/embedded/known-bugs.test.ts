@@ -28,7 +28,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
   });
 
   for (const voters of [1, 3]) {
-    it(`names the full disks of ${voters} voters, and goes on when they have room`, async () => {
+    it(`names the full disks of ${voters} voters, and goes on when they have space`, async () => {
       const { lab, client, fill } = await startLab(voters);
       const setDisks = (totalBytes: number): void => {
         for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.totalBytes = totalBytes;

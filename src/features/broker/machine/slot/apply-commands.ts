@@ -98,7 +98,7 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
   return codes.success;
 }
 
-/** The little room for missing sessions is for acknowledged messages. */
+/** The little capacity for missing sessions is for acknowledged messages. */
 function keepForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
   if (!slot.gaps.isKeeping || message.qos === 0 || isRepeated(slot, serial, job)) return;
   slot.gaps.keep(message, stored);

@@ -170,7 +170,7 @@ export class BrokerSlot {
     const envelope = findEnvelope(message);
     if (envelope !== undefined) return this.#receiveDelayed(session, packetId, envelope);
     if (isRepeated || session.hasIncoming(packetId)) return codes.success;
-    if (this.journal.isBusy || !hasRoomForIncoming(client, session)) {
+    if (this.journal.isBusy || !hasCapacityForIncoming(client, session)) {
       // The connection ends here, so that a repetition of this command is refused too.
       this.clients.close(client);
       return codes.busy;
@@ -276,8 +276,8 @@ function acknowledge(
 }
 
 /** A stored session keeps the QoS 2 messages that are not released over all its connections. */
-function hasRoomForIncoming({ holding }: SlotClient, session: Session): boolean {
-  return session.incomingCount < fewIncomingMax || holding?.usage.hasRoomToKeep(holding.payer.owner) !== false;
+function hasCapacityForIncoming({ holding }: SlotClient, session: Session): boolean {
+  return session.incomingCount < fewIncomingMax || holding?.usage.hasCapacityToKeep(holding.payer.owner) !== false;
 }
 
 const fewIncomingMax = 64;

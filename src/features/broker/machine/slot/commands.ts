@@ -182,7 +182,7 @@ export interface NoticesRequest extends Serial {
   readonly notices: readonly Notice[];
 }
 
-/** The messages at QoS 1 and 2 that no broker may acknowledge, because the slots of the sender have no room for them. It replaces the last one. */
+/** The messages at QoS 1 and 2 that no broker may acknowledge, because the slots of the sender have no capacity for them. It replaces the last one. */
 export interface HeldRequest {
   readonly kind: 'held';
   /** All of them: a slot that lacks sessions can keep no more. */

@@ -38,20 +38,20 @@ export class RetainedCharges {
     this.#users = users;
   }
 
-  /** Says whether the quota has room for a message in place of the one with this key. */
+  /** Says whether the quota has capacity for a message in place of the one with this key. */
   allows(key: string, charge: Charge | undefined): boolean {
     if (charge === undefined || this.#users === undefined) return true;
     const { user, tenant, bytes } = charge;
     const earlier = this.#byKey.get(key);
     const payer = this.#users.payerOf(user, tenant);
     const growthOf = (isSamePayer: boolean): number => bytes - (isSamePayer ? (earlier?.bytes ?? 0) : 0);
-    const hasRoom = (one: Payer, growth: number): boolean =>
+    const hasCapacity = (one: Payer, growth: number): boolean =>
       growth <= 0 || this.#users?.usage.findRefusal(one, 'retained', growth) === undefined;
     const ownGrowth = growthOf(earlier?.account.name === nameOf(charge));
-    if (tenant === undefined) return hasRoom(payer, ownGrowth);
+    if (tenant === undefined) return hasCapacity(payer, ownGrowth);
     // The earlier message on this topic was the tenant's too, whichever login had retained it.
     const { part, ...whole } = payer;
-    return hasRoom(whole, growthOf(true)) && (part === undefined || hasRoom(part, ownGrowth));
+    return hasCapacity(whole, growthOf(true)) && (part === undefined || hasCapacity(part, ownGrowth));
   }
 
   /** Counts a message, or none, in place of the one with this key. */

@@ -58,7 +58,7 @@ export class SlotQueues implements SessionObserver {
   }
 
   /**
-   * True if the message of a client must get no acknowledgement, because its broker has not heard in time that this session has no room.
+   * True if the message of a client must get no acknowledgement, because its broker has not heard in time that this session has no capacity.
    * That answer may be lost, and a repeated command is not carried out. So the slot stores the last such command of each source, and
    * withholds each repetition up to it.
    */

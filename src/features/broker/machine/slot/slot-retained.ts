@@ -164,7 +164,7 @@ export class SlotRetained {
     }
   }
 
-  /** The refusal of a full store is noted, because a repeated command stores nothing, also if there is room by then. */
+  /** The refusal of a full store is noted, because a repeated command stores nothing, also if there is capacity by then. */
   #mustWithhold(serial: Serial, isRepeated: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
     const journal = this.#journal;
     if (isRepeated) return journal.hasSeen(serialToRefusal(serial));

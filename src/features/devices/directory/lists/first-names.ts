@@ -24,11 +24,11 @@ export class FirstNames {
     return this.#names.length >= this.#count;
   }
 
-  hasRoomFor(name: string): boolean {
+  hasCapacityFor(name: string): boolean {
     return (this.#end === undefined || name < this.#end) && name > this.after;
   }
 
-  /** The name MUST have room. */
+  /** The name MUST have capacity. */
   add(name: string): void {
     if (this.#names.push(name) >= 2 * this.#count) this.#cut();
   }

@@ -70,7 +70,7 @@ export class NameSearch {
     const sieve = this.#sieve;
     const isCurrent = this.#isCurrent(slot);
     const visit = (name: string, value: ValuePlace): boolean => {
-      if (!first.hasRoomFor(name)) sieve.skipName();
+      if (!first.hasCapacityFor(name)) sieve.skipName();
       else if (sieve.passesName(name) && sieve.passesRecord(name, value, isCurrent)) this.#add(first, name);
       return sieve.isTired;
     };
@@ -81,7 +81,7 @@ export class NameSearch {
     const sieve = this.#sieve;
     const isCurrent = this.#isCurrent(slot);
     for (const name of names) {
-      if (!first.hasRoomFor(name)) return;
+      if (!first.hasCapacityFor(name)) return;
       if (sieve.passesName(name) && this.#passesRecord(name, isCurrent)) this.#add(first, name);
       if (sieve.isTired && !(await this.#pause(slot))) return;
     }

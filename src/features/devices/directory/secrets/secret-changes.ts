@@ -16,7 +16,7 @@ export interface SecretChangesDeps {
   readonly holders: Holders;
   readonly secrets: Secrets;
   readonly held: HeldDevices;
-  /** Gives a device an empty entry. False if its tenant has no room. */
+  /** Gives a device an empty entry. False if its tenant has no capacity. */
   readonly register: (name: string) => Promise<boolean>;
 }
 
@@ -46,7 +46,9 @@ export class SecretChanges {
   /** Gives a device a new secret in place of an unused one. Rejects with `unauthorized` if it has used one, and with `overloaded`. */
   async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
     const { context, register, held } = this.#deps;
-    if (isUnknown && !(await register(device))) throw new ClusterError('overloaded', 'its tenant has no room for it');
+    if (isUnknown && !(await register(device))) {
+      throw new ClusterError('overloaded', 'its tenant has no capacity for it');
+    }
     const secret = this.draw();
     const why = await this.#change(device, { kind: 'issue', name, secret, nowMs: Math.floor(context.clock.wallMs()) });
     if (why !== undefined) throw new ClusterError('unauthorized', `the device gets no secret: ${why}`);

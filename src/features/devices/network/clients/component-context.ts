@@ -113,7 +113,7 @@ export class ComponentContext {
   }
 
   /** Says whether one more fits beside `count` others, and reports if not. */
-  hasRoom(count: number, remote: string): boolean {
+  hasCapacity(count: number, remote: string): boolean {
     if (count < this.#settings.clientsMax) return true;
     this.report('overloaded', remote, `the listener has ${count} clients: raise clientsMax, or add nodes`);
     return false;
@@ -124,8 +124,8 @@ export class ComponentContext {
     const { remote } = connection;
     const { connections } = this.counters;
     const { clientsMax, authenticate, needsLogin = false } = this.#settings;
-    const madeRoom = connections >= clientsMax && this.#strangers.makeRoom(remote);
-    if (!madeRoom && !this.hasRoom(connections, remote)) return undefined;
+    const madeSpace = connections >= clientsMax && this.#strangers.makeSpace(remote);
+    if (!madeSpace && !this.hasCapacity(connections, remote)) return undefined;
     const drop = (): void => {
       this.counters.overloaded += 1;
       connection.destroy();

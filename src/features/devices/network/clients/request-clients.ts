@@ -54,7 +54,7 @@ export class RequestClients {
     const key = JSON.stringify([user, password, isToken, certificate, host]);
     const known = this.#clients.get(key);
     if (known !== undefined && clock.now() < known.admittedUntil) return known.onRequest(remote);
-    return this.#context.hasRoom(this.#asking, remote) ? this.#admit(key, credentials) : 'overloaded';
+    return this.#context.hasCapacity(this.#asking, remote) ? this.#admit(key, credentials) : 'overloaded';
   }
 
   stop(): void {
@@ -85,7 +85,7 @@ export class RequestClients {
     const known = this.#clients.get(key);
     if (known !== undefined) return known.onRequest(remote);
     if (this.#isStopped) return 'retry';
-    if (!this.#context.hasRoom(this.#clients.size, remote)) return 'overloaded';
+    if (!this.#context.hasCapacity(this.#clients.size, remote)) return 'overloaded';
     const { counters } = this.#context;
     const client = new RequestClient(this.#context, this.#budget, user, () => {
       this.#clients.delete(key);

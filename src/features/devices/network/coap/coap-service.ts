@@ -157,7 +157,9 @@ export class CoapService implements DatagramService {
     const outcome = client.onPoll(path);
     if (outcome !== 'taken') return refuse(outcome);
     if (observe === 0) {
-      return this.#context.hasRoom(this.#observers.size, from) ? this.#observe(request, offer) : refuse('overloaded');
+      return this.#context.hasCapacity(this.#observers.size, from)
+        ? this.#observe(request, offer)
+        : refuse('overloaded');
     }
     const command = client.box.take(path);
     return command === undefined ? noCommand : withOptions(this.#offer(offer, command, command.resolve), notCached);

@@ -243,7 +243,7 @@ export class BrokerClient implements DeviceClient {
     this.#retainedReader?.setBusy(this.#backlog.length > backlogMax);
     const isFull = this.#connection.bufferedBytes > settings.bufferedBytesMax;
     for (const command of this.#unsent.values()) {
-      if (isFull || this.#client.machine.room <= 0) break;
+      if (isFull || this.#client.machine.capacity <= 0) break;
       const { topic, payload, qos, retain = false } = command.message;
       this.#unsent.delete(command.message);
       this.#unconfirmed.add(command);

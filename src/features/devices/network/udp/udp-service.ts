@@ -9,7 +9,7 @@ import type { DatagramService } from '../clients/socket-component.js';
 export function createUdpService(context: ComponentContext, accept: Accept, socket: DatagramSocket): DatagramService {
   const clients = new Map<string, FrameClient>();
   const open = (remote: string): FrameClient | undefined => {
-    if (!context.hasRoom(clients.size, remote)) return undefined;
+    if (!context.hasCapacity(clients.size, remote)) return undefined;
     const write = (frame: Uint8Array): void => {
       if (frame.length > datagramBytesMax) {
         throw new ClusterError('too-large', `a datagram has at most ${datagramBytesMax} bytes`);

@@ -172,7 +172,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     return why === '' ? items : [...items, { kind: 'unreadable', device: toRef(next.device), why }];
   }
 
-  /** Returns why there is no room. */
+  /** Returns why there is no capacity. */
   #add(place: string, discovery: Announced): string | undefined {
     const { bindings, device: id } = discovery;
     const device = this.#devices.get(id) ?? new AnnouncedDevice();

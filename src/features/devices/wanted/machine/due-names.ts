@@ -22,8 +22,8 @@ export class DueNames {
     return this.#ready.size + this.#queue.size;
   }
 
-  /** There is room for many more that are due at once. */
-  get hasRoom(): boolean {
+  /** There is capacity for many more that are due at once. */
+  get hasCapacity(): boolean {
     return this.#ready.size <= this.#limits.readyMax / 2;
   }
 
@@ -32,7 +32,7 @@ export class DueNames {
     return this.#queue.nextMs;
   }
 
-  /** Replaces the time of a name. Returns false if there is no room for it. */
+  /** Replaces the time of a name. Returns false if there is no capacity for it. */
   set(name: string, dueMs: number, nowMs: number): boolean {
     const isDue = dueMs <= nowMs;
     if (isDue ? this.#ready.has(name) : this.#waiting.get(name)?.dueMs === dueMs) return true;

@@ -53,7 +53,7 @@ export class DeviceList {
     this.#removed = undefined;
   }
 
-  /** Keeps room for all devices that are new, or returns false and keeps none. */
+  /** Keeps capacity for all devices that are new, or returns false and keeps none. */
   expect(devices: readonly string[], heapBytesMax: number): boolean {
     const [newer, older] = this.#expected;
     const unknown = new Set(devices.filter((name) => !this.#lastDays.has(name) && !newer.names.has(name)));
@@ -67,7 +67,7 @@ export class DeviceList {
     return true;
   }
 
-  /** Frees the room of the devices that were expected before the last call, because their writes have stored nothing. */
+  /** Frees the capacity of the devices that were expected before the last call, because their writes have stored nothing. */
   ageExpected(): void {
     this.#expected = [new NameSet(), this.#expected[0]];
   }

@@ -31,7 +31,7 @@ export interface PlanState extends Keeping {
   readonly isUrgent: boolean;
   /** A flush has written pages that no commit names yet. */
   readonly isFlushing?: boolean;
-  /** Set while jobs lack room: the bytes that one may still write. */
+  /** Set while jobs lack space: the bytes that one may still write. */
   readonly spareBytes?: number | undefined;
   /** The dead bytes of a shelf that are not worth a move. */
   readonly slackBytes: number;
@@ -86,7 +86,7 @@ export function planJob(state: PlanState): Job | undefined {
   return usual ?? findRewrittenMerge(manifest) ?? findErasure(state, busy) ?? findMove(state, busy);
 }
 
-/** A job that waits for room must not hold up those that make some. */
+/** A job that waits for space must not hold up those that make some. */
 function findFreeing(
   state: PlanState,
   groups: readonly (readonly Table[])[],
@@ -95,7 +95,7 @@ function findFreeing(
   if (state.spareBytes === undefined) return undefined;
   const expired = findExpired(state);
   if (expired !== undefined) return expired;
-  // Readings have their own order, and need room for their summaries.
+  // Readings have their own order, and need space for their summaries.
   const entries = groups.find(
     (group) => group[0]?.space !== 'readings' && isOutdated(group, state) && !group.some((table) => busy.has(table)),
   );
@@ -109,7 +109,7 @@ export function isOutdated(tables: readonly Table[], { nowMs, keepMs }: Pick<Pla
   return tables.every(({ last }) => last.day < firstKeptDay(nowMs, keepMs));
 }
 
-/** About the room that a job needs. `fileBytes` is the size of a file of the streams. */
+/** About the space that a job needs. `fileBytes` is the size of a file of the streams. */
 export function findNeededBytes({ kind, tables }: Job, manifest: Manifest, fileBytes: number): number {
   if (kind === 'expire') return 0;
   if (kind === 'end-erasure') return fileBytes;
@@ -238,7 +238,7 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
   if (left.length === 0) return running.length === 0 && !isFlushing ? { kind: 'end-erasure', tables: [] } : undefined;
   const free = left.filter((table) => !busy.has(table));
   const tables: Table[] = [];
-  // The oldest go first, so that the stream frees their room while the others move.
+  // The oldest go first, so that the stream frees their space while the others move.
   for (const table of free
     .filter(({ shelf }) => shelf === free[0]?.shelf)
     .toSorted((one, other) => one.start - other.start)) {

@@ -31,7 +31,7 @@ export class RecordCache<Value> {
     }
   }
 
-  /** The next `keep` makes room for it. */
+  /** The next `keep` makes space for it. */
   addWeight(key: string, weightBytes: number): void {
     const entry = this.#entries.get(key);
     if (entry === undefined) return;

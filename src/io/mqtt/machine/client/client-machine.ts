@@ -87,7 +87,7 @@ export class ClientMachine<Token> {
   }
 
   /** How many messages `publish` takes now. */
-  get room(): number {
+  get capacity(): number {
     if (this.#state !== 'open') return 0;
     return Math.min(this.#limits.inFlightMax, this.#server.terms.receiveMax ?? 0xffff) - this.#inFlight.size;
   }
@@ -138,7 +138,7 @@ export class ClientMachine<Token> {
     this.#output.u16(0xc0_00);
   }
 
-  /** Needs `room`, and a valid topic. */
+  /** Needs `capacity`, and a valid topic. */
   publish(nowMs: number, message: ClientMessage, token: Token): void {
     const packetId = message.qos === 0 || this.#server.terms.qosMax === 0 ? 0 : this.#nextId();
     if (!addPublish(this.#output, message, packetId, this.#server)) this.#effects.published(token, codes.tooLarge);

@@ -84,20 +84,20 @@ describe('the next job of a leader', () => {
     assert.equal(plan(runs(fanIn, today), behind)?.kind, 'merge');
   });
 
-  it('deletes old days first when a job lacks room, because that makes some', () => {
+  it('deletes old days first when a job lacks space, because that makes some', () => {
     const tables = [table(2, today - 1), table(1, today - 40, { shelf: 'days' })];
     assert.equal(plan(tables, { isUrgent: true })?.kind, 'settle');
     assert.equal(plan(tables, { isUrgent: true, spareBytes: 0 })?.kind, 'expire');
   });
 
-  it('ends outdated entries that were never settled before a job that lacks room', () => {
+  it('ends outdated entries that were never settled before a job that lacks space', () => {
     const entries = table(1, today - 40, { space: 'entries' });
     const tables = [table(2, today - 1), entries];
     assert.notDeepEqual(plan(tables, { isUrgent: true })?.tables, [entries]);
     assert.deepEqual(plan(tables, { isUrgent: true, spareBytes: 0 }), { kind: 'settle', tables: [entries] });
   });
 
-  it('moves a table that keeps dead room before a job that lacks room, if it fits', () => {
+  it('moves a table that keeps dead space before a job that lacks space, if it fits', () => {
     const oldest = table(1, today + 999, { shelf: 'days' });
     const tables = [oldest, table(2, today - 2, { shelf: 'days', offset: 5e6 }), table(3, today - 1)];
     const kinds = [undefined, 999_999, 1e6].map((spareBytes) => plan(tables, { isUrgent: true, spareBytes })?.kind);

@@ -24,7 +24,7 @@ export interface Stored {
 
 /** A broker takes 32,767, and adds some of its own. */
 const propertiesBytesMax = 32_000;
-/** Leaves room in the frame for properties that JSON makes six times as long. */
+/** Leaves space in the frame for properties that JSON makes six times as long. */
 export const bodyBytesMax: number = frameBytesMax - 256 * 1024;
 /** What a message has in a batch beside its body and properties. */
 const itemBytes = 22;

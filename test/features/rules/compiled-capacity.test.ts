@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict';
 import { toMonotonicMs } from '../../../src/core/clock.js';
-import { CompiledRoom } from '../../../src/features/rules/compiled-room.js';
+import { CompiledCapacity } from '../../../src/features/rules/compiled-capacity.js';
 import { HeapShare } from '../../../src/features/rules/fields/rule-weight.js';
 import { createRuleKind } from '../../../src/features/rules/kinds.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
@@ -9,34 +9,34 @@ import { SimCluster } from '../../../src/testing/sim-cluster.js';
 const compileWithin = (freeBytes: number, text: string) =>
   compileRules([{ file: 'r', text, heap: new HeapShare({ freeBytes, remedy: '' }) }], { wallMs: () => 0 });
 
-describe('the room for compiled rules', () => {
+describe('the capacity for compiled rules', () => {
   let now = 0;
-  const createRoom = (): CompiledRoom => new CompiledRoom({ now: () => toMonotonicMs(now) }, 4000);
+  const createCapacity = (): CompiledCapacity => new CompiledCapacity({ now: () => toMonotonicMs(now) }, 4000);
 
   it('counts running rules, and checked ones for a minute', () => {
-    const room = createRoom();
-    equal(room.findFree({ name: 'new' }), 500);
-    room.onRunning({ name: 'a' }, 400);
-    room.onChecked({ name: 'a' }, 100);
-    room.onChecked({ name: 'b' }, 450);
-    equal(room.findFree({ name: 'new' }), 150);
-    room.onRunning({ name: 'c' }, 200);
+    const capacity = createCapacity();
+    equal(capacity.findFree({ name: 'new' }), 500);
+    capacity.onRunning({ name: 'a' }, 400);
+    capacity.onChecked({ name: 'a' }, 100);
+    capacity.onChecked({ name: 'b' }, 450);
+    equal(capacity.findFree({ name: 'new' }), 150);
+    capacity.onRunning({ name: 'c' }, 200);
     now += 60_000;
-    equal(room.findFree({ name: 'new' }), 400);
-    room.onStopped({ name: 'c' });
-    equal(room.findFree({ name: 'new' }), 500);
+    equal(capacity.findFree({ name: 'new' }), 400);
+    capacity.onStopped({ name: 'c' });
+    equal(capacity.findFree({ name: 'new' }), 500);
   });
 
   it('gives a tenant a quarter, and a stored rule what it has', () => {
-    const room = createRoom();
-    room.onRunning({ name: 'a', tenant: 'one' }, 200);
+    const capacity = createCapacity();
+    capacity.onRunning({ name: 'a', tenant: 'one' }, 200);
     deepEqual(
-      ['one', 'two'].map((tenant) => room.findFree({ name: 'new', tenant })),
+      ['one', 'two'].map((tenant) => capacity.findFree({ name: 'new', tenant })),
       [50, 250],
     );
-    room.onRunning({ name: 'stored' }, 5000);
+    capacity.onRunning({ name: 'stored' }, 5000);
     deepEqual(
-      ['new', 'stored'].map((name) => room.findFree({ name })),
+      ['new', 'stored'].map((name) => capacity.findFree({ name })),
       [0, 5000],
     );
   });

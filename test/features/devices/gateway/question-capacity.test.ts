@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/core/errors.js';
 import { sleep } from '../../../../src/core/time/waiting.js';
-import { questionLimits, QuestionRoom } from '../../../../src/features/devices/gateway/question-room.js';
+import { questionLimits, QuestionCapacity } from '../../../../src/features/devices/gateway/question-capacity.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 /** Asks all questions at once. Each takes `workMs`. */
 async function ask(askers: readonly string[], bytes: number, workMs = 10): Promise<{ most: number; ends: unknown[] }> {
   const cluster = new SimCluster(1, []);
   const clock = cluster.simulator;
-  const room = new QuestionRoom(clock);
+  const capacity = new QuestionCapacity(clock);
   let [running, most] = [0, 0];
   const work = async (): Promise<string> => {
     running += 1;
@@ -17,14 +17,16 @@ async function ask(askers: readonly string[], bytes: number, workMs = 10): Promi
     running -= 1;
     return 'answered';
   };
-  const all = askers.map((asker) => room.run(asker, bytes, work).catch((error: unknown) => readField(error, 'code')));
+  const all = askers.map((asker) =>
+    capacity.run(asker, bytes, work).catch((error: unknown) => readField(error, 'code')),
+  );
   const ends = await cluster.settle(Promise.all(all));
   return { most, ends };
 }
 
 const many = (length: number): string[] => Array.from({ length }, (_, index) => `p/${index}`);
 
-describe('QuestionRoom', () => {
+describe('QuestionCapacity', () => {
   it('lets questions wait above its limits of number and bytes', async () => {
     const small = await ask(many(600), 1);
     assert.deepEqual([small.most, new Set(small.ends)], [questionLimits.runningMax, new Set(['answered'])]);

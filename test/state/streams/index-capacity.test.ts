@@ -6,7 +6,7 @@ import type { AppendOptions, StreamDefinition } from '../../../src/state/streams
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
-/** The indexes have room for about 150 entries. */
+/** The indexes have capacity for about 150 entries. */
 async function start(definition: StreamDefinition, names = ['a']) {
   const cluster = new SimCluster(1, names);
   cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 75_000 });
@@ -40,7 +40,7 @@ const times = <Item>(length: number, create: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => create(index));
 const flood = times(200, (index) => ({ topic: `/new/${index}` }));
 
-describe('a stream with more topics or ids than the heap has room for', () => {
+describe('a stream with more topics or ids than the heap has capacity for', () => {
   it('keeps the newest record of every topic, also after a restart', async () => {
     const { append, read, restart, concerns } = await start({ retention: { eventsPerTopic: 1 } });
     await append([{ topic: '/busy' }, { topic: '/quiet' }, ...flood, { topic: '/busy' }]);
@@ -110,7 +110,7 @@ describe('a stream that fails to open after it has read its index', () => {
   afterEach(() => mock.restoreAll());
 
   for (const copies of [1, 2] as const) {
-    it(`gives the room of the index back, with copies: ${copies}`, async () => {
+    it(`gives the capacity of the index back, with copies: ${copies}`, async () => {
       const { cluster } = await start({}, ['a', 'b'].slice(0, copies));
       const release = mock.method(StreamLeader.prototype, 'release');
       const step = mock.method(StreamLeader.prototype, 'useLives');

@@ -10,7 +10,7 @@ export function weightOf(device: string): number {
 }
 
 /** The weight that the rollout of this name may add. */
-export function countRoom(
+export function countCapacity(
   name: string,
   rollouts: Iterable<{ readonly weight: number; readonly settings: { readonly name: string } }>,
 ): number {

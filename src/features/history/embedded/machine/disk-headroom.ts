@@ -1,14 +1,14 @@
-import type { DiskRoom } from '../../../../io/storage/disk-watch.js';
+import type { DiskHeadroom } from '../../../../io/storage/disk-watch.js';
 
 /** The disk of a node that holds a stream of a history. */
-export interface NodeRoom extends DiskRoom {
+export interface NodeHeadroom extends DiskHeadroom {
   readonly node: string;
 }
 
 /** The level of the disk that a work must not reach. At `short` other streams drop records, and at `full` recording stops. */
 export type Reserve = 'short' | 'full';
 
-/** The disk with the least room above its reserve. */
+/** The disk with the least space above its reserve. */
 export interface Tightest {
   readonly node: string;
   readonly spareBytes: number;
@@ -16,10 +16,10 @@ export interface Tightest {
 
 const mebibyte = 1024 * 1024;
 
-/** A disk that is full already does not count. It refuses each write itself, and only that moves its streams to nodes with room. */
-export function findTightest(rooms: readonly NodeRoom[], reserve: Reserve): Tightest {
+/** A disk that is full already does not count. It refuses each write itself, and only that moves its streams to nodes with space. */
+export function findTightest(headrooms: readonly NodeHeadroom[], reserve: Reserve): Tightest {
   let tightest = { node: '', spareBytes: Infinity };
-  for (const { node, untilShortBytes, untilFullBytes } of rooms) {
+  for (const { node, untilShortBytes, untilFullBytes } of headrooms) {
     const spareBytes = reserve === 'short' ? untilShortBytes : untilFullBytes;
     if (untilFullBytes >= 0 && spareBytes < tightest.spareBytes) tightest = { node, spareBytes };
   }
@@ -29,5 +29,5 @@ export function findTightest(rooms: readonly NodeRoom[], reserve: Reserve): Tigh
 /** Says how much an operator must free. */
 export function describeShortage({ node, spareBytes }: Tightest, bytes: number): string {
   const lackingMebibytes = Math.ceil((bytes - spareBytes) / mebibyte);
-  return `the work waits for ${lackingMebibytes} MiB more on the disk of node ${node}, because it leaves room for recording`;
+  return `the work waits for ${lackingMebibytes} MiB more on the disk of node ${node}, because it leaves space for recording`;
 }

@@ -5,11 +5,11 @@ interface OpenAnswer {
   readonly heapBytes: number;
 }
 
-/** Usual answers fit into this, so large ones cannot take their room. */
+/** Usual answers fit into this, so large ones cannot take their capacity. */
 const freeBytes = 262_144;
 
 /** Limits the heap of the answers that a node builds at the same time. The largest one always goes on, and the others share an eighth of the limit. */
-export class AnswerRoom {
+export class AnswerCapacity {
   readonly #bytesMax: number;
   readonly #large = new Set<OpenAnswer>();
 

@@ -3,27 +3,27 @@ import { Pending } from '../../../core/pending.js';
 import { createSerializer } from '../../../core/time/serializer.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { LeaderParts } from './leader-parts.js';
-import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-rooms.js';
+import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-headroom.js';
 
-/** The room of one job. */
-export interface RoomClaim {
-  /** Comes before each write. Rejects with `disk-full` if others have taken the room since the job began. */
+/** The disk space of one job. */
+export interface HeadroomClaim {
+  /** Comes before each write. Rejects with `disk-full` if others have taken the space since the job began. */
   readonly take: (bytes: number) => Promise<void>;
   readonly takenBytes: number;
   release(): void;
 }
 
-/** A job looks at the disks again when it has written an eighth of their room, or this much. */
+/** A job looks at the disks again when it has written an eighth of their space, or this much. */
 const betweenLooksBytes = 8 * 1024 * 1024;
 /** Files are deleted a moment after a trim, and later still on the copies. */
 const deletionWaitsMs = [50, 250, 700];
 
 /**
- * Keeps the work of a leader out of the room that recording needs. A stream cannot delete its newest records, so the pages of a work that
+ * Keeps the work of a leader out of the space that recording needs. A stream cannot delete its newest records, so the pages of a work that
  * fails halfway stay for long. That is why each one asks before it begins.
  */
-export class Room {
-  readonly #parts: Pick<LeaderParts, 'clock' | 'readRooms'>;
+export class HeadroomGuard {
+  readonly #parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>;
   readonly #trim: () => Promise<boolean>;
   readonly #inTurn = createSerializer();
   /** What running jobs will still write, and their ends. */
@@ -32,13 +32,13 @@ export class Room {
   spareBytes = 0;
 
   /** `trim` deletes all replaced pages now, and says whether there may have been some. */
-  constructor(parts: Pick<LeaderParts, 'clock' | 'readRooms'>, trim: () => Promise<boolean>) {
+  constructor(parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>, trim: () => Promise<boolean>) {
     this.#parts = parts;
     this.#trim = trim;
   }
 
-  /** Waits for other jobs if their room is needed. Rejects with `disk-full` if that is not enough. */
-  claim(bytes: number): Promise<RoomClaim> {
+  /** Waits for other jobs if their space is needed. Rejects with `disk-full` if that is not enough. */
+  claim(bytes: number): Promise<HeadroomClaim> {
     return this.#inTurn(async () => {
       const claimedBytes = [...this.#claims].reduce((sum, { leftBytes }) => sum + leftBytes, 0);
       const { spareBytes } = await this.#look('short');
@@ -53,7 +53,7 @@ export class Room {
     if ((await this.#look('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
   }
 
-  #open(bytes: number, spareBytes: number): RoomClaim {
+  #open(bytes: number, spareBytes: number): HeadroomClaim {
     const own = { leftBytes: bytes, ended: new Pending() };
     this.#claims.add(own);
     let uncheckedBytes = Math.min(betweenLooksBytes, spareBytes / 8);
@@ -88,8 +88,8 @@ export class Room {
   }
 
   async #look(reserve: Reserve): Promise<Tightest> {
-    const rooms = await this.#parts.readRooms();
-    this.spareBytes = findTightest(rooms, 'short').spareBytes;
-    return findTightest(rooms, reserve);
+    const headrooms = await this.#parts.readHeadrooms();
+    this.spareBytes = findTightest(headrooms, 'short').spareBytes;
+    return findTightest(headrooms, reserve);
   }
 }

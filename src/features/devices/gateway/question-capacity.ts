@@ -19,7 +19,7 @@ interface Waiting {
 }
 
 /** Lets a limited number of questions run, in the order of their arrival. */
-export class QuestionRoom {
+export class QuestionCapacity {
   readonly #clock: Clock;
   readonly #waiting = new Set<Waiting>();
   readonly #byAsker = new Map<string, number>();

@@ -20,15 +20,15 @@ const remedy = 'remove other rules, apply fewer at once, or raise --max-old-spac
 const checkedMs = 60_000;
 
 /** The heap that the compiled rules of one node take. It limits new rules only, so that stored ones always start. */
-export class CompiledRoom {
+export class CompiledCapacity {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #bytesMax: number;
   readonly #running = new Map<string, Share>();
   /** The oldest first. */
   readonly #checked = new Map<string, Share & { readonly at: number }>();
   readonly #drafts = new Set<Draft>();
-  /** The draft that took heap last, with its room. Drafts take turns in slices, so the sums are seldom needed again. */
-  #last: { readonly draft: Draft; readonly roomBytes: number } | undefined;
+  /** The draft that took heap last, with its capacity. Drafts take turns in slices, so the sums are seldom needed again. */
+  #last: { readonly draft: Draft; readonly capacityBytes: number } | undefined;
 
   /** A heap of unknown size limits nothing. */
   constructor(clock: Pick<Clock, 'now'>, heapLimitBytes = Infinity) {
@@ -40,17 +40,17 @@ export class CompiledRoom {
   open({ name, tenant }: Named): { readonly heap: HeapShare | undefined; readonly close: () => void } {
     const draft: Draft = { name, ...(tenant !== undefined && { tenant }), bytes: 0 };
     if (this.#bytesMax === Infinity) return { heap: undefined, close: () => undefined };
-    const findRoom = (): number => {
-      if (this.#last?.draft !== draft) this.#last = { draft, roomBytes: this.findFree(draft) };
-      return this.#last.roomBytes;
+    const findCapacity = (): number => {
+      if (this.#last?.draft !== draft) this.#last = { draft, capacityBytes: this.findFree(draft) };
+      return this.#last.capacityBytes;
     };
     const pool: HeapPool = {
       remedy,
       get freeBytes() {
-        return findRoom() - draft.bytes;
+        return findCapacity() - draft.bytes;
       },
       set freeBytes(bytes) {
-        draft.bytes = findRoom() - bytes;
+        draft.bytes = findCapacity() - bytes;
       },
     };
     const heap = new HeapShare(pool);
@@ -62,7 +62,7 @@ export class CompiledRoom {
     return { heap, close };
   }
 
-  /** What a new version of a rule may take. One rule gets half of the room, because its old version runs meanwhile. A tenant gets a quarter. */
+  /** What a new version of a rule may take. One rule gets half of the capacity, because its old version runs meanwhile. A tenant gets a quarter. */
   findFree(rule: Named): number {
     const { name, tenant } = rule;
     for (const [known, { at }] of this.#checked) {

@@ -4,12 +4,12 @@ import { createSerializer } from '../../../core/time/serializer.js';
 const heldBytesMax = 32 * 1024 * 1024;
 
 /** Limits what one edge makes a hub hold, however many channels it opens. A few packed bytes can become 17 MiB, so its parts are opened one at a time. */
-export class EdgeRoom {
+export class EdgeCapacity {
   readonly #inTurn = createSerializer();
   #heldBytes = 0;
   #wake: () => void = () => undefined;
 
-  /** Runs `open` when there is room. */
+  /** Runs `open` when there is capacity. */
   enter<Result>(open: () => Promise<Result>): Promise<Result> {
     return this.#inTurn(async () => {
       while (this.#heldBytes > heldBytesMax) {

@@ -1,10 +1,10 @@
 import { copyText, utf8Length } from '../../../core/text.js';
-import type { IndexKind, IndexRoom, RoomUser } from './index-room.js';
+import type { IndexKind, IndexCapacity, CapacityUser } from './index-capacity.js';
 
-/** Where the indexes of a stream count. Without a room, their bytes have no limit. */
+/** Where the indexes of a stream count. Without an `IndexCapacity`, their bytes have no limit. */
 export interface IndexPlace {
   readonly stream: string;
-  readonly room: IndexRoom | undefined;
+  readonly capacity: IndexCapacity | undefined;
 }
 
 /** What differs between the indexes. */
@@ -14,7 +14,7 @@ export interface TableRules<Value> {
   readonly sizeMax?: number;
   /** The bytes of a value that is more than a number. */
   readonly weigh?: (value: Value) => number;
-  /** An entry had no room. Returns true if it was still of use. */
+  /** An entry had no capacity. Returns true if it was still of use. */
   readonly onForgotten: (key: string, value: Value) => boolean;
 }
 
@@ -25,23 +25,23 @@ const entriesMax = 8_000_000;
 const stepBytes = 1024 * 1024;
 
 /** The entries of an index, which are forgotten in the order in which they came. Keys MUST come from `shortenKey`. */
-export class IndexTable<Value> implements RoomUser {
+export class IndexTable<Value> implements CapacityUser {
   readonly stream: string;
   readonly kind: IndexKind;
   readonly #rules: TableRules<Value>;
   readonly #entries = new Map<string, Value>();
-  #room: IndexRoom | undefined;
+  #capacity: IndexCapacity | undefined;
   #bytes = 0;
   #bytesMax = Infinity;
   /** Kept only while each new entry moves it. A new one would pass all deleted entries again, and a resting one holds old memory. */
   #oldest: Iterator<[string, Value], undefined> | undefined;
 
-  constructor({ stream, room }: IndexPlace, rules: TableRules<Value>) {
+  constructor({ stream, capacity }: IndexPlace, rules: TableRules<Value>) {
     this.stream = stream;
     this.kind = rules.kind;
     this.#rules = rules;
-    this.#room = room;
-    room?.join(this);
+    this.#capacity = capacity;
+    capacity?.join(this);
   }
 
   get bytes(): number {
@@ -75,7 +75,7 @@ export class IndexTable<Value> implements RoomUser {
   /** A value has changed its weight by these bytes. */
   count(bytes: number): void {
     this.#bytes += bytes;
-    this.#room?.count(bytes);
+    this.#capacity?.count(bytes);
     if (bytes > 0 && (this.#bytes > this.#bytesMax || this.#entries.size > entriesMax)) this.forget(stepBytes);
   }
 
@@ -88,7 +88,7 @@ export class IndexTable<Value> implements RoomUser {
       if (this.#rules.onForgotten(key, value)) missed += 1;
     }
     this.count(-freed);
-    if (missed > 0) this.#room?.report(this, missed);
+    if (missed > 0) this.#capacity?.report(this, missed);
   }
 
   clear(): void {
@@ -97,10 +97,10 @@ export class IndexTable<Value> implements RoomUser {
     this.count(-this.#bytes);
   }
 
-  /** Gives the room back. The last readers still get answers, and a scan that still runs adds little. */
+  /** Gives the capacity back. The last readers still get answers, and a scan that still runs adds little. */
   release(): void {
-    this.#room?.leave(this);
-    this.#room = undefined;
+    this.#capacity?.leave(this);
+    this.#capacity = undefined;
     this.#bytesMax = this.#bytes + stepBytes;
   }
 

@@ -28,7 +28,7 @@ export function createFullError(node: string): ClusterError {
 }
 
 /** Tells the operator while the state store is full. */
-export class StoreRoom {
+export class StoreCapacity {
   readonly #state: StateStore | undefined;
   readonly #concerns: Pick<Concerns, 'raise'>;
   readonly #faults: FaultLog;
@@ -56,7 +56,7 @@ export class StoreRoom {
     return this.#concerns.raise({
       kind: 'stopped',
       subject,
-      message: 'The state store of this node is full. Changes that need more room may be refused or wait.',
+      message: 'The state store of this node is full. Changes that need more space may be refused or wait.',
       remedy: `Delete ${remedy}. Free space on the disk does not help.`,
     });
   }

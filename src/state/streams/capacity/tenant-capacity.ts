@@ -19,7 +19,11 @@ interface WantedStream {
  * Throws `too-large` if the patterns of a tenant's streams would pass their share of the heap. Those of all nodes count, because each node routes
  * by them. A stream may always keep its size.
  */
-export function checkTenantRoom(directory: StreamDirectory, { name, topics }: WantedStream, limitBytes: number): void {
+export function checkTenantCapacity(
+  directory: StreamDirectory,
+  { name, topics }: WantedStream,
+  limitBytes: number,
+): void {
   const tenant = findTenant(name);
   if (tenant === undefined) return;
   let bytes = weighPatterns(topics);

@@ -14,7 +14,7 @@ const heldShare = 1 / 512;
  * Keeps the readings of one node from decoding together. A value reaches its reader in the turn in which its decoding ends, and is counted or
  * refused there. So one large record is decoded at a time, and while many readers hold pieces, further ones take single records.
  */
-export class ReadingRoom {
+export class ReadingCapacity {
   readonly #budget: TurnBudget;
   readonly #large: SliceQueue;
   readonly #heldBytesMax: number;

@@ -6,9 +6,9 @@ import type { Unlisten } from '../../../core/listeners.js';
 import type { StreamDefinition } from '../api.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { countPlaceBytes } from '../stream-directory.js';
-import { checkTenantRoom } from './tenant-room.js';
+import { checkTenantCapacity } from './tenant-capacity.js';
 
-type RoomParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
+type CapacityParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
 
 /** Rough bytes of the heap. Of a stream that lives elsewhere, a node keeps only the definition and the routes. */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
@@ -16,15 +16,15 @@ const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeS
 const copyNamesBytes = 512;
 
 /** The heap that the streams of one node take. It limits only new streams and larger definitions, so that stored ones always open. */
-export class StreamRoom {
-  readonly #parts: RoomParts;
+export class StreamCapacity {
+  readonly #parts: CapacityParts;
   readonly #holdsCopy: (name: string) => boolean;
   readonly #weights = new Map<string, number>();
   #bytes = 0;
   /** From the first definition on, because most nodes define nothing. */
   #unlisten: Unlisten | undefined;
 
-  constructor(parts: RoomParts, holdsCopy: (name: string) => boolean) {
+  constructor(parts: CapacityParts, holdsCopy: (name: string) => boolean) {
     this.#parts = parts;
     this.#holdsCopy = holdsCopy;
   }
@@ -35,15 +35,15 @@ export class StreamRoom {
     const heap = this.#parts.readHeap?.();
     if (heap === undefined) return store();
     // The documents of one `apply` were checked before the first of them was stored.
-    checkTenantRoom(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
+    checkTenantCapacity(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
     this.#unlisten ??= this.#follow();
     const more = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
     if (more > 0 && findHeapShares(heap, { all: this.#bytes + more, stored: 0, left: 0 }).used >= nearShare) {
       const remedy = 'remove other streams, define it on another node, or raise --max-old-space-size';
-      const text = `the heap of node ${this.#parts.self} has no room for stream ${name}: ${remedy}`;
+      const text = `the heap of node ${this.#parts.self} has no capacity for stream ${name}: ${remedy}`;
       throw new ClusterError('overloaded', text, { ran: false });
     }
-    // Definitions that come together would all find room.
+    // Definitions that come together would all find capacity.
     this.#bytes += more;
     try {
       return await store();

@@ -30,7 +30,7 @@ async function start(names: readonly string[]) {
 }
 
 describe('the streams of a node', () => {
-  it('are refused when the heap has no room for more, also if they come together, and stored ones still open', async () => {
+  it('are refused when the heap has no capacity for more, also if they come together, and stored ones still open', async () => {
     const { cluster, heap, define, restart } = await start(['a']);
     const { streams } = cluster.node('a');
     const all = await cluster.settle(Promise.allSettled(patterns(8).map((_, index) => streams.define(`s${index}`))));
@@ -50,7 +50,7 @@ describe('the streams of a node', () => {
     assert.equal(await define('deep', { topics: [`/a,b,c,d/a,b,c,d/a,b${'/x'.repeat(24)}/*`] }), 'overloaded');
   });
 
-  it('share the room with the program and with the copies of other nodes', async () => {
+  it('share the capacity with the program and with the copies of other nodes', async () => {
     const { cluster, heap, define } = await start(['a', 'b']);
     for (const name of ['s0', 's1', 's2']) await define(name, { copies: 2 }, 'b');
     await cluster.pass(3000);

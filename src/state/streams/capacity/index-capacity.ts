@@ -1,15 +1,15 @@
 import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { LocalStreamsParts } from '../stream-context.js';
-import { roomMetrics } from './room-metrics.js';
+import { capacityMetrics } from './capacity-metrics.js';
 
-type RoomParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' | 'metrics'>;
+type CapacityParts = Pick<LocalStreamsParts, 'readHeap' | 'concerns' | 'logger' | 'metrics'>;
 
 /** What an index is for. */
 export type IndexKind = 'topics' | 'expect' | 'ids';
 
-/** An index that takes a part of the room. */
-export interface RoomUser {
+/** An index that takes a part of the capacity. */
+export interface CapacityUser {
   readonly stream: string;
   readonly kind: IndexKind;
   readonly bytes: number;
@@ -34,25 +34,25 @@ const texts: Readonly<Record<IndexKind, { readonly name: string; readonly effect
  * The heap that the indexes of all streams and copies of a node share. When it is full, the largest index forgets its oldest entries. A refusal
  * would not do: a copy and a stream that opens cannot refuse their records, and one flood would lock out all later topics.
  */
-export class IndexRoom {
-  readonly #parts: RoomParts;
+export class IndexCapacity {
+  readonly #parts: CapacityParts;
   /** The owner of each index: its tenant, or else its stream. */
-  readonly #owners = new Map<RoomUser, string>();
-  readonly #concerns = new Map<RoomUser, () => void>();
+  readonly #owners = new Map<CapacityUser, string>();
+  readonly #concerns = new Map<CapacityUser, () => void>();
   #bytes = 0;
   #lookAtBytes = 0;
   #stepBytes = 0;
 
-  constructor(parts: RoomParts) {
+  constructor(parts: CapacityParts) {
     this.#parts = parts;
   }
 
-  join(user: RoomUser): void {
+  join(user: CapacityUser): void {
     const tenant = findTenant(user.stream);
     this.#owners.set(user, tenant === undefined ? user.stream : `tenant ${tenant}`);
   }
 
-  leave(user: RoomUser): void {
+  leave(user: CapacityUser): void {
     if (this.#owners.delete(user)) this.count(-user.bytes);
     this.#concerns.get(user)?.();
     this.#concerns.delete(user);
@@ -66,16 +66,16 @@ export class IndexRoom {
   }
 
   /** An index has forgotten entries that were still of use. */
-  report(user: RoomUser, count: number): void {
+  report(user: CapacityUser, count: number): void {
     const { metrics, logger, concerns } = this.#parts;
     const { stream, kind } = user;
-    roomMetrics.forgotten.in(metrics, { index: kind }).add(count);
+    capacityMetrics.forgotten.in(metrics, { index: kind }).add(count);
     if (this.#concerns.has(user)) return;
     const { name, effect } = texts[kind];
-    const message = `The heap has no room for all its entries, so it forgets the oldest. ${effect}`;
+    const message = `The heap has no capacity for all its entries, so it forgets the oldest. ${effect}`;
     const remedy =
       'Look for a publisher of too many topics, move streams to other nodes, or raise --max-old-space-size.';
-    logger.warn('the heap has no room for the whole index of a stream', { stream, index: kind, effect, remedy });
+    logger.warn('the heap has no capacity for the whole index of a stream', { stream, index: kind, effect, remedy });
     const subject = `the index ${name} of stream ${stream}`;
     this.#concerns.set(user, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
   }
@@ -91,7 +91,7 @@ export class IndexRoom {
     this.#lookAtBytes = this.#bytes + this.#stepBytes;
   }
 
-  /** The largest owner comes first, so a tenant gets no more room by more streams. */
+  /** The largest owner comes first, so a tenant gets no more capacity by more streams. */
   #free(bytes: number): void {
     const sums = new Map<string, number>();
     for (const [user, owner] of this.#owners) sums.set(owner, (sums.get(owner) ?? 0) + user.bytes);

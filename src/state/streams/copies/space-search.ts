@@ -17,17 +17,17 @@ interface Copies {
 /** What the other replicas have said about their disks. */
 interface Answer {
   readonly atMs: number;
-  /** A complete copy with room. */
+  /** A complete copy with space. */
   readonly refuge: string | undefined;
-  /** A replica has not answered, or it has room and is not complete yet. */
+  /** A replica has not answered, or it has space and is not complete yet. */
   readonly isOpen: boolean;
 }
 
 /**
- * Looks for a copy with room before a leader deletes records for its own disk. Readers get only what the leader has, and so do new copies. So these
+ * Looks for a copy with space before a leader deletes records for its own disk. Readers get only what the leader has, and so do new copies. So these
  * records would be lost, although another disk still has them.
  */
-export class RoomSearch {
+export class SpaceSearch {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   readonly #listCopies: () => Copies;
@@ -69,14 +69,14 @@ export class RoomSearch {
     const partners = last === undefined ? [] : replicasOfTerm(last);
     const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
     this.#isAsking = true;
-    const rooms = await Promise.all(names.map((name) => this.#hasRoom(name)));
-    const refuge = able.find((_, index) => rooms[index] === true);
-    this.#answer = { atMs: clock.now(), refuge, isOpen: rooms.some((hasRoom) => hasRoom !== false) };
+    const spaces = await Promise.all(names.map((name) => this.#hasSpace(name)));
+    const refuge = able.find((_, index) => spaces[index] === true);
+    this.#answer = { atMs: clock.now(), refuge, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
     this.#isAsking = false;
   }
 
   /** Resolves with `undefined` if the node does not say. */
-  async #hasRoom(node: string): Promise<boolean | undefined> {
+  async #hasSpace(node: string): Promise<boolean | undefined> {
     const { dataNodes, peer, logger } = this.#parts;
     const { stream, id } = this.#held.row;
     // An earlier release does not know the question.

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { Concerns } from '../../../../src/host/concerns.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
-import { IndexRoom } from '../../../../src/state/streams/room/index-room.js';
-import { IndexTable } from '../../../../src/state/streams/room/index-table.js';
+import { IndexCapacity } from '../../../../src/state/streams/capacity/index-capacity.js';
+import { IndexTable } from '../../../../src/state/streams/capacity/index-table.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
-/** One percent of the heap has room for 40 entries. */
+/** One percent of the heap has capacity for 40 entries. */
 const percentBytes = 6000;
 
-function createRoom() {
+function createCapacity() {
   const tables: IndexTable<number>[] = [];
   const rest = { percent: 0 };
   const readHeap = () => ({
@@ -17,9 +17,9 @@ function createRoom() {
     limitBytes: 100 * percentBytes,
   });
   const concerns = new Concerns(new Simulator({ seed: 1 }));
-  const room = new IndexRoom({ readHeap, concerns, logger: silentLogger, metrics: noMetrics });
+  const capacity = new IndexCapacity({ readHeap, concerns, logger: silentLogger, metrics: noMetrics });
   const open = (stream: string) => {
-    const table = new IndexTable<number>({ stream, room }, { kind: 'ids', onForgotten: () => true });
+    const table = new IndexTable<number>({ stream, capacity }, { kind: 'ids', onForgotten: () => true });
     tables.push(table);
     let key = 100_000;
     const add = (percent: number): void => {
@@ -34,14 +34,14 @@ function assertNear(percent: number, expected: number): void {
   assert.ok(Math.abs(percent - expected) < 1, `${percent} % in place of ${expected} %`);
 }
 
-describe('the room for the indexes of streams', () => {
+describe('the capacity for the indexes of streams', () => {
   for (const [title, nameOf, keptPercent] of [
     ['counts the streams of a tenant as one', (name: string) => `tenant--acme.${name}`, 15],
     ['counts each tenant alone', (name: string) => `tenant--${name}.s`, 100 / 3 / 5],
     ['counts each stream without a tenant alone', (name: string) => name, 100 / 3 / 5],
   ] as const) {
     it(title, () => {
-      const { open } = createRoom();
+      const { open } = createCapacity();
       const largest = open('acme');
       largest.add(15);
       const others = ['one', 'two', 'three', 'four'].map((name) => open(nameOf(name)));
@@ -52,7 +52,7 @@ describe('the room for the indexes of streams', () => {
   }
 
   it('shrinks to 70 % of what the process leaves, but not below a sixteenth, and grows again', () => {
-    const { open, rest } = createRoom();
+    const { open, rest } = createCapacity();
     const index = open('s');
     for (const [restPercent, expected] of [
       [0, 100 / 3],

@@ -1,10 +1,10 @@
 import { declareCounter } from '../../../io/metrics/declared-metric.js';
 
 /** The metrics of the indexes of streams. */
-export const roomMetrics = {
+export const capacityMetrics = {
   /** The index is `topics`, `expect` or `ids`. See [Many topics or ids](streams.md#many-topics-or-ids). */
   forgotten: declareCounter<'index'>(
     'scalebus_stream_index_forgotten_total',
-    'Entries that streams forgot because the heap had no room',
+    'Entries that streams forgot because the heap had no capacity',
   ),
 };

@@ -1,0 +1,35 @@
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
+import { within } from '../../../core/time/waiting.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
+import type { HistoryStreams } from './history-streams.js';
+import type { leaderContract } from './leader-contract.js';
+import type { NodeHeadroom } from './machine/disk-headroom.js';
+
+const answerMs = 2000;
+
+/** Asks the nodes that hold the streams of a history for their space. A node that is away must not stop the work, so it is left out. */
+export async function readHeadrooms(
+  host: FeatureHost,
+  streams: HistoryStreams,
+  client: ServiceClient<typeof leaderContract.methods>,
+): Promise<readonly NodeHeadroom[]> {
+  const { clock, logger } = host.environment;
+  const { history } = streams;
+  const ask = async (node: string): Promise<DiskHeadroom | undefined> => {
+    if (node === host.name) return host.storage?.readHeadroom?.();
+    // The work does not end with the call of `compact` that has begun it.
+    return outsideCalls(() => client.readHeadroom(undefined, { node, instanceId: history, timeoutMs: answerMs }));
+  };
+  const headrooms = streams.findReplicas().map(async (node) => {
+    try {
+      const headroom = await within(clock, answerMs, ask(node), `the disk of node ${node} does not answer`);
+      return headroom === undefined ? [] : [{ ...headroom, node }];
+    } catch (error) {
+      logger.debug('a history does not know the space of a node', { history, node, error });
+      return [];
+    }
+  });
+  return (await Promise.all(headrooms)).flat();
+}

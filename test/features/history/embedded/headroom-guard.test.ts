@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import { HeadroomGuard } from '../../../../src/features/history/embedded/headroom-guard.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+function createGuard(disk: { spareBytes: number }): HeadroomGuard {
+  const readHeadrooms = async () => [
+    { node: 'a', untilShortBytes: disk.spareBytes, untilFullBytes: disk.spareBytes + 50 },
+  ];
+  return new HeadroomGuard({ clock: new Simulator({ seed: 1 }), readHeadrooms }, async () => false);
+}
+
+describe('the headroom guard of a leader', () => {
+  it('is given to jobs in turn if it is too small for both', async () => {
+    const headroom = createGuard({ spareBytes: 100 });
+    const [first, small] = [await headroom.claim(60), await headroom.claim(30)];
+    const order: string[] = [];
+    const second = headroom.claim(60).then(() => order.push('second begins'));
+    await new Promise(setImmediate);
+    order.push('first ends');
+    for (const claim of [first, small]) claim.release();
+    await second;
+    assert.deepEqual(order, ['first ends', 'second begins']);
+  });
+
+  it('ends a job before the reserve if others take its space', async () => {
+    const disk = { spareBytes: 800 };
+    const claim = await createGuard(disk).claim(500);
+    await claim.take(200);
+    disk.spareBytes = 199;
+    await assert.rejects(claim.take(200), { code: 'disk-full' });
+  });
+
+  it('lets only work that frees space use the reserve', async () => {
+    const headroom = createGuard({ spareBytes: 0 });
+    await assert.rejects(headroom.claim(1), { code: 'disk-full' });
+    await headroom.checkFreeing(1000, async () => 50);
+    await assert.rejects(
+      headroom.checkFreeing(1000, async () => 51),
+      { code: 'disk-full' },
+    );
+  });
+});
