@@ -11,8 +11,8 @@ type BudgetClock = WallClock & Partial<Pick<Clock, 'afterTurn'>>;
 const evaluationStepsMax = 100_000;
 
 /** The steps that all rules of a tenant may take at once on a node, and in each second. */
-const shareStepsMax = 250_000;
-const shareStepsPerSecond = 1_000_000;
+const quotaStepsMax = 250_000;
+const quotaStepsPerSecond = 1_000_000;
 
 /** So one evaluation reads and makes at most 800 kB of texts and bytes. */
 export const charactersPerStep = 8;
@@ -22,11 +22,11 @@ export const errorSteps = 300;
 
 const depthMax = 64;
 
-/** Work that can wait begins only while the share has this many steps. Events need more, so that they leave capacity for the work that they cause. */
-const stepsToBegin = { event: 0.75 * shareStepsMax, work: 0.5 * shareStepsMax };
+/** Work that can wait begins only while the quota has this many steps. Events need more, so that they leave capacity for the work that they cause. */
+const stepsToBegin = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
 
-/** After this time, work that waits for the share asks again. */
-export const shareRetryMs = 100;
+/** After this time, work that waits for the quota asks again. */
+export const quotaRetryMs = 100;
 
 /** The events behind a refused one are refused for this time too. Otherwise they would overtake it with the first steps that come back. */
 const refusalMs = 50;
@@ -40,7 +40,7 @@ export class Budget {
   readonly tenant: string;
   readonly #clock: BudgetClock;
   readonly #refusedAtMs = { event: -Infinity, work: -Infinity };
-  #share = shareStepsMax;
+  #quota = quotaStepsMax;
   #filledAtMs = 0;
   #used = 0;
   /** The steps that have come back since `isLowFor` was first asked in this turn of the event loop. */
@@ -70,18 +70,18 @@ export class Budget {
   /** Begins an evaluation. */
   begin(): void {
     const nowMs = this.#clock.wallMs();
-    const earned = (Math.max(0, nowMs - this.#filledAtMs) * shareStepsPerSecond) / 1000;
-    const left = this.#share - this.#used;
-    this.#share = Math.min(shareStepsMax, left + earned);
-    if (this.#earnedInTurn !== undefined) this.#earnedInTurn += this.#share - left;
+    const earned = (Math.max(0, nowMs - this.#filledAtMs) * quotaStepsPerSecond) / 1000;
+    const left = this.#quota - this.#used;
+    this.#quota = Math.min(quotaStepsMax, left + earned);
+    if (this.#earnedInTurn !== undefined) this.#earnedInTurn += this.#quota - left;
     this.#filledAtMs = nowMs;
     this.#used = 0;
     this.#refusal = undefined;
   }
 
-  /** Gives the whole share back, for a caller whose clock is not the real one and that limits its own time. */
+  /** Gives the whole quota back, for a caller whose clock is not the real one and that limits its own time. */
   refill(): void {
-    this.#share = shareStepsMax;
+    this.#quota = quotaStepsMax;
     this.#used = 0;
     this.#earnedInTurn = undefined;
   }
@@ -94,14 +94,14 @@ export class Budget {
       this.#clock.afterTurn(this.#endTurn);
     }
     // On a slow machine the steps come back as fast as they are used, and the turn would never end.
-    return this.#share - (this.#earnedInTurn ?? 0) < stepsToBegin[what];
+    return this.#quota - (this.#earnedInTurn ?? 0) < stepsToBegin[what];
   }
 
   readonly #endTurn = (): void => {
     this.#earnedInTurn = undefined;
   };
 
-  /** Throws `overloaded` if the share is low, so that the sender of an event retries. */
+  /** Throws `overloaded` if the quota is low, so that the sender of an event retries. */
   checkCapacity(what: keyof typeof stepsToBegin): void {
     const nowMs = this.#clock.wallMs();
     if (Math.abs(nowMs - this.#refusedAtMs[what]) >= refusalMs) {
@@ -112,22 +112,22 @@ export class Budget {
     throw this.#busy;
   }
 
-  /** Pays for work that is not done yet. Throws `too-large` above the limit of an evaluation, and `overloaded` above the share. */
+  /** Pays for work that is not done yet. Throws `too-large` above the limit of an evaluation, and `overloaded` above the quota. */
   spend(steps: number): void {
     const used = this.#used + steps;
     if (used > evaluationStepsMax) this.#refuse('too-large', tooManySteps);
-    if (used > this.#share) this.#refuse('overloaded', shareIsUsed);
+    if (used > this.#quota) this.#refuse('overloaded', quotaIsUsed);
     if (this.#refusal !== undefined) throw this.#refusal;
     this.#used = used;
   }
 
-  /** Pays from the share for work outside of an evaluation. Throws `overloaded`, or `too-large` if the share can never have so much. */
+  /** Pays from the quota for work outside of an evaluation. Throws `overloaded`, or `too-large` if the quota can never have so much. */
   take(steps: number): void {
     this.begin();
-    if (steps > shareStepsMax) {
-      throw new ClusterError('too-large', `this needs ${steps} steps, and a tenant has ${shareStepsMax} at once`);
+    if (steps > quotaStepsMax) {
+      throw new ClusterError('too-large', `this needs ${steps} steps, and a tenant has ${quotaStepsMax} at once`);
     }
-    if (steps > this.#share) throw new ClusterError('overloaded', shareIsUsed);
+    if (steps > this.#quota) throw new ClusterError('overloaded', quotaIsUsed);
     this.#used = steps;
   }
 
@@ -152,7 +152,7 @@ export class Budget {
 }
 
 const tooManySteps = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
-const shareIsUsed = `the rules of the tenant need more than ${shareStepsMax} steps at once, or ${shareStepsPerSecond} in a second`;
+const quotaIsUsed = `the rules of the tenant need more than ${quotaStepsMax} steps at once, or ${quotaStepsPerSecond} in a second`;
 
 function toParts(value: object): readonly unknown[] {
   if (Array.isArray(value)) return value;

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { toEventText } from '../../src/console/clients/short-event.js';
 import { SocketOutbox } from '../../src/console/clients/socket-outbox.js';
-import { WritingShare } from '../../src/io/transport/writing-share.js';
+import { WriteTimeSlice } from '../../src/io/transport/write-time-slice.js';
 import { SpentClock } from '../spent-clock.js';
 import { sentToText } from './sent-text.js';
 
-function open(clock: SpentClock, share: WritingShare, writeMs: number) {
+function open(clock: SpentClock, timeSlice: WriteTimeSlice, writeMs: number) {
   const socket = { sent: new Array<string>(), isBehind: false, waitingMax: Infinity };
-  const outbox = new SocketOutbox(share, {
+  const outbox = new SocketOutbox(timeSlice, {
     write: (text) => {
       clock.spend(writeMs);
       socket.sent.push(sentToText(text));
@@ -24,8 +24,8 @@ describe('the outbox of a WebSocket client', () => {
 
   it('spreads one event for many clients over turns', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
-    const clients = Array.from({ length: 50 }, () => open(clock, share, 1));
+    const timeSlice = new WriteTimeSlice(clock);
+    const clients = Array.from({ length: 50 }, () => open(clock, timeSlice, 1));
     for (const { outbox } of clients) outbox.send('1');
     const turns = clock.countTurns(() => clients.flatMap(({ socket }) => socket.sent).length);
     assert.deepEqual(turns, [15, 15, 15, 5]);
@@ -33,7 +33,7 @@ describe('the outbox of a WebSocket client', () => {
 
   it('keeps the order of what waits, and closes after it', () => {
     const clock = new SpentClock();
-    const { socket, outbox } = open(clock, new WritingShare(clock), 1);
+    const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 1);
     for (const text of texts) outbox.send(text);
     outbox.finish(() => socket.sent.push('close'));
     assert.ok(Math.max(...clock.countTurns(() => socket.sent.length)) < 50);
@@ -42,7 +42,7 @@ describe('the outbox of a WebSocket client', () => {
 
   it('makes the messages of one event for many subscriptions only in their turns, and keeps the order', () => {
     const clock = new SpentClock();
-    const { socket, outbox } = open(clock, new WritingShare(clock), 1);
+    const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 1);
     const send = mock.method(outbox, 'send');
     const sendEvents = (afterId: string): string[] =>
       Array.from({ length: 1000 }, (_, id) => {
@@ -61,7 +61,7 @@ describe('the outbox of a WebSocket client', () => {
 
   it('does not let a client count as slow because others took the turn', () => {
     const clock = new SpentClock();
-    const { socket, outbox } = open(clock, new WritingShare(clock), 20);
+    const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 20);
     socket.waitingMax = 100;
     for (const text of texts) outbox.send(text);
     assert.ok(outbox.waitingLength <= 100);
@@ -69,7 +69,7 @@ describe('the outbox of a WebSocket client', () => {
 
   it('gives a socket that is behind only a few messages, and the rest when it has sent them', () => {
     const clock = new SpentClock();
-    const { socket, outbox } = open(clock, new WritingShare(clock), 0);
+    const { socket, outbox } = open(clock, new WriteTimeSlice(clock), 0);
     socket.isBehind = true;
     for (const text of texts) outbox.send(text);
     assert.equal(socket.sent.length, 16);

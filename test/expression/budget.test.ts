@@ -24,7 +24,7 @@ function createSite(hasBudget = true) {
   return { faults, clock, run, templates: new TemplateCompiler(compiler, report) };
 }
 
-describe('the share of a tenant', () => {
+describe('the quota of a tenant', () => {
   it('ends a turn also on a machine so slow that the steps come back as fast as they are used', () => {
     const ends: (() => void)[] = [];
     let nowMs = 0;
@@ -147,7 +147,7 @@ describe('an expression with a budget', () => {
     assert.equal(run('value', long), long);
   });
 
-  it('refuses events for a moment after the share was low, so that none overtakes a refused one', () => {
+  it('refuses events for a moment after the quota was low, so that none overtakes a refused one', () => {
     const { clock } = createSite();
     const budget = Budget.of(clock, 'acme');
     budget.take(63_000);

@@ -1,5 +1,5 @@
 import type { Connection } from '../../io/transport/connections.js';
-import type { ClientShare, ClientWork } from './client-share.js';
+import type { ClientScheduler, ClientWork } from './client-scheduler.js';
 import { FrameCutter } from './machine/frame-cutter.js';
 
 /** The link behind an intake. */
@@ -10,25 +10,25 @@ export interface IntakeOwner {
 }
 
 const framesPerStep = 32;
-/** The share looks at the time only between steps, and a rule can need a millisecond for an event of a few kB. */
+/** The scheduler looks at the time only between steps, and a rule can need a millisecond for an event of a few kB. */
 const bytesPerStep = 4096;
 /** Decoding this many bytes takes about as long as a small call. */
 const bytesPerFrame = 2048;
 
 /** Gives the bytes of an accepted connection to its link, a few frames at a time. One read can bring 10,000 calls. */
 export class FrameIntake implements ClientWork {
-  readonly #share: ClientShare;
+  readonly #scheduler: ClientScheduler;
   readonly #owner: IntakeOwner;
   readonly #cutter = new FrameCutter();
   #chunks: Uint8Array[] = [];
-  /** `hello`: frames pass one by one, because each can end this state. `held`: the owner limits the bytes. `throttled`: they count for the share. */
+  /** `hello`: frames pass one by one, because each can end this state. `held`: the owner limits the bytes. `throttled`: they count for the time slice. */
   #state: 'hello' | 'held' | 'throttled' = 'hello';
   #login = '';
   #isWaiting = false;
   #afterLast: (() => void) | undefined;
 
-  constructor(share: ClientShare, owner: IntakeOwner) {
-    this.#share = share;
+  constructor(scheduler: ClientScheduler, owner: IntakeOwner) {
+    this.#scheduler = scheduler;
     this.#owner = owner;
   }
 
@@ -56,7 +56,7 @@ export class FrameIntake implements ClientWork {
     this.#state = 'held';
   }
 
-  /** From now on the frames count for the share. Those that were held pass after `proceed`. */
+  /** From now on the frames count for the time slice. Those that were held pass after `proceed`. */
   throttle(login: string): void {
     this.#state = 'throttled';
     this.#login = login;
@@ -64,7 +64,7 @@ export class FrameIntake implements ClientWork {
 
   proceed(): void {
     if (this.#state !== 'throttled' || this.isDone) return;
-    if (!this.#isWaiting) this.#share.run(this.#login, this);
+    if (!this.#isWaiting) this.#scheduler.run(this.#login, this);
     this.#isWaiting = this.#chunks.length > 0;
     if (this.#isWaiting) this.#owner.connection.pause();
   }

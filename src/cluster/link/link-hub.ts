@@ -21,7 +21,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { SlabPool } from './machine/send-buffer.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
-import { ClientShare } from './client-share.js';
+import { ClientScheduler } from './client-scheduler.js';
 import { createOwnEngine, type EngineFactory } from './link-engine.js';
 import { LinkFaults } from './link-faults.js';
 import { LinkMetrics } from './link-metrics.js';
@@ -37,7 +37,7 @@ export class LinkHub implements LinkOwner {
   readonly #options: LinkOptions;
   readonly #events: HubEvents;
   readonly #pool = new SlabPool();
-  readonly #share: ClientShare;
+  readonly #scheduler: ClientScheduler;
   readonly #faults: LinkFaults;
   readonly #listeners = new Listeners<LinkEvent>();
   /** By kind byte, because each request looks one up. */
@@ -52,7 +52,7 @@ export class LinkHub implements LinkOwner {
     this.#deps = deps;
     this.#options = options;
     this.#events = events;
-    this.#share = new ClientShare(deps.clock);
+    this.#scheduler = new ClientScheduler(deps.clock);
     this.#faults = new LinkFaults(deps.clock, deps.logger);
   }
 
@@ -93,7 +93,7 @@ export class LinkHub implements LinkOwner {
       owner: this,
       clock,
       pool: this.#pool,
-      share: this.#share,
+      scheduler: this.#scheduler,
       unread: this.#deps.unread,
       options: this.#options,
       tickPhaseMs: hashText(this.self.name) % this.#options.keepAliveMs,

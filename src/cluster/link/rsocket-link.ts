@@ -2,7 +2,7 @@ import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../cor
 import { finishNow, type Sliced } from '../../core/time/slices.js';
 import type { Connection, ConnectionEnd } from '../../io/transport/connections.js';
 import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
-import type { ClientShare } from './client-share.js';
+import type { ClientScheduler } from './client-scheduler.js';
 import { FrameIntake } from './frame-intake.js';
 import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.js';
 import { connectionErrorCodes } from './machine/frame.js';
@@ -14,7 +14,7 @@ import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Stranger } from '../../io/transport/stranger-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
-import { findWritingShare } from '../../io/transport/writing-share.js';
+import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /** Runs one RSocket engine on one connection: passes bytes, flushes, sends keep-alives, and reports the end once. */
 export class RsocketLink implements Link, RsocketEffects {
@@ -31,7 +31,7 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #unread: UnreadBytes | undefined;
   /** Only for an RSocket client or an account. A link that has proved the cluster key is never closed to make space. */
   #reader: SlowReader | undefined;
-  readonly #share: ClientShare;
+  readonly #scheduler: ClientScheduler;
   /** Only for an accepted connection, and no longer once it has proved the cluster key. */
   #intake: FrameIntake | undefined;
   #peer: LinkPeer;
@@ -59,9 +59,9 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#options = deps.options;
     this.#tickPhaseMs = deps.tickPhaseMs;
     this.#unread = deps.unread;
-    this.#share = deps.share;
+    this.#scheduler = deps.scheduler;
     const receive = (bytes: Uint8Array): void => this.#read(deps.clock.now(), bytes);
-    if (!deps.isDialer) this.#intake = new FrameIntake(deps.share, { connection: deps.connection, receive });
+    if (!deps.isDialer) this.#intake = new FrameIntake(deps.scheduler, { connection: deps.connection, receive });
     this.#peer = unknownPeer;
     this.#heardAt = deps.clock.now();
     this.#lifetimeMs = deps.options.lifetimeMs;
@@ -237,7 +237,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onMoved();
   };
 
-  readonly #flushInTurn = (): void => findWritingShare(this.#clock).write(this.#flush);
+  readonly #flushInTurn = (): void => findWriteTimeSlice(this.#clock).write(this.#flush);
 
   #onBytes(bytes: Uint8Array): void {
     const now = this.#clock.now();
@@ -355,7 +355,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
       const ending = this.#tellEnd(reason);
-      if (this.#isClient) this.#share.runSliced(this.#peer.account ?? this.#peer.name, ending);
+      if (this.#isClient) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, ending);
       else finishNow(ending);
     });
   }
@@ -374,7 +374,7 @@ export interface LinkDeps {
   readonly owner: LinkOwner;
   readonly clock: Clock;
   readonly pool: SlabPool;
-  readonly share: ClientShare;
+  readonly scheduler: ClientScheduler;
   readonly unread?: UnreadBytes | undefined;
   readonly options: LinkOptions;
   /** When in each keep-alive period the links of this node tick. It differs between nodes, so that they do not all send at once. */

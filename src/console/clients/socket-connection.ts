@@ -20,7 +20,7 @@ import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
-import { findWritingShare } from '../../io/transport/writing-share.js';
+import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /** What a connection uses of its WebSocket. */
 export interface ClientSocket {
@@ -100,7 +100,7 @@ export class SocketConnection {
     this.#request = request;
     this.#onAdmitted = onAdmitted;
     this.#reader = new SlowReader(parts.unread, () => this.#terminate());
-    this.#outbox = new SocketOutbox(findWritingShare(parts.clock), {
+    this.#outbox = new SocketOutbox(findWriteTimeSlice(parts.clock), {
       write: (text) => {
         const isBehind = socket.bufferedAmount > 0;
         if (isBehind) this.#countQueued(1);

@@ -12,7 +12,7 @@ import { TurnBudget } from '../../core/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
 import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
-import { ReadingShare } from '../../io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../io/transport/transport-defaults.js';
 import { limitFrames } from '../../io/transport/websocket-limits.js';
 import type { ConsolePort } from '../access/console-port.js';
@@ -39,13 +39,13 @@ export class SocketListener {
   readonly #open = new Set<SocketConnection>();
   readonly #strangers: StrangerLimit;
   readonly #gauge: Gauge;
-  readonly #reading: ReadingShare;
+  readonly #reading: ReadTimeSlice;
   /** One message for each turn of the event loop, so that a fast client does not hold up the others. */
   readonly #server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
     maxPayload: 1024 * 1024,
-    // Fragments that follow a message are parsed a turn later, outside the share that `limitFrames` keeps.
+    // Fragments that follow a message are parsed a turn later, outside the time slice that `limitFrames` keeps.
     maxFragments: 1024,
     allowSynchronousEvents: false,
   });
@@ -60,7 +60,7 @@ export class SocketListener {
       streamItems: new TurnBudget(parts.clock, 65_536),
       dropped: consoleMetrics.socketDropped.in(metrics),
     };
-    this.#reading = new ReadingShare(parts.clock, deviceReading.readingMsMax);
+    this.#reading = new ReadTimeSlice(parts.clock, deviceReading.readingMsMax);
     this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#gauge = consoleMetrics.sockets.in(metrics);
   }

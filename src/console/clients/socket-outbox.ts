@@ -1,5 +1,5 @@
 import { textToBytes } from '../../core/text.js';
-import type { WritingShare } from '../../io/transport/writing-share.js';
+import type { WriteTimeSlice } from '../../io/transport/write-time-slice.js';
 import { toEventText } from './short-event.js';
 
 /** The JSON of a message. A long one is UTF-8 already. */
@@ -38,7 +38,7 @@ const lineFeed = 10;
 
 /** Keeps the messages of one WebSocket in their order while they wait: for the text of an earlier one, for their turn, or for the client. */
 export class SocketOutbox {
-  readonly #share: WritingShare;
+  readonly #timeSlice: WriteTimeSlice;
   readonly #socket: OutboxSocket;
   readonly #places = new Set<Place>();
   /** Short messages behind all places. */
@@ -59,8 +59,8 @@ export class SocketOutbox {
   /** What a running turn still writes. Later messages wait for the next one, so that other clients are served. */
   #stepsLeft = 0;
 
-  constructor(share: WritingShare, socket: OutboxSocket) {
-    this.#share = share;
+  constructor(timeSlice: WriteTimeSlice, socket: OutboxSocket) {
+    this.#timeSlice = timeSlice;
     this.#socket = socket;
   }
 
@@ -70,7 +70,7 @@ export class SocketOutbox {
   }
 
   send(text: SocketText): void {
-    this.#share.count(text.length);
+    this.#timeSlice.count(text.length);
     if (typeof text === 'string' && text.length <= shortLength) this.#addLine(text);
     else this.#add({ text, state: 'ready' });
     this.#proceed();
@@ -92,7 +92,7 @@ export class SocketOutbox {
     const copies = hasCapacity ? open : this.#openCopies(id, afterId);
     copies.ids.push(id);
     this.#waitingLength += copies.length;
-    this.#share.count(copies.length);
+    this.#timeSlice.count(copies.length);
     if (!hasCapacity) this.#proceed();
     return !hasCapacity;
   }
@@ -119,7 +119,7 @@ export class SocketOutbox {
   readonly #proceed = (): void => {
     if (!this.#hasTurnPlanned && this.#canWrite()) {
       this.#hasTurnPlanned = true;
-      this.#share.write(this.#takeTurn);
+      this.#timeSlice.write(this.#takeTurn);
     }
     while (this.#waitingLength > this.#socket.waitingMax() && this.#canWrite()) this.#writeNext();
   };
@@ -146,7 +146,7 @@ export class SocketOutbox {
     this.#stepsLeft = this.#canWrite() ? this.#stepsLeft - 1 : 0;
     if (this.#stepsLeft > 0) return true;
     this.#hasTurnPlanned = false;
-    if (this.#canWrite()) this.#share.writeLater(this.#proceed);
+    if (this.#canWrite()) this.#timeSlice.writeLater(this.#proceed);
     return false;
   };
 

@@ -45,7 +45,7 @@ export function sendMessages<Message extends {}>(
 
 /**
  * Like `for await`, which also keeps its last item while it waits. A hub handles a message in the step that has read it. Promise callbacks would run
- * after the share of the link is counted, so nothing would slow down an edge whose events cause much work.
+ * after the time slice of the link is counted, so nothing would slow down an edge whose events cause much work.
  */
 export async function receiveMessages<Message>(
   messages: AsyncIterable<Message>,

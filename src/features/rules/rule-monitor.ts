@@ -19,7 +19,7 @@ import { FailingTopics } from './machine/failing-topics.js';
 import { FailureRun } from './machine/failure-run.js';
 import { createRuleCounters } from './rule-counters.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
-import type { TenantShare } from './share/tenant-share.js';
+import type { TenantQuota } from './quota/tenant-quota.js';
 import { remedies } from './state/state-capacity.js';
 
 /** A failure with its wall-clock time. */
@@ -101,10 +101,10 @@ export class RuleMonitor {
   #hasLoggedStack = false;
   #longWorkLog: LimitedLog | undefined;
   readonly #deps: MonitorDeps;
-  readonly #share: TenantShare | undefined;
+  readonly #quota: TenantQuota | undefined;
 
-  constructor(rule: string, deps: MonitorDeps, share?: TenantShare) {
-    this.#share = share;
+  constructor(rule: string, deps: MonitorDeps, quota?: TenantQuota) {
+    this.#quota = quota;
     this.#rule = rule;
     this.#deps = deps;
   }
@@ -269,7 +269,7 @@ export class RuleMonitor {
     const { clock, logger } = this.#deps;
     this.counters.behind = (this.counters.behind ?? 0) + 1;
     this.#resetClocks ??= {
-      keys: new KeyLimit(warnEveryMs, this.#share?.repeatTables.create() ?? warnedKeysMax),
+      keys: new KeyLimit(warnEveryMs, this.#quota?.repeatTables.create() ?? warnedKeysMax),
       log: new LimitedLog(logger, clock),
     };
     if (!this.#resetClocks.keys.take(key, clock.now())) return;
@@ -316,7 +316,7 @@ export class RuleMonitor {
     this.refuse(
       topic,
       'has no capacity for latest values',
-      this.#share === undefined ? remedies.latest : remedies.tenant,
+      this.#quota === undefined ? remedies.latest : remedies.tenant,
     );
   }
 
@@ -333,7 +333,7 @@ export class RuleMonitor {
   /** Makes an error the last failure. */
   report(thrown: unknown, message?: RuleMessage): void {
     const text = ClusterError.from(thrown, 'handler-failed').message;
-    const error = this.#share === undefined ? text : copyText(text.slice(0, tenantFailure.charactersMax));
+    const error = this.#quota === undefined ? text : copyText(text.slice(0, tenantFailure.charactersMax));
     // Only a new cause and the first stack are logged: a wrong rule fails for every message, and the counter says how often.
     const stack = this.#hasLoggedStack ? {} : findStepStack(thrown);
     const hasStack = 'handlerStack' in stack;
@@ -364,9 +364,9 @@ export class RuleMonitor {
     this.#failures = {
       events: new FailureRun(),
       actions: new FailureRun(),
-      topics: new FailingTopics(this.#share === undefined ? 10_000 : 100),
+      topics: new FailingTopics(this.#quota === undefined ? 10_000 : 100),
       causes: new WarningLimit(3),
-      devices: new WarningLimit(this.#share === undefined ? 100 : 10),
+      devices: new WarningLimit(this.#quota === undefined ? 100 : 10),
       removeCheck: concerns?.addCheck(() => this.#findConcerns()),
     };
     return this.#failures;
@@ -404,7 +404,7 @@ export class RuleMonitor {
   }
 
   #toKept(value: unknown): unknown {
-    const fits = this.#share === undefined || toHeapBytes(value) <= tenantFailure.valueBytesMax;
+    const fits = this.#quota === undefined || toHeapBytes(value) <= tenantFailure.valueBytesMax;
     return fits ? value : '(too large to keep)';
   }
 

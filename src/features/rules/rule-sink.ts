@@ -6,7 +6,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { Claim, KeptEvent, SinkRole } from '../../state/sinks/api.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleSinks } from './runner-options.js';
-import type { SharedTable } from './share/shared-tables.js';
+import type { SharedTable } from './quota/shared-tables.js';
 
 /** Ids that a rule without state remembers on one node. */
 const idsMax = 20_000;

@@ -19,9 +19,9 @@ import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
 import { groupOf, RuleSink } from './rule-sink.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
-import { Backlog } from './share/backlog.js';
-import { messageToHeapBytes } from './share/heap-bytes.js';
-import { TenantShare } from './share/tenant-share.js';
+import { Backlog } from './quota/backlog.js';
+import { messageToHeapBytes } from './quota/heap-bytes.js';
+import { TenantQuota } from './quota/tenant-quota.js';
 import { answerAlarmRequests } from './state/answer-alarm-requests.js';
 import { stateKeyOf } from './state/alarm-topic.js';
 import { AlarmEnds } from './state/end-alarms.js';
@@ -61,7 +61,7 @@ export class RunningRule {
   /** Only with replication. */
   readonly #createOutputs: (() => KeptOutputs) | undefined;
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
-  readonly #share: TenantShare | undefined;
+  readonly #quota: TenantQuota | undefined;
   readonly #backlog: Backlog<BusEvent> | undefined;
   /** Only for a rule of the operator. */
   readonly #gate: EventGate | undefined;
@@ -94,18 +94,18 @@ export class RunningRule {
     this.rule = rule;
     this.#removed = new RemovedDevices(rule);
     const { sinks, clock } = deps;
-    this.#share = rule.budget && TenantShare.of(rule.budget);
-    this.monitor = new RuleMonitor(rule.name, deps, this.#share);
+    this.#quota = rule.budget && TenantQuota.of(rule.budget);
+    this.monitor = new RuleMonitor(rule.name, deps, this.#quota);
     this.pause(false);
-    if (this.#share) this.#cancel.listen(this.#share.suspension.changes.add(() => this.pause(this.#isPausedByPerson)));
+    if (this.#quota) this.#cancel.listen(this.#quota.suspension.changes.add(() => this.pause(this.#isPausedByPerson)));
     this.messages = new RuleMessages(rule.name, deps, this.monitor);
     this.#alarmEnds = new AlarmEnds(deps, this.monitor, (alarms) => void this.messages.announce(alarms));
-    this.#backlog = this.#share && this.#createBacklog(this.#share);
+    this.#backlog = this.#quota && this.#createBacklog(this.#quota);
     const gate = { clock, cancel: this.#cancel, monitor: this.monitor, isFull: this.#isFull, take: this.#complete };
     this.#gate = rule.meter && new EventGate(gate, rule.meter);
     if (sinks === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
-    this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#share?.idTables.create());
+    this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#quota?.idTables.create());
     if (deps.isPlain === true) return;
     this.#createOutputs = () => new KeptOutputs({ sinks, clock, cancel: this.#cancel, refused });
   }
@@ -178,7 +178,7 @@ export class RunningRule {
 
   pause(isAsked: boolean): void {
     this.#isPausedByPerson = isAsked;
-    const isPaused = isAsked || this.#share?.suspension.isOn === true;
+    const isPaused = isAsked || this.#quota?.suspension.isOn === true;
     if (isPaused !== this.#isPaused) this.keyed?.state.pause(isPaused);
     this.#isPaused = isPaused;
   }
@@ -234,8 +234,8 @@ export class RunningRule {
   }
 
   #createFacts(): RuleFacts {
-    const lease = must(this.#host().openFacts?.(this.#share), 'a host that knows devices');
-    return new RuleFacts({ ...this.#deps, monitor: this.monitor, share: this.#share, lease, isFull: this.#isFull });
+    const lease = must(this.#host().openFacts?.(this.#quota), 'a host that knows devices');
+    return new RuleFacts({ ...this.#deps, monitor: this.monitor, quota: this.#quota, lease, isFull: this.#isFull });
   }
 
   async #openJoins({ joins: plans, file }: CompiledRule): Promise<RuleJoins> {
@@ -243,7 +243,7 @@ export class RunningRule {
     const hasLatest = plans.some(({ kind }) => kind === 'latest');
     const joins = new RuleJoins(
       hasLatest
-        ? (this.#joins?.latest ?? new LatestValues(host.codec, this.#share?.keys, host.heapLimitBytes))
+        ? (this.#joins?.latest ?? new LatestValues(host.codec, this.#quota?.keys, host.heapLimitBytes))
         : undefined,
     );
     try {
@@ -339,7 +339,7 @@ export class RunningRule {
     const parts = {
       ...this.#deps,
       monitor,
-      account: this.#share?.keys,
+      account: this.#quota?.keys,
       heapLimitBytes: this.#deps.host?.heapLimitBytes,
     };
     this.#total =
@@ -372,7 +372,7 @@ export class RunningRule {
     return {
       ...parts,
       cluster,
-      share: this.#share,
+      quota: this.#quota,
       scheduler: this.#gate?.scheduler,
       createOutputs: this.#createOutputs,
     };
@@ -464,12 +464,12 @@ export class RunningRule {
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }
 
-  #createBacklog(share: TenantShare): Backlog<BusEvent> {
-    const isBusy = (): boolean => this.#running.size >= (share.hasBusySteps ? 1 : this.#options.concurrencyMax);
+  #createBacklog(quota: TenantQuota): Backlog<BusEvent> {
+    const isBusy = (): boolean => this.#running.size >= (quota.hasBusySteps ? 1 : this.#options.concurrencyMax);
     // The outputs of a rule with state wait in its outbox.
-    const mayRun = (): boolean => !share.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
+    const mayRun = (): boolean => !quota.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
     const { monitor } = this;
-    return new Backlog({ clock: this.#deps.clock, share, monitor, mayRun, run: (event) => void this.#complete(event) });
+    return new Backlog({ clock: this.#deps.clock, quota, monitor, mayRun, run: (event) => void this.#complete(event) });
   }
 
   /** An event waits for the facts of its device first, and then for its turn. */

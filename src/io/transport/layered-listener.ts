@@ -8,7 +8,7 @@ import type { Logger } from '../../core/logger.js';
 import type { Connection, Connections, ConnectionServer, PeerCertificate } from './connections.js';
 import type { Metrics } from '../metrics/api.js';
 import { throttleEnd } from './throttled-ends.js';
-import { ReadingShare } from './reading-share.js';
+import { ReadTimeSlice } from './read-time-slice.js';
 import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf } from './tcp-connections.js';
@@ -51,14 +51,14 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   /** Connections that were refused in a handshake, or took too long. */
   failed = 0;
   readonly #options: LayeredListenerOptions;
-  readonly #reading: ReadingShare;
+  readonly #reading: ReadTimeSlice;
   readonly #log: LimitedLog;
   readonly #pending = new Map<Socket, Stranger>();
   readonly #strangers: StrangerLimit;
 
   constructor(options: LayeredListenerOptions) {
     this.#options = options;
-    this.#reading = new ReadingShare(options.clock, deviceReading.readingMsMax);
+    this.#reading = new ReadTimeSlice(options.clock, deviceReading.readingMsMax);
     this.#log = new LimitedLog(options.logger, options.clock);
     const { port, handshakesMax: connectionsMax, handshakeMs: timeoutMs } = options;
     this.#strangers = new StrangerLimit(options, { port, connectionsMax, timeoutMs });

@@ -3,7 +3,7 @@ import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers, PeerCertificate } from './connections.js';
 import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';
-import type { ReadingShare } from './reading-share.js';
+import type { ReadTimeSlice } from './read-time-slice.js';
 import { findSystemCode } from './transport-errors.js';
 import { SlowReader, type UnreadBytes } from './unread-bytes.js';
 import { writeAtOnce } from './write-at-once.js';
@@ -14,7 +14,7 @@ export interface SocketConnectionDeps {
   readonly clock: Clock;
   readonly lingerMs: number;
   /** Shared with the other connections of its kind. */
-  readonly reading: ReadingShare;
+  readonly reading: ReadTimeSlice;
   /** Most bytes that are read from the socket and kept while the owner does not take them. */
   readonly heldBytesMax: number;
   /** Keeps the event loop awake for answers; `undefined` lets it sleep. */
@@ -45,7 +45,7 @@ export class SocketConnection implements Connection {
   readonly #socket: Duplex;
   readonly #clock: Clock;
   readonly #lingerMs: number;
-  readonly #reading: ReadingShare;
+  readonly #reading: ReadTimeSlice;
   readonly #heldBytesMax: number;
   readonly #awake: AwakeLoop | undefined;
   readonly #reset: () => void;

@@ -9,7 +9,7 @@ import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import type { AwakeLoop } from './awake-loop.js';
 import { throttleEnd } from './throttled-ends.js';
-import { ReadingShare } from './reading-share.js';
+import { ReadTimeSlice } from './read-time-slice.js';
 import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
 import { isLongPath, type ListenFailures, startListening } from './socket-listening.js';
@@ -56,7 +56,7 @@ export class TcpConnections implements Connections {
   readonly #isForClients: boolean;
   readonly #unread: UnreadBytes | undefined;
   readonly #buffer: Uint8Array;
-  readonly #reading: ReadingShare;
+  readonly #reading: ReadTimeSlice;
 
   constructor(options: TcpConnectionsOptions) {
     this.#clock = options.clock;
@@ -68,7 +68,7 @@ export class TcpConnections implements Connections {
     const faults = new FaultLog(options.clock, options.logger ?? silentLogger);
     this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults };
     this.#buffer = new Uint8Array(options.receiveBytesMax ?? receiveBufferBytes);
-    this.#reading = new ReadingShare(options.clock, options.readingMsMax ?? readingMsMax);
+    this.#reading = new ReadTimeSlice(options.clock, options.readingMsMax ?? readingMsMax);
   }
 
   listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {

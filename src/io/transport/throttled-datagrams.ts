@@ -1,16 +1,16 @@
 import type { DatagramHandler } from './datagrams.js';
-import type { ReadingShare } from './reading-share.js';
+import type { ReadTimeSlice } from './read-time-slice.js';
 
 /** Bytes that wait in one port. Each datagram also counts for the objects that hold it. */
 const waitingBytesMax = 4 * 1024 * 1024;
 const overheadBytes = 400;
 
 /**
- * Hands datagrams on within a share of the turn, in their order. Node reads dozens at once, and a socket for datagrams cannot be paused.
+ * Hands datagrams on within a time slice of the turn, in their order. Node reads dozens at once, and a socket for datagrams cannot be paused.
  * So the rest waits here, and `onDropped` gets the sender of each one for which there is no capacity.
  */
 export function throttleDatagrams(
-  reading: ReadingShare,
+  reading: ReadTimeSlice,
   handle: DatagramHandler,
   onDropped: (from: string) => void,
 ): DatagramHandler {

@@ -31,7 +31,7 @@ import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import type { AwakeLoop } from './awake-loop.js';
 import { throttleHandshakes } from './throttled-handshakes.js';
-import { ReadingShare } from './reading-share.js';
+import { ReadTimeSlice } from './read-time-slice.js';
 import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
 import { type ListenFailures, startListening } from './socket-listening.js';
@@ -76,7 +76,7 @@ const handshakesMax = 2048;
  */
 export class TlsConnections implements Connections {
   #options: TlsConnectionsOptions;
-  readonly #reading: ReadingShare;
+  readonly #reading: ReadTimeSlice;
   #context: SecureContext;
   readonly #servers = new Set<Server>();
   readonly #failures: ListenFailures;
@@ -87,7 +87,7 @@ export class TlsConnections implements Connections {
 
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
-    this.#reading = new ReadingShare(options.clock, readingMsMax);
+    this.#reading = new ReadTimeSlice(options.clock, readingMsMax);
     this.#context = createContext(secureOptions(options));
     const metrics = options.metrics ?? noMetrics;
     this.#faults = new FaultLog(options.clock, options.logger ?? silentLogger);

@@ -4,7 +4,7 @@ import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import type { Clock } from '../../core/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
 import { throttleRequests } from './throttled-requests.js';
-import { ReadingShare } from './reading-share.js';
+import { ReadTimeSlice } from './read-time-slice.js';
 import { deviceReading } from './transport-defaults.js';
 import { answerPings, limitFrames } from './websocket-limits.js';
 
@@ -22,7 +22,7 @@ export interface WebSocketLayerOptions {
 /** Carries a stream of bytes in binary WebSocket frames. The borders of frames mean nothing. */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
   const waiting = new WeakMap<Duplex, { readonly arrival: Arrival; readonly exit: LayerExit }>();
-  const reading = new ReadingShare(clock, deviceReading.readingMsMax);
+  const reading = new ReadTimeSlice(clock, deviceReading.readingMsMax);
   const refuse = (stream: Duplex, status: string, reason: string): void => {
     const answer = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
     stream.end(answer, () => waiting.get(stream)?.exit.refuse(reason));

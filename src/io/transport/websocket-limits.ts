@@ -3,18 +3,18 @@ import type { Writable } from 'node:stream';
 import type { WebSocket } from 'ws';
 import { assert } from '../../core/assert.js';
 import { readField } from '../../core/errors.js';
-import type { ReadingShare } from './reading-share.js';
+import type { ReadTimeSlice } from './read-time-slice.js';
 
 /** A message may have this many fragments of any size. Beyond them, they must have `bytesLeast` on average. */
 const freeFragments = 64;
 const bytesLeast = 64;
 
 /**
- * Parses the frames of a client within a share of the turn. Pings and empty frames never reach the reader of the messages, so its pauses do not slow them down.
+ * Parses the frames of a client within a time slice of the turn. Pings and empty frames never reach the reader of the messages, so its pauses do not slow them down.
  * It also closes a client that sends a message in very many tiny fragments. The package `ws` keeps an object for each, which costs far more than the bytes that
  * limits count, and its option `maxFragments` cannot tell them from the many large fragments of an honest client. It has no hook for either, so this wraps its receiver.
  */
-export function limitFrames(socket: Pick<WebSocket, 'terminate'>, reading: ReadingShare): void {
+export function limitFrames(socket: Pick<WebSocket, 'terminate'>, reading: ReadTimeSlice): void {
   const receiver = readField(socket, '_receiver');
   const parse = readField(receiver, '_write');
   assert(typeof parse === 'function', 'a WebSocket with a receiver');

@@ -67,7 +67,7 @@ export function checkTenantSources(sources: readonly { readonly text: string }[]
   throw new ClusterError('too-large', `a tenant can send ${resourcesMax} files with ${lengthMax} characters`);
 }
 
-/** Throws `too-large` if a tenant would have more than its share of the resources. */
+/** Throws `too-large` if a tenant would have more than its quota of the resources. */
 export function checkTenantShares(resources: ResourceSet): void {
   const shares = new Map<string, { count: number; length: number; histories: number; receivers: number }>();
   for (const resource of resources.values()) {

@@ -44,7 +44,7 @@ export interface SinkQueueDeps {
   readonly explain: () => Silence;
   readonly clock: Clock;
   readonly concerns: Concerns;
-  /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its share is low. */
+  /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its quota is low. */
   readonly hasWindow?: boolean;
   /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined;

@@ -6,7 +6,7 @@ import type { Payer } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { LinkAccounts } from '../../../src/cluster/rpc/serving/link-accounts.js';
 import type { DeviceClient, Sessions } from '../../../src/features/devices/api/device.js';
-import { ClientShares } from '../../../src/features/devices/gateway/client-shares.js';
+import { ClientCharges } from '../../../src/features/devices/gateway/client-charges.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 const limitBytes = 1e8;
@@ -119,7 +119,7 @@ describe('the backstop of the heap guard', () => {
     const node = new Node();
     const sessions = { of: () => [], find: () => undefined } as unknown as Sessions;
     const client = { close: (reason: string) => void node.closed.push(reason) } as unknown as DeviceClient;
-    new ClientShares({ usage: node.usage, sessions, payerOf: payer, countsClients: true }).enter(client, 'p/d');
+    new ClientCharges({ usage: node.usage, sessions, payerOf: payer, countsClients: true }).enter(client, 'p/d');
     assert.deepEqual(await node.collect(50, 91), { overloaded: 1 });
   });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { takeoverDeliveriesMax, tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
 import { Budget } from '../../../src/expression/budget.js';
-import { TenantShare } from '../../../src/features/rules/share/tenant-share.js';
+import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
@@ -130,7 +130,7 @@ describe('the work that a tenant with many rules causes in one turn', () => {
     await site.plant.pass(1000);
     const [client, out] = [await site.connect('admin@acme', 'one'), watch('/out')];
     const budget = Budget.of(site.node.parts.clock, 'acme');
-    const { events } = TenantShare.of(budget);
+    const { events } = TenantQuota.of(budget);
     const refuse = events.refuse.bind(events);
     let errorCount = 0;
     events.refuse = () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { ClientShare } from '../../../src/cluster/link/client-share.js';
+import { ClientScheduler } from '../../../src/cluster/link/client-scheduler.js';
 import { FrameIntake } from '../../../src/cluster/link/frame-intake.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
@@ -10,9 +10,9 @@ function toFrames(lengths: readonly number[]): Uint8Array {
   return Uint8Array.from(lengths.flatMap((length, at) => [0, length >> 8, length, ...Array(length).fill(at)]));
 }
 
-function open(share: ClientShare, login: string, onBytes?: () => void) {
+function open(scheduler: ClientScheduler, login: string, onBytes?: () => void) {
   const side = { got: new Array<number>(), isPaused: false };
-  const intake = new FrameIntake(share, {
+  const intake = new FrameIntake(scheduler, {
     connection: { pause: () => (side.isPaused = true), resume: () => (side.isPaused = false) },
     receive: (bytes) => {
       side.got.push(...bytes);
@@ -30,7 +30,7 @@ describe('the intake of a link', () => {
     const lengths = fc.array(fc.constantFrom(0, 1, 6, 6, 6, 6, 257), { minLength: 300, maxLength: 400 });
     const property = fc.property(lengths, fc.integer({ min: 1, max: 20_000 }), (all, chunkBytes) => {
       const clock = new Simulator({ seed: 1 });
-      const { side, intake } = open(new ClientShare(clock), 'a');
+      const { side, intake } = open(new ClientScheduler(clock), 'a');
       const bytes = toFrames(all);
       for (let at = 0; at < bytes.length; at += chunkBytes) {
         const chunk = bytes.slice(at, at + chunkBytes);
@@ -46,19 +46,19 @@ describe('the intake of a link', () => {
 
   it('serves another login before the many links of one have had their turn', () => {
     const clock = new Simulator({ seed: 1 });
-    const share = new ClientShare(clock);
+    const scheduler = new ClientScheduler(clock);
     const order: string[] = [];
-    for (let count = 0; count < 10; count += 1) open(share, 'many', () => order.push('many')).intake.add(flood);
+    for (let count = 0; count < 10; count += 1) open(scheduler, 'many', () => order.push('many')).intake.add(flood);
     order.length = 0;
-    open(share, 'one', () => order.push('one')).intake.add(toFrames([6]));
+    open(scheduler, 'one', () => order.push('one')).intake.add(toFrames([6]));
     clock.run(1);
     assert.equal(order.indexOf('one'), 1);
   });
 
-  it('gives no second share to a turn in which a step was long', () => {
+  it('gives no second time slice to a turn in which a step was long', () => {
     const clock = new SpentClock();
     let steps = 0;
-    const { side, intake } = open(new ClientShare(clock), 'a', () => clock.spend((steps += 1) === 1 ? 50 : 1));
+    const { side, intake } = open(new ClientScheduler(clock), 'a', () => clock.spend((steps += 1) === 1 ? 50 : 1));
     intake.add(flood);
     clock.endTurn();
     assert.equal(steps, 1);
@@ -68,7 +68,7 @@ describe('the intake of a link', () => {
 
   it('reports the end of its connection after the frames that wait', () => {
     const clock = new Simulator({ seed: 1 });
-    const { side, intake } = open(new ClientShare(clock), 'a');
+    const { side, intake } = open(new ClientScheduler(clock), 'a');
     let bytesAtEnd = 0;
     intake.add(flood);
     intake.afterWaiting(() => (bytesAtEnd = side.got.length));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { setImmediate as settle } from 'node:timers/promises';
-import { ClientShare } from '../../../src/cluster/link/client-share.js';
+import { ClientScheduler } from '../../../src/cluster/link/client-scheduler.js';
 import { FrameIntake } from '../../../src/cluster/link/frame-intake.js';
 import { CreditedQueue } from '../../../src/cluster/rpc/credited-queue.js';
 import { receiveMessages } from '../../../src/features/edge/carry-messages.js';
@@ -27,7 +27,7 @@ describe('the messages of an edge at its hub', () => {
       handled += 1;
       clock.spend(3);
     });
-    const intake = new FrameIntake(new ClientShare(clock), {
+    const intake = new FrameIntake(new ClientScheduler(clock), {
       connection: { pause: () => undefined, resume: () => undefined },
       receive: ({ length }) => {
         for (let at = 0; at < length; at += frameBytes) queue.push((read += 1));
@@ -43,7 +43,7 @@ describe('the messages of an edge at its hub', () => {
     }
   });
 
-  it('reach the subscriptions while the share of their link is counted', async () => {
+  it('reach the subscriptions while the time slice of their link is counted', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     let isCounted = false;

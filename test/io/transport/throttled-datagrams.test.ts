@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { throttleDatagrams } from '../../../src/io/transport/throttled-datagrams.js';
-import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
 import { TurnClock } from './turn-clock.js';
 
 describe('datagrams that come together', () => {
@@ -9,7 +9,7 @@ describe('datagrams that come together', () => {
     const handled: number[] = [];
     const dropped: number[] = [];
     const receive = throttleDatagrams(
-      new ReadingShare(clock, 2),
+      new ReadTimeSlice(clock, 2),
       (_from, [number = -1]) => {
         handled.push(number);
         clock.pass(1);

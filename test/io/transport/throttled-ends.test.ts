@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readField } from '../../../src/core/errors.js';
 import { Pending } from '../../../src/core/pending.js';
 import { endsPerTurn, throttleEnd } from '../../../src/io/transport/throttled-ends.js';
-import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
 import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
 import { TurnClock } from './turn-clock.js';
 
@@ -24,7 +24,7 @@ function toConnection(socket: Socket, clock: TurnClock, writesAtOnce: boolean): 
     socket,
     clock,
     lingerMs: 1000,
-    reading: new ReadingShare(clock, 1000),
+    reading: new ReadTimeSlice(clock, 1000),
     heldBytesMax: 1000,
     awake: undefined,
     remote: 'client',

@@ -4,7 +4,7 @@ import { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
 import { answerPings, limitFrames } from '../../../src/io/transport/websocket-limits.js';
 import { TurnClock } from './turn-clock.js';
 
@@ -29,9 +29,9 @@ async function accept(): Promise<{ socket: WebSocket; below: Duplex; written: Bu
 }
 
 describe('the frames of WebSocket clients', () => {
-  it('wait for later turns when the share is spent, also those of a client that has gone', async () => {
+  it('wait for later turns when the time slice is spent, also those of a client that has gone', async () => {
     const clock = new TurnClock();
-    const reading = new ReadingShare(clock, 2);
+    const reading = new ReadTimeSlice(clock, 2);
     const seen: string[] = [];
     for (const name of ['a', 'b']) {
       const { socket, below } = await accept();

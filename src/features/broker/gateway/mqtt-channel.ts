@@ -6,7 +6,7 @@ import { atGridBefore } from '../../../core/time/grid.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
 import type { Stranger } from '../../../io/transport/stranger-limit.js';
-import { findWritingShare, type WritingShare } from '../../../io/transport/writing-share.js';
+import { findWriteTimeSlice, type WriteTimeSlice } from '../../../io/transport/write-time-slice.js';
 
 /** Handles what a channel receives. */
 export interface ChannelOwner {
@@ -49,9 +49,9 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
   readonly #take = (packet: Uint8Array): FrameAnswer => this.#onFrame(packet);
-  readonly #share: WritingShare;
+  readonly #timeSlice: WriteTimeSlice;
   readonly #writeNow = (): void => this.#write();
-  readonly #flush = (): void => this.#share.write(this.#writeNow);
+  readonly #flush = (): void => this.#timeSlice.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
   #stranger: Stranger | undefined;
   /** Made for each write. A list that waits for the next one would reach the old heap, and take its packets along. */
@@ -82,7 +82,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#deps = deps;
     this.#stranger = stranger;
     this.#framer = new PacketFramer(packetBytesMax);
-    this.#share = findWritingShare(deps.clock);
+    this.#timeSlice = findWriteTimeSlice(deps.clock);
     this.#heardAt = deps.clock.now();
     this.#readingAt = this.#heardAt;
   }
@@ -149,7 +149,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.#waiting === undefined) this.#waiting = [bytes];
     else this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
-    this.#share.countChunk(bytes);
+    this.#timeSlice.countChunk(bytes);
     if (this.#flushDue) return;
     this.#flushDue = true;
     this.#deps.clock.afterTurn(this.#flush);
@@ -184,7 +184,7 @@ export class MqttChannel implements ConnectionHandlers {
       }
     }
     this.#readingAt = this.#heardAt;
-    if (!this.#share.isBehind) return this.#settle(this.#framer.push(bytes, this.#take));
+    if (!this.#timeSlice.isBehind) return this.#settle(this.#framer.push(bytes, this.#take));
     this.#unread = new Uint8Array(bytes);
     this.#beginRest();
     this.#pauseIfDue();
@@ -192,7 +192,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   #beginRest(): void {
     this.#rest = 'yes';
-    this.#share.readLater(() => this.#endRest());
+    this.#timeSlice.readLater(() => this.#endRest());
   }
 
   #endRest(): void {
@@ -210,7 +210,7 @@ export class MqttChannel implements ConnectionHandlers {
   #onFrame(bytes: Uint8Array): FrameAnswer {
     const answer = this.#owner?.onFrame(bytes) ?? 'stop';
     if (this.closed) return 'stop';
-    if (answer !== 'more' || !this.#share.mustWait(this.#readingAt)) return answer;
+    if (answer !== 'more' || !this.#timeSlice.mustWait(this.#readingAt)) return answer;
     this.#beginRest();
     return 'wait';
   }

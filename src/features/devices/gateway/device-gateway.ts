@@ -45,7 +45,7 @@ import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machi
 import { Usage } from '../../../cluster/access/usage.js';
 import type { ServiceAnswers } from './service-answers.js';
 import { findTimeField } from '../models/own-time.js';
-import { ClientShares } from './client-shares.js';
+import { ClientCharges } from './client-charges.js';
 
 /** A client, and the device if the caller knows it. */
 interface Sender {
@@ -135,10 +135,10 @@ export class DeviceGateway implements Startable {
       { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
     const { usage = new Usage({ clock }), payerOf = (user) => toPayer(deps.component, user, options.quotas) } = deps;
-    const shares = new ClientShares({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
+    const charges = new ClientCharges({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
     const isShared = deps.component.isShared === true;
     this.#devices = new OnlineDevices({
-      shares,
+      charges,
       host,
       sessions,
       counters,
@@ -151,7 +151,7 @@ export class DeviceGateway implements Startable {
     });
     this.#inboxes = {
       clock,
-      shares,
+      charges,
       protocol,
       // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),

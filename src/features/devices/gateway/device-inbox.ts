@@ -57,9 +57,9 @@ export class DeviceInbox {
 
   /** Counts the client for its user, unless it must log in first. */
   start(): void {
-    const { shares, needsLogin, isShared } = this.#deps;
+    const { charges, needsLogin, isShared } = this.#deps;
     if (needsLogin && !isShared) return;
-    if (shares.enter(this.#client, this.#client.user ?? '') !== undefined) this.#closeAsOverloaded();
+    if (charges.enter(this.#client, this.#client.user ?? '') !== undefined) this.#closeAsOverloaded();
   }
 
   #closeAsOverloaded(): void {
@@ -99,28 +99,28 @@ export class DeviceInbox {
       devices.heard(session, { device });
       return 'granted';
     }
-    const shares = mayOnlyWatch && !this.claims.hasSpokenFor(device);
-    if (shares) this.claims.watch(device);
-    if (shares && session !== undefined) return 'granted';
+    const charges = mayOnlyWatch && !this.claims.hasSpokenFor(device);
+    if (charges) this.claims.watch(device);
+    if (charges && session !== undefined) return 'granted';
     const refuse = (outcome: SubscribeOutcome): SubscribeOutcome => {
       counters.filtersRefused += 1;
       if (outcome === 'overloaded') host.reportDrop(device, `no capacity for the commands of ${this.#client.clientId}`);
       return outcome;
     };
-    if (this.#waiting.isCrowded && this.#client.isPooled !== true) return shares ? 'granted' : refuse('overloaded');
+    if (this.#waiting.isCrowded && this.#client.isPooled !== true) return charges ? 'granted' : refuse('overloaded');
     const open = (verdict: DeviceVerdict, where: Whereabouts): SubscribeOutcome => {
       if (verdict !== 'admitted') return refuse('not-authorized');
       const previous = sessions.find(device);
-      if (shares && (where === 'elsewhere' || previous !== undefined)) return 'granted';
+      if (charges && (where === 'elsewhere' || previous !== undefined)) return 'granted';
       return this.#open({ device }, previous, where) === undefined ? refuse('overloaded') : 'granted';
     };
     const verdict = host.admit(device);
-    const where = shares ? host.visits.find(this.claims.toVisit(device)) : 'here';
+    const where = charges ? host.visits.find(this.claims.toVisit(device)) : 'here';
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
     const finish = async (): Promise<void> => {
       const [answer, found] = await Promise.all([verdict, where, this.#waiting.tail]);
       // On a broker, a client that is no known device may still watch the topics.
-      const mayStay = open(answer, found) === 'granted' || shares || (isShared && answer === 'not-authorized');
+      const mayStay = open(answer, found) === 'granted' || charges || (isShared && answer === 'not-authorized');
       if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
     };
     void this.#waiting.hold(finish());
@@ -168,7 +168,7 @@ export class DeviceInbox {
   }
 
   #decode(message: TransportMessage): Outcome {
-    const refusal = this.#deps.shares.takeMessage(this.#client, message.payload.length);
+    const refusal = this.#deps.charges.takeMessage(this.#client, message.payload.length);
     if (refusal !== undefined) {
       return this.#refuse(message, refusal.limit === 'messageBytesMax' ? 'payload-invalid' : 'overloaded', refusal.why);
     }
@@ -459,8 +459,8 @@ export class DeviceInbox {
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
     if (why === undefined) {
-      const { shares, isShared } = this.#deps;
-      const full = isShared || this.#isClosed ? undefined : shares.enter(this.#client, orderKeyOf(device));
+      const { charges, isShared } = this.#deps;
+      const full = isShared || this.#isClosed ? undefined : charges.enter(this.#client, orderKeyOf(device));
       if (full !== undefined) {
         this.#closeAsOverloaded();
         return this.#refuse(message, 'overloaded', full.why);

@@ -2,7 +2,7 @@ import type { Revocations } from '../../../cluster/access/revocations.js';
 import type { Clock } from '../../../core/clock.js';
 import type { DeviceClient, DeviceLogin, MessageOutcome } from '../api/device.js';
 import type { Products } from '../api/node-products.js';
-import type { ClientShares } from './client-shares.js';
+import type { ClientCharges } from './client-charges.js';
 import type { DeviceCommands } from './device-commands.js';
 import type { DevicePublisher } from './device-publisher.js';
 import type { QuestionDeps } from './directory-questions.js';
@@ -22,7 +22,7 @@ export interface InboxDeps extends QuestionDeps {
   readonly products: Products | undefined;
   readonly commands: DeviceCommands;
   readonly publisher: DevicePublisher;
-  readonly shares: ClientShares;
+  readonly charges: ClientCharges;
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;
   readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;

@@ -16,12 +16,12 @@ import type { Products } from '../api/node-products.js';
 import { refToName } from '../directory/device-name.js';
 import type { GatewayHost, Relay } from '../directory/gateway-host.js';
 import type { GatewayCounters } from './gateway-counters.js';
-import type { ClientShares } from './client-shares.js';
+import type { ClientCharges } from './client-charges.js';
 
 /** What the online devices of a gateway need. */
 export interface OnlineDevicesDeps {
   readonly host: GatewayHost;
-  readonly shares: ClientShares;
+  readonly charges: ClientCharges;
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
@@ -99,7 +99,7 @@ export class OnlineDevices {
   remove(client: DeviceClient, end: ClientEnd | 'kicked'): void {
     for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
     this.#clients.delete(client);
-    this.#deps.shares.leave(client);
+    this.#deps.charges.leave(client);
   }
 
   /** The login of a client has ended. */
@@ -110,13 +110,13 @@ export class OnlineDevices {
 
   /** Gives a device to a client. Returns `undefined` if there is no capacity, or the client has gone. For `givesWay` and `topic` see `DevicePort`. */
   open(origin: DeviceOrigin, client: DeviceClient, givesWay = false, topic?: string): DeviceSession | undefined {
-    const { sessions, shares } = this.#deps;
+    const { sessions, charges } = this.#deps;
     // A device that comes back before its old connection has ended needs no more capacity.
-    const hasCapacity = sessions.find(origin.device) !== undefined || shares.hasCapacityForDevice(client);
+    const hasCapacity = sessions.find(origin.device) !== undefined || charges.hasCapacityForDevice(client);
     const session = hasCapacity && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
     if (session === undefined || this.#states.has(session)) return session;
     this.#deps.counters.online += 1;
-    shares.countDevice(session, 1);
+    charges.countDevice(session, 1);
     this.#attach(session, origin, givesWay, topic);
     return session;
   }
@@ -168,7 +168,7 @@ export class OnlineDevices {
 
   #onSession(event: SessionEvent): void {
     if (event.kind !== 'replaced') return;
-    this.#deps.shares.countDevice(event.previous, -1);
+    this.#deps.charges.countDevice(event.previous, -1);
     const state = this.#states.get(event.previous);
     if (!this.#states.delete(event.previous)) return;
     this.#deps.onGone(event.previous);
@@ -214,7 +214,7 @@ export class OnlineDevices {
     const { sessions, counters, onGone } = this.#deps;
     const state = this.#states.get(session);
     if (!sessions.close(session)) return;
-    this.#deps.shares.countDevice(session, -1);
+    this.#deps.charges.countDevice(session, -1);
     this.#states.delete(session);
     onGone(session);
     counters[reason === 'moved' ? 'moved' : 'offline'] += 1;

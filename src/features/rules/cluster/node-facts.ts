@@ -9,7 +9,7 @@ import { nameToRef } from '../../devices/api/device-names.js';
 import { loadDevices } from '../../devices/api/directory.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import { DeviceCache, type FactsLease } from '../facts/device-cache.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 
 /** Created with the first rule of a node that reads its device. */
 export const nodeFactsOf = perNode('facts of devices', (node) => new NodeFacts(node));
@@ -24,9 +24,9 @@ class NodeFacts {
     this.#node = node;
   }
 
-  open(tenant: string | undefined, share: TenantShare | undefined): FactsLease {
+  open(tenant: string | undefined, quota: TenantQuota | undefined): FactsLease {
     const { states } = (this.#following ??= this.#follow());
-    const used = this.#caches.get(tenant) ?? { cache: this.#createCache(share), leaseCount: 0 };
+    const used = this.#caches.get(tenant) ?? { cache: this.#createCache(quota), leaseCount: 0 };
     this.#caches.set(tenant, used);
     used.leaseCount += 1;
     return {
@@ -50,14 +50,14 @@ class NodeFacts {
     this.#following = undefined;
   }
 
-  #createCache(share: TenantShare | undefined): DeviceCache {
+  #createCache(quota: TenantQuota | undefined): DeviceCache {
     const node = this.#node;
     const bytesMax = (hostOf(node).environment.readHeap?.().limitBytes ?? readHeapLimit()) / 16;
     return new DeviceCache({
       clock: node.parts.clock,
       logger: node.parts.logger,
-      account: share?.events,
-      findBytesMax: () => (share === undefined ? bytesMax : share.events.bytesMax / 2),
+      account: quota?.events,
+      findBytesMax: () => (quota === undefined ? bytesMax : quota.events.bytesMax / 2),
       readDevice: async (name) => ({
         ...(await outsideCalls(() => readWholeInfo(node, name))),
         model: productsOf(node).find(nameToRef(name).product)?.model,

@@ -11,7 +11,7 @@ import { createDeviceFeed } from '../totals/device-feed.js';
 import { eachPresent, readReports } from './each-present.js';
 import { createLocalHost } from './local-host.js';
 import { nodeFactsOf } from './node-facts.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { concernsOf } from '../../../host/concerns.js';
@@ -84,7 +84,7 @@ export async function startRunner(
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),
-      openFacts: (share: TenantShare | undefined) => nodeFactsOf(node).open(tenant, share),
+      openFacts: (quota: TenantQuota | undefined) => nodeFactsOf(node).open(tenant, quota),
       eachPresent: (patterns: readonly string[]) => eachPresent(node, tenant, patterns),
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),

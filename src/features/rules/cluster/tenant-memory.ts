@@ -5,7 +5,7 @@ import { Budget } from '../../../expression/budget.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
-import { TenantShare } from '../share/tenant-share.js';
+import { TenantQuota } from '../quota/tenant-quota.js';
 import { ruleMetrics } from './rule-metrics.js';
 
 interface Watch {
@@ -32,24 +32,24 @@ export function limitTenantMemory(node: HostNode, tenant: string): () => void {
 }
 
 function startWatch({ parts }: HostNode, tenant: string): () => void {
-  const share = TenantShare.of(Budget.of(parts.clock, tenant));
-  share.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? usualRuleBytes;
+  const quota = TenantQuota.of(Budget.of(parts.clock, tenant));
+  quota.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? usualRuleBytes;
   const unlisten = parts.access.whenTenants(() =>
-    share.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
+    quota.suspension.set(parts.access.findTenant(tenant)?.phase !== undefined),
   );
   // The metrics still have the counts of the tenant's earlier rules.
-  for (const account of share.accounts) account.overCount = 0;
+  for (const account of quota.accounts) account.overCount = 0;
   const log = new LimitedLog(parts.logger, parts.clock, 1);
   const told = new Map<string, number>();
   const warn = (): void => {
-    for (const { part, overCount } of share.accounts) {
+    for (const { part, overCount } of quota.accounts) {
       if (overCount === (told.get(part) ?? 0)) continue;
       told.set(part, overCount);
       log.warn('the rules of a tenant have no memory left: raise its ruleMax', { tenant, part });
     }
   };
   const cancelLook = onGrid(parts.clock, lookMs, warn);
-  const metrics = new CounterMetrics(parts, () => toReadings(share, tenant));
+  const metrics = new CounterMetrics(parts, () => toReadings(quota, tenant));
   return () => {
     unlisten();
     cancelLook();
@@ -58,7 +58,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   };
 }
 
-function toReadings({ accounts }: TenantShare, tenant: string): CounterReading[] {
+function toReadings({ accounts }: TenantQuota, tenant: string): CounterReading[] {
   const overflows = Object.fromEntries(accounts.map(({ part, overCount }) => [part, overCount]));
   return [
     ...accounts.map(({ part, bytes }) => ruleMetrics.tenantBytes.reading(bytes, { tenant, part })),

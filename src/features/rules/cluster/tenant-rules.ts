@@ -10,7 +10,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { toClusterName } from '../../../core/tenant-names.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleRunnerDeps, RuleSinks } from '../runner-options.js';
-import { meterDeliveries } from '../share/metered-deliveries.js';
+import { meterDeliveries } from '../quota/metered-deliveries.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
 

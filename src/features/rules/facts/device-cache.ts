@@ -8,7 +8,7 @@ import { nextTurn, sleep } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { LastValue } from '../../devices/api/device-facts.js';
 import type { ReportOrder } from '../../../core/report-order.js';
-import type { MemoryAccount } from '../share/tenant-share.js';
+import type { MemoryAccount } from '../quota/tenant-quota.js';
 import {
   findReportMs,
   type KnownDevice,

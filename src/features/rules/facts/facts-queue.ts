@@ -8,7 +8,7 @@ import { sleep } from '../../../core/time/waiting.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import type { MemoryAccount } from '../share/tenant-share.js';
+import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { KnownDevice } from './known-device.js';
 
 /** What a queue needs. */

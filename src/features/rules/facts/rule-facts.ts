@@ -10,8 +10,8 @@ import type { RunActions } from '../flow/flow-runner.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
@@ -26,7 +26,7 @@ type TakeEvent = (event: BusEvent, id?: string, isOwn?: boolean) => void | Promi
 /** What the facts of a rule need. */
 export interface RuleFactsDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
-  readonly share: TenantShare | undefined;
+  readonly quota: TenantQuota | undefined;
   readonly lease: FactsLease;
   /** See `FactsQueueDeps`. */
   isFull(): boolean;
@@ -57,7 +57,7 @@ export class RuleFacts {
     this.#deps = deps;
     const load = (device: string): Promise<KnownDevice> => this.#load(device);
     const create = (isFull: () => boolean): FactsQueue =>
-      new FactsQueue({ ...deps, account: deps.share?.events, load, isFull });
+      new FactsQueue({ ...deps, account: deps.quota?.events, load, isFull });
     this.#queues = [
       create(() => deps.isFull() || this.#lacksSteps()),
       create(() => deps.isFull()),
@@ -202,12 +202,12 @@ export class RuleFacts {
 
   /** A tenant pays for joining the latest values of each event. */
   #lacksSteps(): boolean {
-    return this.#needsValues && this.#deps.share?.budget.isLowFor('event') === true;
+    return this.#needsValues && this.#deps.quota?.budget.isLowFor('event') === true;
   }
 
   #attach<Message extends RuleMessage>(message: Message, known: KnownDevice): Message {
     if (this.#needsValues && !this.#lacksSteps()) {
-      this.#deps.share?.budget.take(Math.min(stepsMax, toHeapBytes(known.values) / bytesPerStep));
+      this.#deps.quota?.budget.take(Math.min(stepsMax, toHeapBytes(known.values) / bytesPerStep));
     }
     return { ...message, facts: Object.assign(toFacts(known, this.#names, message), message.facts) };
   }

@@ -1,8 +1,8 @@
 import type { Budget } from '../../../expression/budget.js';
 import type { RuleValue } from '../api.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
-import { withShare } from '../share/shared-times.js';
-import { TenantShare } from '../share/tenant-share.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
+import { withQuota } from '../quota/shared-times.js';
+import { TenantQuota } from '../quota/tenant-quota.js';
 import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.js';
 
 const actionSteps = 30;
@@ -29,17 +29,17 @@ export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
 
 /** Makes a filter of a tenant's rule keep its keys in the memory of that tenant. */
 export function meterFilter(create: CreateNode, budget: Budget): CreateNode {
-  return (context) => create(withShare(context, TenantShare.of(budget)));
+  return (context) => create(withQuota(context, TenantQuota.of(budget)));
 }
 
 function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget): StepWork {
-  const share = TenantShare.of(budget);
-  const { steps, suspension } = share;
+  const quota = TenantQuota.of(budget);
+  const { steps, suspension } = quota;
   return {
     ...work,
     create: (context) => {
       const node = work.create(
-        withShare({ ...context, select: context.select && meterValue(context.select, budget) }, share),
+        withQuota({ ...context, select: context.select && meterValue(context.select, budget) }, quota),
       );
       return {
         kind: node.kind,
@@ -75,7 +75,7 @@ function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
   };
 }
 
-/** The items are paid before the first one runs, because optional steps go on when the share is used up. */
+/** The items are paid before the first one runs, because optional steps go on when the quota is used up. */
 function meterItems(itemsOf: RuleValue, stepsForEach: number, budget: Budget): RuleValue {
   return (message) => {
     const items = itemsOf(message);

@@ -4,7 +4,7 @@ import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import type { WorkMeter } from '../../../expression/work-meter.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { RuleScheduler } from './rule-scheduler.js';
 import { WaitingQueue } from './waiting-queue.js';
 

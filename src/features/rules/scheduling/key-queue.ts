@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import type { ForwardedEvent } from '../state/event-forwarder.js';
 import type { OwnedSlot } from '../state/owned-slot.js';
 import type { RuleScheduler } from './rule-scheduler.js';

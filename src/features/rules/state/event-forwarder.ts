@@ -5,7 +5,7 @@ import { Pending } from '../../../core/pending.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import { readList, type RuleRole, writeList } from './rule-role.js';
 
 /** What the forwarder needs. */
@@ -15,7 +15,7 @@ export interface ForwarderDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly clockId: number;
-  readonly share?: TenantShare | undefined;
+  readonly quota?: TenantQuota | undefined;
 }
 
 /** Longest wait of an event for the owner of its key. */
@@ -122,7 +122,7 @@ export class EventForwarder {
 
   /** An event with an id needs only one free byte of its tenant. Otherwise one that is larger than the whole capacity could never pass. */
   #findRefusal(bytes: number, hasId: boolean): ClusterError | undefined {
-    const account = this.#deps.share?.events;
+    const account = this.#deps.quota?.events;
     if (account?.hasCapacity(hasId ? 1 : bytes) === false) return account.refuse();
     if (this.#bytes + bytes <= waitingBytesMax) return undefined;
     return new ClusterError('overloaded', 'too many events wait for the owners of their keys');
@@ -174,7 +174,7 @@ export class EventForwarder {
 
   #count(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#deps.share !== undefined) this.#deps.share.events.bytes += bytes;
+    if (this.#deps.quota !== undefined) this.#deps.quota.events.bytes += bytes;
   }
 
   #lose(count: number, error: unknown): void {

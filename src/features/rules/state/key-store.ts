@@ -9,8 +9,8 @@ import { WakeList } from '../machine/wake-list.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import { KeyMemory } from '../share/key-memory.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import { KeyMemory } from '../quota/key-memory.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import { type IdleKey, IdleKeys } from './idle-keys.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
@@ -26,7 +26,7 @@ export interface KeyStoreDeps {
   readonly monitor: RuleMonitor;
   readonly keysMax: number;
   readonly capacity: StateCapacity;
-  readonly share?: TenantShare | undefined;
+  readonly quota?: TenantQuota | undefined;
 }
 
 /** A key that is decoded only when it is read. */
@@ -66,7 +66,7 @@ export class KeyStore {
   constructor(deps: KeyStoreDeps, machine: RuleMachine) {
     this.#deps = deps;
     this.machine = machine;
-    this.memory = deps.share && new KeyMemory(deps.share);
+    this.memory = deps.quota && new KeyMemory(deps.quota);
   }
 
   /** True if the next write should not wait. A single key may stay decoded, or each of its events would cost a write. */

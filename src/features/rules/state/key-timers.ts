@@ -1,4 +1,4 @@
-import { shareRetryMs } from '../../../expression/budget.js';
+import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyQueue } from '../scheduling/key-queue.js';
 import { keyCostBytes } from '../scheduling/load-queue.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
@@ -6,7 +6,7 @@ import type { KeyStore, KeyStoreDeps } from './key-store.js';
 import type { Outbox } from './outbox.js';
 
 /** What the timers need. */
-export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'share'> {
+export interface KeyTimersDeps extends Pick<KeyStoreDeps, 'placed' | 'slots' | 'quota'> {
   readonly store: KeyStore;
   readonly outbox: Pick<Outbox, 'fill'>;
   /** Both only for a rule of the operator. */
@@ -77,8 +77,8 @@ export class KeyTimers {
 
   /** How long a timer must wait for steps. */
   #findWaitMs(nowMs: number, mayYield: boolean): number {
-    const { share, scheduler } = this.#deps;
-    if (share !== undefined) return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
+    const { quota, scheduler } = this.#deps;
+    if (quota !== undefined) return quota.budget.isLowFor('work') || quota.outputs.fill >= 0.5 ? quotaRetryMs : 0;
     if (!mayYield || scheduler?.mustYield !== true) return 0;
     this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
     return 1;

@@ -12,8 +12,8 @@ import type { ReportOrder } from '../../../core/report-order.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { KeyQueue } from '../scheduling/key-queue.js';
 import { findFillMax } from '../rule-hops.js';
-import { Backlog } from '../share/backlog.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { Backlog } from '../quota/backlog.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { ChangeQuestions } from './change-questions.js';
 import type { FrozenKey, KeyUse } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
@@ -86,7 +86,7 @@ export class KeyedRule {
   #lostCount = 0;
 
   constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...given }: KeyedRole) {
-    const { cluster, share } = deps;
+    const { cluster, quota } = deps;
     const { name } = given;
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
@@ -103,7 +103,7 @@ export class KeyedRule {
           };
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#queue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
-    const peers = share === undefined && !keepsEvents ? cluster?.questions : undefined;
+    const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
     this.#stopAnswers = peers?.serve(name, (bytes) =>
       deps.holdsTaken?.() === true ? [] : this.state.judge(readEvents(deps.codec, bytes)),
     );
@@ -305,11 +305,11 @@ export class KeyedRule {
   }
 
   #createBacklog(): Backlog<ForwardedEvent> | KeyQueue {
-    const { share } = this.#deps;
+    const { quota } = this.#deps;
     const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
-    if (share === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.planWrite() });
-    const mayRun = (): boolean => !share.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
-    return new Backlog({ ...this.#deps, share, mayRun, run });
+    if (quota === undefined) return new KeyQueue({ ...this.#deps, run, moved: () => this.state.planWrite() });
+    const mayRun = (): boolean => !quota.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
+    return new Backlog({ ...this.#deps, quota, mayRun, run });
   }
 
   #forward(index: number, taken: ForwardedEvent, mayAsk: boolean): Promise<void> | undefined {
@@ -454,11 +454,11 @@ export class KeyedRule {
 
   /** Takes the events that came before an event with an id. Returns why that must be refused. */
   #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
-    const { share, scheduler } = this.#deps;
+    const { quota, scheduler } = this.#deps;
     // If events of the key are left, the rule must yield.
     this.#queue?.takeSome(key, slot);
-    // The share of a tenant, and the steps of a turn, can run low within one call.
-    return isFirst || share !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
+    // The quota of a tenant, and the steps of a turn, can run low within one call.
+    return isFirst || quota !== undefined || scheduler?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
   }
 
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
@@ -473,17 +473,17 @@ export class KeyedRule {
   /** The ids go into the same write as the effects of their events. */
   #remember(slot: OwnedSlot, ids: readonly string[], [first]: readonly ForwardedEvent[]): void {
     if (ids.length === 0) return;
-    const { codec, share } = this.#deps;
+    const { codec, quota } = this.#deps;
     const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;
     slot.changes.push(
-      ...(slot.seen ??= new SeenIds(share?.ids, this.#deps.clock)).add(codec, ids, this.state.time.now(), idsMax),
+      ...(slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock)).add(codec, ids, this.state.time.now(), idsMax),
     );
   }
 
   #findRefusal(fillMax: number): string | undefined {
     try {
       this.state.checkCapacity(fillMax);
-      this.#deps.share?.budget.checkCapacity('work');
+      this.#deps.quota?.budget.checkCapacity('work');
       if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
       return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
     } catch (error) {

@@ -4,7 +4,7 @@ import type { Codec } from '../../../io/codec/api.js';
 import { toHeapBytes } from '../../../core/heap-bytes.js';
 import { isOlderValue, type ReportOrder } from '../../../core/report-order.js';
 import { keyCostBytes } from '../scheduling/load-queue.js';
-import type { MemoryAccount } from '../share/tenant-share.js';
+import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';
 import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';

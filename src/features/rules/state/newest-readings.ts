@@ -3,7 +3,7 @@ import { copyText } from '../../../core/text.js';
 import { skewMsMax } from '../../../core/report-order.js';
 import { isOlderReading, limitArrival } from '../machine/device-clock.js';
 import type { KeyState, Reading } from '../machine/key-state.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';
 
 interface Entry {
@@ -15,7 +15,7 @@ interface Entry {
 
 /** All rules of a tenant share this many entries, which is about 5 MiB. */
 const tenantEntriesMax = 20_000;
-const ofTenants = new WeakMap<TenantShare, BoundedMap<string, Entry>>();
+const ofTenants = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
 
 /**
  * The `reading` of each key, which a report that changes nothing else does not write. What this node lacks, after a takeover or at the limit, the
@@ -25,10 +25,10 @@ export class NewestReadings {
   readonly #entries: BoundedMap<string, Entry>;
   readonly #prefix: string;
 
-  constructor(rule: string, keysMax: number, share: TenantShare | undefined) {
-    this.#prefix = share === undefined ? '' : `${rule}\0`;
-    this.#entries = (share && ofTenants.get(share)) ?? new BoundedMap(share === undefined ? keysMax : tenantEntriesMax);
-    if (share !== undefined) ofTenants.set(share, this.#entries);
+  constructor(rule: string, keysMax: number, quota: TenantQuota | undefined) {
+    this.#prefix = quota === undefined ? '' : `${rule}\0`;
+    this.#entries = (quota && ofTenants.get(quota)) ?? new BoundedMap(quota === undefined ? keysMax : tenantEntriesMax);
+    if (quota !== undefined) ofTenants.set(quota, this.#entries);
   }
 
   isNewest(slot: OwnedSlot, key: string): boolean {

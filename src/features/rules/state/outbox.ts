@@ -2,15 +2,15 @@ import { must } from '../../../core/assert.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
-import { shareRetryMs } from '../../../expression/budget.js';
+import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
 import type { LoadQueue } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import { type DelayedOutput, DelayedOutputs } from './delayed-outputs.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
 import { outputMark, readList, writeList } from './rule-role.js';
@@ -21,8 +21,8 @@ export interface OutboxDeps {
   readonly clock: Clock;
   readonly codec: Codec;
   readonly capacity: StateCapacity;
-  /** The share of a tenant. Outputs and timers wait while it is low. */
-  readonly share?: TenantShare | undefined;
+  /** The quota of a tenant. Outputs and timers wait while it is low. */
+  readonly quota?: TenantQuota | undefined;
   /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
   readonly outputScheduler?: RuleScheduler | undefined;
   readonly concurrencyMax: number;
@@ -107,7 +107,7 @@ export class Outbox {
   delay(given: Omit<DelayedOutput, 'record'>, waitMs: number): void {
     const { slot, key, output } = given;
     if (this.#isStopped) return;
-    if (Math.max(this.#bytes / pendingBytesMax, this.#deps.share?.outputs.fill ?? 0) >= delayedFillMax) {
+    if (Math.max(this.#bytes / pendingBytesMax, this.#deps.quota?.outputs.fill ?? 0) >= delayedFillMax) {
       throw new ClusterError('overloaded', 'too many messages of the rule wait for the end of every');
     }
     const muted = { ...output, output: Object.assign({}, output.output, mutedReminder) };
@@ -197,19 +197,19 @@ export class Outbox {
   }
 
   #weigh(output: KeyOutput, record: Uint8Array): number {
-    return record.length + (this.#deps.share === undefined ? 0 : messageToHeapBytes(output));
+    return record.length + (this.#deps.quota === undefined ? 0 : messageToHeapBytes(output));
   }
 
   #count(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#deps.share !== undefined) this.#deps.share.outputs.bytes += bytes;
+    if (this.#deps.quota !== undefined) this.#deps.quota.outputs.bytes += bytes;
   }
 
   #mustWait(): boolean {
-    const { share, outputScheduler, isHeld } = this.#deps;
-    if (isHeld?.() === true || share?.suspension.isOn === true) return true;
+    const { quota, outputScheduler, isHeld } = this.#deps;
+    if (isHeld?.() === true || quota?.suspension.isOn === true) return true;
     if (outputScheduler !== undefined) return outputScheduler.isPausing;
-    return share !== undefined && (share.budget.isLowFor('work') || (this.#runningCount > 0 && share.hasBusySteps));
+    return quota !== undefined && (quota.budget.isLowFor('work') || (this.#runningCount > 0 && quota.hasBusySteps));
   }
 
   #runNext(): void {
@@ -247,7 +247,7 @@ export class Outbox {
     if (this.#isRetryPlanned) return;
     const { clock, outputScheduler } = this.#deps;
     this.#isRetryPlanned = true;
-    clock.setTimer(after(clock.now(), outputScheduler === undefined ? shareRetryMs : pauseRetryMs), () => {
+    clock.setTimer(after(clock.now(), outputScheduler === undefined ? quotaRetryMs : pauseRetryMs), () => {
       this.#isRetryPlanned = false;
       this.#runNext();
     });

@@ -10,7 +10,7 @@ import { matchesPattern, parsePattern, type TopicPattern, topicToSegments } from
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { createYield } from '../../../core/time/turns.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
-import { shareRetryMs } from '../../../expression/budget.js';
+import { quotaRetryMs } from '../../../expression/budget.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import type { RuleMessage } from '../api.js';
@@ -167,7 +167,7 @@ export class PresentState {
     if (patterns.length === 0) return;
     for await (const present of eachPresent(patterns)) {
       await this.#pause();
-      while (!this.#isStopped && rule.budget?.isLowFor('work') === true) await sleep(clock, shareRetryMs);
+      while (!this.#isStopped && rule.budget?.isLowFor('work') === true) await sleep(clock, quotaRetryMs);
       if (this.#isStopped) return;
       yield present;
     }

@@ -10,7 +10,7 @@ import type { LocalMap } from '../../shared/api.js';
 import type { FactsLease } from '../facts/device-cache.js';
 import type { MuteTable } from '../mutes/mute-table.js';
 import type { QueueHost } from '../receivers/stored-queue.js';
-import type { TenantShare } from '../share/tenant-share.js';
+import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { ChangeAnswer } from './change-questions.js';
 
 /** What rules with state or with `with` take from their node. */
@@ -25,8 +25,8 @@ export interface RuleHost {
   openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
   /** Without it a rule learns of removed devices only by their events. */
   readonly findRemovals?: FindRemovals;
-  /** Only rules that read the device of an event need it. `share` is that of a tenant. */
-  openFacts?(share: TenantShare | undefined): FactsLease;
+  /** Only rules that read the device of an event need it. `quota` is that of a tenant. */
+  openFacts?(quota: TenantQuota | undefined): FactsLease;
   /** What the cluster knows of the topics of these patterns: states of devices, latest values and retained messages. Without it a rule begins empty. */
   readonly eachPresent?: (patterns: readonly string[]) => AsyncIterable<PresentTopic>;
   /** The reports that the latest values of a device come from, the newest first. It takes the name in the cluster. */

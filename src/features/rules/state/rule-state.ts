@@ -12,7 +12,7 @@ import type { KeyQueue } from '../scheduling/key-queue.js';
 import { keyCostBytes } from '../scheduling/load-queue.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
-import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { stateKeyOf } from './alarm-topic.js';
 import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
@@ -96,7 +96,7 @@ export class RuleState {
     };
     this.time = new RuleTime(deps.clock, () => NodeTurn.of(deps.clock).due.begin(this.#wakeSome));
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
-    this.readings = new NewestReadings(plan.name, deps.keysMax, deps.share);
+    this.readings = new NewestReadings(plan.name, deps.keysMax, deps.quota);
     this.outbox = new Outbox({ ...deps, finished: () => this.planWrite(), added: () => this.#planCommit() });
     this.#timers = new KeyTimers({
       ...deps,
@@ -133,7 +133,7 @@ export class RuleState {
 
   /** Throws `overloaded` if the outputs that wait fill this part of their limit. */
   checkCapacity(fillMax: number): void {
-    const outputs = this.#deps.share?.outputs;
+    const outputs = this.#deps.quota?.outputs;
     if (outputs !== undefined && outputs.fill >= fillMax) throw outputs.refuse();
     if (this.outbox.fill < fillMax) return;
     throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
@@ -201,12 +201,12 @@ export class RuleState {
 
   /** True for a report that would change its alarm, while an earlier owner of the key may have judged a newer one. It must wait for `recall`. */
   mustRecall(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
-    const { readReports, scheduler, share } = this.#deps;
+    const { readReports, scheduler, quota } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
     if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
     const nowMs = this.time.now();
     if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
-    if (scheduler?.mustYield === true || share?.budget.isLowFor('work') === true) return true;
+    if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
     const state = this.#copy(slot, key);
     scheduler?.open();
     const turns = this.#useDryRun().turns(state, event, Math.max(nowMs, state.usedMs));
@@ -497,13 +497,13 @@ export class RuleState {
 
   /** Returns its cost in bytes. */
   #adoptOther(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): number {
-    const { codec, share } = this.#deps;
+    const { codec, quota } = this.#deps;
     const { latest } = this.#deps.joins();
     try {
       if (key.startsWith(outputMark)) {
         if (isNew) this.outbox.adopt(slot, record);
       } else if (key.startsWith(seenMark)) {
-        if (isNew) (slot.seen ??= new SeenIds(share?.ids, this.#deps.clock)).adopt(codec, record);
+        if (isNew) (slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock)).adopt(codec, record);
       } else if (latest === undefined) slot.changes.push({ key, value: undefined });
       else {
         latest.postpone({ slot, key, record, failed: this.#dropRecord });

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/clock.js';
 import { doubtMs } from '../../../core/time/cautious-time.js';
 import type { Codec } from '../../../io/codec/api.js';
-import type { MemoryAccount } from '../share/tenant-share.js';
+import type { MemoryAccount } from '../quota/tenant-quota.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
 
 /** A device sends a report again within this time. */

@@ -3,7 +3,7 @@ import { KeyLimit, type KeyTimes } from '../../../core/time/rate-limit.js';
 import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { actionFields } from '../options.js';
-import { createTimes } from '../share/shared-times.js';
+import { createTimes } from '../quota/shared-times.js';
 
 /** `every`: in that time at most one message of each key goes on. The key is the rule's `key`, or else the topic. */
 export const everyMs: RuleStep<number> = {

@@ -2,7 +2,7 @@ import { hashText } from '../../../core/hash.js';
 import type { KeyTimes } from '../../../core/time/rate-limit.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleContext } from '../api.js';
-import { createTimes } from '../share/shared-times.js';
+import { createTimes } from '../quota/shared-times.js';
 import { servicesOf } from './step-parts.js';
 
 /** The shared map that has, for each rule, step and key, the time of the last message. */

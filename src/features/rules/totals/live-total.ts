@@ -6,7 +6,7 @@ import { copyText } from '../../../core/text.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createYield } from '../../../core/time/turns.js';
 import { sleep } from '../../../core/time/waiting.js';
-import { shareRetryMs } from '../../../expression/budget.js';
+import { quotaRetryMs } from '../../../expression/budget.js';
 import { findOrder } from '../../../core/report-order.js';
 import type { RuleMessage } from '../api.js';
 import { findTopicDevice, reportEnd } from '../facts/fact-names.js';
@@ -17,7 +17,7 @@ import { idHeader } from '../rule-hops.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { CompiledRule } from '../rule-reader.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
-import type { MemoryAccount } from '../share/tenant-share.js';
+import type { MemoryAccount } from '../quota/tenant-quota.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import type { DeviceFeed, ListedDevice } from '../state/rule-host.js';
 import { remedies } from '../state/state-capacity.js';
@@ -246,7 +246,7 @@ export class LiveTotal {
     const sums = this.#table.sum(total, timeMs, keyed.findAlarmKeys('', alarmKeysMax));
     for (const [key, sum] of await finishWithPauses(sums, pause)) {
       await pause();
-      while (!isOver() && isBusy()) await sleep(clock, shareRetryMs);
+      while (!isOver() && isBusy()) await sleep(clock, quotaRetryMs);
       if (isOver()) return;
       const event = totalToEvent(rule.plan, key, timeMs, sum);
       try {

@@ -189,7 +189,7 @@ export class PastRule {
     }
   }
 
-  /** Each event and each timer has the steps of one turn. A running rule of a tenant would wait for its share, and this one takes no real time. */
+  /** Each event and each timer has the steps of one turn. A running rule of a tenant would wait for its quota, and this one takes no real time. */
   #begin(): void {
     this.rule.meter?.open();
     this.rule.budget?.refill();

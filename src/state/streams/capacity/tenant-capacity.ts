@@ -16,7 +16,7 @@ interface WantedStream {
 }
 
 /**
- * Throws `too-large` if the patterns of a tenant's streams would pass their share of the heap. Those of all nodes count, because each node routes
+ * Throws `too-large` if the patterns of a tenant's streams would pass their quota of the heap. Those of all nodes count, because each node routes
  * by them. A stream may always keep its size.
  */
 export function checkTenantCapacity(

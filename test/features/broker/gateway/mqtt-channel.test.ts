@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ChannelOwner, MqttChannel } from '../../../../src/features/broker/gateway/mqtt-channel.js';
 import type { Connection } from '../../../../src/io/transport/connections.js';
-import { findWritingShare } from '../../../../src/io/transport/writing-share.js';
+import { findWriteTimeSlice } from '../../../../src/io/transport/write-time-slice.js';
 import { SpentClock } from '../../../spent-clock.js';
 
 function open(clock: SpentClock, log: string[], onFrame: (bytes: Uint8Array) => void = () => undefined): MqttChannel {
@@ -57,7 +57,7 @@ describe('MQTT channels', () => {
     it(`read on after ${how}, because a connection reports its end only behind its unread bytes`, () => {
       const [clock, log] = [new SpentClock(), new Array<string>()];
       const channel: MqttChannel = open(clock, log, () => channel[how]());
-      findWritingShare(clock).count(17 * 2 ** 20);
+      findWriteTimeSlice(clock).count(17 * 2 ** 20);
       channel.onBytes(Uint8Array.of(0xe0, 1, 0));
       clock.countTurns(() => 0);
       assert.deepEqual(log, ['pause', 'packet 0', 'resume']);

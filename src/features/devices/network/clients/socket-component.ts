@@ -3,7 +3,7 @@ import { sleep } from '../../../../core/time/waiting.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
 import type { DatagramHandler, Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
 import { throttleDatagrams } from '../../../../io/transport/throttled-datagrams.js';
-import { ReadingShare } from '../../../../io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
@@ -77,7 +77,7 @@ export class SocketComponent implements NetworkComponent {
       if (this.#service === service) service.onDatagram(from, bytes);
       else context.reportDrop(from, 'the listener has stopped');
     };
-    return throttleDatagrams(new ReadingShare(context.clock, deviceReading.readingMsMax), handle, (from) =>
+    return throttleDatagrams(new ReadTimeSlice(context.clock, deviceReading.readingMsMax), handle, (from) =>
       context.reportDrop(from, 'more datagrams come than the node can handle'),
     );
   }

@@ -11,7 +11,7 @@ import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
 import { HttpFront, readCredentials, turnAway } from './http-front.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
-import { ReadingShare } from '../../../../io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../../../io/transport/read-time-slice.js';
 import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import { answerPings, limitFrames } from '../../../../io/transport/websocket-limits.js';
 
@@ -21,7 +21,7 @@ export class WebSocketService implements ConnectionService {
   readonly #accept: Accept;
   readonly #origins: readonly string[];
   readonly #front: HttpFront;
-  readonly #reading: ReadingShare;
+  readonly #reading: ReadTimeSlice;
   readonly #upgrades = new WebSocketServer({ noServer: true, clientTracking: false, autoPong: false });
   readonly #clients = new Set<FrameClient>();
 
@@ -29,7 +29,7 @@ export class WebSocketService implements ConnectionService {
     this.#context = context;
     this.#accept = accept;
     this.#origins = origins;
-    this.#reading = new ReadingShare(context.clock, deviceReading.readingMsMax);
+    this.#reading = new ReadTimeSlice(context.clock, deviceReading.readingMsMax);
     this.#front = new HttpFront(context);
     this.#front.server.on('request', (_request, response) => {
       response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');

@@ -1,24 +1,24 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { mock } from 'node:test';
-import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { ReadTimeSlice } from '../../../src/io/transport/read-time-slice.js';
 import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
 import { TurnClock } from './turn-clock.js';
 
-describe('reading share', () => {
+describe('time slice for reading', () => {
   it('ends after 2 ms and starts again with the next turn', () => {
     const clock = new TurnClock();
-    const share = new ReadingShare(clock, 2);
+    const timeSlice = new ReadTimeSlice(clock, 2);
     const read = (): boolean => {
-      assert.ok(share.mayRead());
+      assert.ok(timeSlice.mayRead());
       clock.pass(0.5);
-      const goesOn = share.mayReadMore();
+      const goesOn = timeSlice.mayReadMore();
       clock.pass(0.5);
       return goesOn;
     };
     for (let turn = 0; turn < 3; turn += 1) {
       assert.deepEqual([read(), read(), read()], [true, true, false]);
-      assert.equal(share.mayRead(), false);
+      assert.equal(timeSlice.mayRead(), false);
       clock.turn(0);
       assert.equal(clock.planned, 0, 'and keeps no idle loop awake');
     }
@@ -26,10 +26,10 @@ describe('reading share', () => {
 
   it('lets waiting connections take turns, also when one of them throws', () => {
     const clock = new TurnClock();
-    const share = new ReadingShare(clock, 2);
+    const timeSlice = new ReadTimeSlice(clock, 2);
     const order: string[] = [];
     const wait = (name: string): void =>
-      share.readLater(() => {
+      timeSlice.readLater(() => {
         order.push(name);
         clock.pass(1.2);
         if (name === 'b') throw new Error('of b');
@@ -53,7 +53,7 @@ describe('a connection among busy ones', () => {
     it(`waits for its turn if many sockets ${event} at once`, () => {
       const clock = new TurnClock();
       mock.method(clock, 'setTimer', () => () => undefined);
-      const shared = { clock, reading: new ReadingShare(clock, 2), lingerMs: 1000, heldBytesMax: 1, remote: 'a' };
+      const shared = { clock, reading: new ReadTimeSlice(clock, 2), lingerMs: 1000, heldBytesMax: 1, remote: 'a' };
       const work = mock.fn(() => clock.pass(1.2));
       const sockets = Array.from({ length: 10 }, () => Object.assign(new Socket(), { end: work }));
       for (const socket of sockets) {
@@ -70,7 +70,7 @@ describe('a connection among busy ones', () => {
 
   it('keeps its bytes in order until its turn', () => {
     const clock = new TurnClock();
-    const reading = new ReadingShare(clock, 2);
+    const reading = new ReadTimeSlice(clock, 2);
     const got: string[] = [];
     const open = (name: string): SocketConnection => {
       const connection = new SocketConnection({

@@ -1,5 +1,5 @@
 import { decodedFactor } from '../state/state-capacity.js';
-import type { TenantShare } from './tenant-share.js';
+import type { TenantQuota } from './tenant-quota.js';
 
 /** What a key takes beside its record: its entries in placement, in the timers and here. */
 const keyBytes = 300;
@@ -17,17 +17,17 @@ interface SlotMemory {
 
 /** Counts the keys of one rule in the memory of its tenant. */
 export class KeyMemory {
-  readonly #share: TenantShare;
+  readonly #quota: TenantQuota;
   readonly #slots = new Map<object, SlotMemory>();
   #decodedBytes = 0;
 
-  constructor(share: TenantShare) {
-    this.#share = share;
+  constructor(quota: TenantQuota) {
+    this.#quota = quota;
   }
 
   /** True if the next write should not wait. */
   get isHeavy(): boolean {
-    return this.#decodedBytes > decodedBytesMax.rule && this.#share.decodedBytes > decodedBytesMax.tenant;
+    return this.#decodedBytes > decodedBytesMax.rule && this.#quota.decodedBytes > decodedBytesMax.tenant;
   }
 
   has(slot: object, key: string): boolean {
@@ -36,7 +36,7 @@ export class KeyMemory {
 
   /** Throws `overloaded` unless there is capacity for an event of a key. `forgetOne` makes space, if it can. */
   checkCapacity(isNew: boolean, forgetOne: () => boolean): void {
-    const { keys } = this.#share;
+    const { keys } = this.#quota;
     while (keys.fill >= (isNew ? newKeysFillMax : 1)) {
       if (!forgetOne()) throw keys.refuse();
       keys.overCount += 1;
@@ -47,7 +47,7 @@ export class KeyMemory {
   set(slot: object, key: string, recordBytes: number | undefined): void {
     const { keys } = this.#of(slot);
     const bytes = recordBytes === undefined ? 0 : keyBytes + 2 * key.length + recordBytes;
-    this.#share.keys.bytes += bytes - (keys.get(key) ?? 0);
+    this.#quota.keys.bytes += bytes - (keys.get(key) ?? 0);
     if (bytes === 0) keys.delete(key);
     else keys.set(key, bytes);
   }
@@ -61,7 +61,7 @@ export class KeyMemory {
   hold(slot: object, bytes: number): void {
     this.#of(slot).decodedBytes += bytes;
     this.#decodedBytes += bytes;
-    this.#share.decodedBytes += bytes;
+    this.#quota.decodedBytes += bytes;
   }
 
   onWritten(slot: object): void {
@@ -70,7 +70,7 @@ export class KeyMemory {
 
   unload(slot: object): void {
     this.onWritten(slot);
-    for (const bytes of this.#of(slot).keys.values()) this.#share.keys.bytes -= bytes;
+    for (const bytes of this.#of(slot).keys.values()) this.#quota.keys.bytes -= bytes;
     this.#slots.delete(slot);
   }
 

@@ -16,14 +16,14 @@ const waitingBytesMax = 64 * 1024 * 1024;
 /** A shorter chunk counts for each of its clients. */
 const sharedBytesMin = 1024;
 
-/** One message can go to MQTT clients, browsers and edges, so they have one share. */
-export const findWritingShare: (clock: Clock) => WritingShare = perClock((clock) => new WritingShare(clock));
+/** One message can go to MQTT clients, browsers and edges, so they have one time slice. */
+export const findWriteTimeSlice: (clock: Clock) => WriteTimeSlice = perClock((clock) => new WriteTimeSlice(clock));
 
 /**
  * Limits the time that writing to clients takes in one turn of the event loop. One message for thousands of them takes as many system calls.
  * Time and bytes add up over turns until a limit is reached, so light traffic plans no end of a turn.
  */
-export class WritingShare {
+export class WriteTimeSlice {
   readonly #clock: Clock;
   readonly #waiting = new Set<ClientWrite>();
   readonly #senders = new Set<() => void>();
@@ -130,7 +130,7 @@ export class WritingShare {
     this.#isPlanned = true;
   }
 
-  /** Before the end of a turn, `#plan` would give the same turn a second share. */
+  /** Before the end of a turn, `#plan` would give the same turn a second time slice. */
   #planNextTurn(): void {
     if (!this.#isPlanned) this.#clock.afterTurn(() => endTurnWith(this.#clock, this.#runWaiting));
     this.#isPlanned = true;

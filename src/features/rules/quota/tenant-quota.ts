@@ -22,15 +22,15 @@ export class MemoryAccount {
   bytes: number = 0;
   /** What was refused or forgotten for lack of capacity. */
   overCount: number = 0;
-  readonly #share: TenantShare;
+  readonly #quota: TenantQuota;
 
-  constructor(share: TenantShare, part: MemoryPart) {
-    this.#share = share;
+  constructor(quota: TenantQuota, part: MemoryPart) {
+    this.#quota = quota;
     this.part = part;
   }
 
   get bytesMax(): number {
-    return Math.floor(this.#share.findBytesMax() * parts[this.part][0]);
+    return Math.floor(this.#quota.findBytesMax() * parts[this.part][0]);
   }
 
   get fill(): number {
@@ -50,8 +50,8 @@ export class MemoryAccount {
 }
 
 /** The memory of all rules of one tenant on one node, beside their steps. See docs/decisions/0071-share-of-rules.md. */
-export class TenantShare {
-  static readonly #byBudget = new WeakMap<Budget, TenantShare>();
+export class TenantQuota {
+  static readonly #byBudget = new WeakMap<Budget, TenantQuota>();
   readonly budget: Budget;
   readonly suspension: Suspension = new Suspension();
   readonly keys: MemoryAccount = new MemoryAccount(this, 'keys');
@@ -73,11 +73,11 @@ export class TenantShare {
     this.budget = budget;
   }
 
-  /** The share of the tenant that has this budget. */
-  static of(budget: Budget): TenantShare {
-    const share = this.#byBudget.get(budget) ?? new TenantShare(budget);
-    this.#byBudget.set(budget, share);
-    return share;
+  /** The quota of the tenant that has this budget. */
+  static of(budget: Budget): TenantQuota {
+    const quota = this.#byBudget.get(budget) ?? new TenantQuota(budget);
+    this.#byBudget.set(budget, quota);
+    return quota;
   }
 
   get accounts(): readonly MemoryAccount[] {

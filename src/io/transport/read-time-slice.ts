@@ -5,18 +5,18 @@ import type { Clock, MonotonicMs } from '../../core/clock.js';
  * busy peers are read in one turn, and timers, probes and answers wait for all of them. After the limit, connections take turns: at least
  * one of them is read in each turn of the loop.
  */
-export class ReadingShare {
+export class ReadTimeSlice {
   readonly #clock: Clock;
-  readonly #shareMs: number;
+  readonly #sliceMs: number;
   #waiting: (() => void)[] = [];
   /** True from the first read of a turn until the end of that turn. */
   #isTurn = false;
   #isSpent = false;
   #begunAt: MonotonicMs;
 
-  constructor(clock: Clock, shareMs: number) {
+  constructor(clock: Clock, sliceMs: number) {
     this.#clock = clock;
-    this.#shareMs = shareMs;
+    this.#sliceMs = sliceMs;
     this.#begunAt = clock.now();
   }
 
@@ -28,7 +28,7 @@ export class ReadingShare {
 
   /** Bytes were delivered. Says whether the connection may deliver more in this turn. */
   mayReadMore(): boolean {
-    this.#isSpent ||= this.#clock.now() - this.#begunAt >= this.#shareMs;
+    this.#isSpent ||= this.#clock.now() - this.#begunAt >= this.#sliceMs;
     return !this.#isSpent;
   }
 

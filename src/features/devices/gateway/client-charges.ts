@@ -3,7 +3,7 @@ import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage
 import type { DeviceClient, DeviceSession, Sessions } from '../api/device.js';
 
 /** What the counts of a gateway need. */
-export interface ClientSharesDeps {
+export interface ClientChargesDeps {
   readonly usage: Usage;
   readonly sessions: Sessions;
   readonly payerOf: (user: string) => Payer;
@@ -12,11 +12,11 @@ export interface ClientSharesDeps {
 }
 
 /** What each client of a gateway adds to the counts of its login. */
-export class ClientShares {
-  readonly #deps: ClientSharesDeps;
+export class ClientCharges {
+  readonly #deps: ClientChargesDeps;
   readonly #holdings = new WeakMap<DeviceClient, Holding>();
 
-  constructor(deps: ClientSharesDeps) {
+  constructor(deps: ClientChargesDeps) {
     this.#deps = deps;
   }
 

@@ -13,7 +13,7 @@ export const clientFramesPerTurn = 256;
 const clientMsPerTurn = 10;
 
 /** Limits what the links of all RSocket clients and edges do in one turn of the event loop. Beyond it the logins take turns, and so do the links of each. */
-export class ClientShare {
+export class ClientScheduler {
   readonly #clock: Clock;
   readonly #waiting = new Map<string, Set<ClientWork>>();
   #frames = 0;
@@ -58,7 +58,7 @@ export class ClientShare {
   /** The loop also visits what it puts back at the end. */
   readonly #renew = (): void => {
     if (this.#spentMs >= 2 * clientMsPerTurn) {
-      // This turn is long enough without a second share.
+      // This turn is long enough without a second time slice.
       this.#spentMs = clientMsPerTurn;
       endTurnWith(this.#clock, this.#renew);
       return;

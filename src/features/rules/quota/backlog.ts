@@ -4,12 +4,12 @@ import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { WindowLimit } from '../../../core/time/rate-limit.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { RuleMonitor } from '../rule-monitor.js';
-import type { TenantShare } from './tenant-share.js';
+import type { TenantQuota } from './tenant-quota.js';
 
 /** What a backlog needs. */
 export interface BacklogDeps<Item> {
   readonly clock: Clock;
-  readonly share: TenantShare;
+  readonly quota: TenantQuota;
   readonly monitor: RuleMonitor;
   /** Says whether the next item can run now. */
   mayRun(): boolean;
@@ -22,14 +22,14 @@ interface Queue {
   runOne(): boolean;
 }
 
-/** In this time fewer steps come back than a share can hold, so none are wasted. */
+/** In this time fewer steps come back than a quota can hold, so none are wasted. */
 const retryMs = 20;
 
 /** An item counts as this part of a delivery in the turn of its tenant, so that a backlog shrinks faster than the senders can fill it. */
 const itemWeight = 0.5;
 
 /** The backlogs of each tenant that have items, in the order of their turns. */
-const waitingQueues = new WeakMap<TenantShare, Set<Queue>>();
+const waitingQueues = new WeakMap<TenantQuota, Set<Queue>>();
 
 /** The events of one rule that wait for the steps of their tenant, in order. The rules of a tenant take turns. */
 export class Backlog<Item> implements Queue {
@@ -53,25 +53,25 @@ export class Backlog<Item> implements Queue {
 
   /** Without capacity in the memory of the tenant the item is lost, and counted. */
   add(item: Item, bytes: number): void {
-    const { clock, share, monitor } = this.#deps;
-    if (!share.events.hasCapacity(bytes)) {
+    const { clock, quota, monitor } = this.#deps;
+    if (!quota.events.hasCapacity(bytes)) {
       monitor.lost(1, 'its tenant has no capacity for them');
-      if (this.#reports.take(clock.now())) return monitor.report(share.events.refuse());
-      return void (share.events.overCount += 1);
+      if (this.#reports.take(clock.now())) return monitor.report(quota.events.refuse());
+      return void (quota.events.overCount += 1);
     }
-    share.events.bytes += bytes;
+    quota.events.bytes += bytes;
     this.#queue.push([item, bytes]);
-    const queues = waitingQueues.get(share);
+    const queues = waitingQueues.get(quota);
     if (queues !== undefined) return void queues.add(this);
-    waitingQueues.set(share, new Set([this]));
-    return runLater(clock, share);
+    waitingQueues.set(quota, new Set([this]));
+    return runLater(clock, quota);
   }
 
   /** False if it is empty, or must go on waiting. */
   runOne(): boolean {
     const next = this.#queue.size > 0 && this.#deps.mayRun() ? this.#queue.shift() : undefined;
     if (next === undefined) return false;
-    this.#deps.share.events.bytes -= next[1];
+    this.#deps.quota.events.bytes -= next[1];
     this.#deps.run(next[0]);
     return true;
   }
@@ -86,21 +86,21 @@ export class Backlog<Item> implements Queue {
 
   /** Gives up all items, and counts them as lost. */
   drop(): void {
-    const { share, monitor } = this.#deps;
+    const { quota, monitor } = this.#deps;
     monitor.lost(this.#queue.size, 'the rule has stopped before it took them');
-    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) share.events.bytes -= next[1];
+    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) quota.events.bytes -= next[1];
   }
 }
 
-function runLater(clock: Clock, share: TenantShare): void {
-  clock.setTimer(after(clock.now(), retryMs), () => runInTurn(clock, share));
+function runLater(clock: Clock, quota: TenantQuota): void {
+  clock.setTimer(after(clock.now(), retryMs), () => runInTurn(clock, quota));
 }
 
-function runInTurn(clock: Clock, share: TenantShare): void {
+function runInTurn(clock: Clock, quota: TenantQuota): void {
   const turns = tenantTurnsOf(clock);
-  const { tenant } = share.budget;
+  const { tenant } = quota.budget;
   turns.run(tenant, () => {
-    const queues = waitingQueues.get(share) ?? new Set();
+    const queues = waitingQueues.get(quota) ?? new Set();
     const blocked: Queue[] = [];
     // A queue that has run goes to the end of the set, so this loop meets it again.
     for (const queue of queues) {
@@ -112,8 +112,8 @@ function runInTurn(clock: Clock, share: TenantShare): void {
       } else if (queue.size > 0) blocked.push(queue);
     }
     const next = new Set([...blocked, ...queues]);
-    if (next.size === 0) return void waitingQueues.delete(share);
-    waitingQueues.set(share, next);
-    return queues.size > 0 ? runInTurn(clock, share) : runLater(clock, share);
+    if (next.size === 0) return void waitingQueues.delete(quota);
+    waitingQueues.set(quota, next);
+    return queues.size > 0 ? runInTurn(clock, quota) : runLater(clock, quota);
   });
 }

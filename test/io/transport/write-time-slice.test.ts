@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
-import { WritingShare } from '../../../src/io/transport/writing-share.js';
+import { WriteTimeSlice } from '../../../src/io/transport/write-time-slice.js';
 import { SpentClock } from '../../spent-clock.js';
 
-function write(share: WritingShare, clock: SpentClock, ms: number, onWritten: () => void): void {
-  share.write(() => {
+function write(timeSlice: WriteTimeSlice, clock: SpentClock, ms: number, onWritten: () => void): void {
+  timeSlice.write(() => {
     clock.spend(ms);
     onWritten();
   });
 }
 
-describe('the share of writing to clients', () => {
+describe('the time slice for writing to clients', () => {
   it('writes for 15 ms in a turn, in order', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
+    const timeSlice = new WriteTimeSlice(clock);
     const written: number[] = [];
     const all = Array.from({ length: 50 }, (_, at) => at);
-    for (const at of all) write(share, clock, 1, () => written.push(at));
+    for (const at of all) write(timeSlice, clock, 1, () => written.push(at));
     assert.deepEqual(
       clock.countTurns(() => written.length),
       [15, 15, 15, 5],
@@ -23,11 +23,11 @@ describe('the share of writing to clients', () => {
     assert.deepEqual(written, all);
   });
 
-  it('writes no second share at the end of a turn that has used one', () => {
+  it('writes no second time slice at the end of a turn that has used one', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
+    const timeSlice = new WriteTimeSlice(clock);
     let written = 0;
-    for (let count = 0; count < 50; count += 1) write(share, clock, 1, () => (written += 1));
+    for (let count = 0; count < 50; count += 1) write(timeSlice, clock, 1, () => (written += 1));
     clock.endTurn();
     assert.equal(written, 15);
     clock.endTurn();
@@ -36,17 +36,17 @@ describe('the share of writing to clients', () => {
 
   it('writes nothing in the turn in which a sender has made messages for 25 ms, and then lets it go on', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
+    const timeSlice = new WriteTimeSlice(clock);
     const begunAt = clock.now();
     const log: unknown[] = [];
     const all = Array.from({ length: 300 }, (_, at) => at);
     for (const at of all) {
-      share.count(10);
-      clock.afterTurn(() => write(share, clock, 1, () => log.push(at)));
+      timeSlice.count(10);
+      clock.afterTurn(() => write(timeSlice, clock, 1, () => log.push(at)));
     }
     clock.spend(25);
-    assert.ok(share.mustWait(begunAt));
-    share.readLater(() => log.push('read'));
+    assert.ok(timeSlice.mustWait(begunAt));
+    timeSlice.readLater(() => log.push('read'));
     clock.endTurn();
     assert.equal(log.length, 0);
     clock.countTurns(() => 0);
@@ -55,39 +55,39 @@ describe('the share of writing to clients', () => {
 
   it('holds senders after 16 MiB until that is written, and then lets them take turns', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
+    const timeSlice = new WriteTimeSlice(clock);
     const log: string[] = [];
     const send = (name: string, left: number): void => {
       log.push(name);
-      share.count(17 * 2 ** 20);
-      for (let count = 0; count < 2; count += 1) write(share, clock, 20, () => log.push('w'));
-      if (left > 0 && share.mustWait(clock.now())) share.readLater(() => send(name, left - 1));
+      timeSlice.count(17 * 2 ** 20);
+      for (let count = 0; count < 2; count += 1) write(timeSlice, clock, 20, () => log.push('w'));
+      if (left > 0 && timeSlice.mustWait(clock.now())) timeSlice.readLater(() => send(name, left - 1));
     };
     send('a', 2);
-    share.readLater(() => send('b', 0));
+    timeSlice.readLater(() => send('b', 0));
     clock.countTurns(() => 0);
     assert.equal(log.join(' '), 'a w w a w w b w w a w w');
-    assert.ok(!share.isBehind);
+    assert.ok(!timeSlice.isBehind);
   });
 
   it('holds a sender that has made messages for 25 ms', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
+    const timeSlice = new WriteTimeSlice(clock);
     const begunAt = clock.now();
     const answers = [24, 1].map((ms) => {
-      for (let count = 0; count < 400; count += 1) share.count(10);
+      for (let count = 0; count < 400; count += 1) timeSlice.count(10);
       clock.spend(ms);
-      return share.mustWait(begunAt);
+      return timeSlice.mustWait(begunAt);
     });
     assert.deepEqual(answers, [false, true]);
   });
 
   it('writes all in one step when more than 64 MiB wait', () => {
     const clock = new SpentClock();
-    const share = new WritingShare(clock);
+    const timeSlice = new WriteTimeSlice(clock);
     let written = 0;
-    share.count(65 * 2 ** 20);
-    for (let count = 0; count < 50; count += 1) write(share, clock, 1, () => (written += 1));
+    timeSlice.count(65 * 2 ** 20);
+    for (let count = 0; count < 50; count += 1) write(timeSlice, clock, 1, () => (written += 1));
     assert.deepEqual(
       clock.countTurns(() => written),
       [15, 35],
