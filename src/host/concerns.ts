@@ -2,7 +2,7 @@ import { BoundedMap } from '../core/collections/bounded-map.js';
 import type { Unlisten } from '../core/listeners.js';
 import { perNode } from './host-of.js';
 
-/** Something about stored data, or about the work on it, that an operator must know. */
+/** A warning: something about stored data, or about the work on it, that an operator must know. */
 export interface Concern {
   /** `stopped`: work does not go on. `lost`: data was given up. `at-risk`: one more failure can lose data. */
   readonly kind: 'stopped' | 'lost' | 'at-risk';
@@ -14,13 +14,13 @@ export interface Concern {
   readonly remedy: string;
 }
 
-/** A warning (`concerns` in the output) as a node lists it. */
+/** A warning as a node lists it under `concerns`. */
 export interface RaisedConcern extends Concern {
   /** When it was first raised or found, in milliseconds since 1970. */
   readonly sinceMs: number;
 }
 
-/** Something that one failure can lose, because of how it is set up. Unlike a warning, it needs no fault to appear. */
+/** A single point of failure: something that one failure can lose, because of how it is set up. Unlike a warning, it needs no fault to appear. */
 export type WeakPoint = Omit<Concern, 'kind'>;
 
 const concernsMax = 200;

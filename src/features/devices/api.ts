@@ -202,12 +202,12 @@ export interface ExportedDevices {
   readonly next?: string;
 }
 
-/** What `put` would do. */
+/** The result of a dry run: what `put` would do. */
 export interface DevicePutTrial {
   readonly result: 'added' | 'changed' | 'unchanged';
   /** The fields that would get another value, such as `labels.site` or `secrets.password`. */
   readonly changes: readonly string[];
-  /** For a new device of a tenant with a `registeredDevicesMax`: how many devices still fit, this one included. */
+  /** The free quota, for a new device of a tenant with a `registeredDevicesMax`: how many devices still fit, this one included. */
   readonly room?: number;
 }
 

@@ -64,7 +64,7 @@ export interface FileInfo {
 
 /** What a device needs to fetch a file. */
 export interface SignedFile extends FileInfo {
-  /** For a download in parts by MQTT or CoAP. */
+  /** The signed token of the URL, for a download in parts by MQTT or CoAP. */
   readonly ticket: string;
   /** For a download by HTTP. It is missing if the cluster has no address for that. */
   readonly url?: string;

@@ -60,6 +60,7 @@ export interface StoreEntryQuery extends Omit<StoreRange, 'devices'> {
 export interface StoreCompleteness extends HistoryCompleteness {
   /** The leader that has said it, how many losses it had found by then, and the range. Only an embedded store has leaders. */
   readonly origin?: {
+    /** The id of the leader. */
     readonly keeper: string;
     readonly losses: number;
     readonly fromMs: number;

@@ -146,7 +146,7 @@ export interface PlacedRole {
    */
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void;
   /**
-   * Optional. The error `disk-full` while the state store of a replica of an owned slot is full. A module asks before it lets a record grow,
+   * Optional. Checks the free space, and returns the error `disk-full` while the state store of a replica of an owned slot is full. A module asks before it lets a record grow,
    * because only the module can take its change back. Placement stores what it gets up to twice the limit; then growth waits.
    */
   findRoomFault?(slot: number): ClusterError | undefined;

@@ -9,6 +9,7 @@ import { registry } from '../registry/feature.js';
  * on a node with a data folder as soon as another member has replication.
  */
 export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
+  // Earlier releases call sinks takers. Names that are stored or sent keep that word.
   name: 'takers',
   uses: [registry],
   stops: 'last',

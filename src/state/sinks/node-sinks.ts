@@ -465,7 +465,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     if (answers.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
   }
 
-  /** A check does not wait for the one before it, which may hang at a leader that is paused. */
+  /** A check does not wait for the one before it, which may hang at a leader of the registry that is paused. */
   #tick(): void {
     const list = this.#list;
     if (!this.#isPlain) this.#showUnknown();

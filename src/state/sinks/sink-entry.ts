@@ -3,7 +3,7 @@ import { measurePattern } from '../../core/topic.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Sink, SinkRole } from './api.js';
 
-/** Every change below this key also writes the key itself, so one read shows whether anything has changed. Its value is the salt of ids. */
+/** The sinks in the registry. Every change below this key also writes the key itself, so one read shows whether anything has changed. Its value is the salt of ids. */
 export const sinksRoot = '/takers';
 
 /** The sinks that only an earlier registry has listed are below this key. An operator gives all of them up by deleting it. */

@@ -15,6 +15,7 @@ export interface SinkMemoryDeps {
   readonly known: () => KnownSinks | undefined;
 }
 
+/** The stored name of the table of sinks. */
 const tableName = 'takers';
 /** Every other key is the id of a sink, which has a space. */
 const registryKey = 'registry';

@@ -1,7 +1,7 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { KeptEvent } from './api.js';
 
-/** The internal service of nodes that follow the sinks. */
+/** The internal service of nodes that follow the sinks. On the wire a sink is a `taker`. */
 export const sinksContract = defineService('scalebus.takers', {
   version: '1.0.0',
   methods: {

@@ -210,7 +210,7 @@ export interface StreamInfo {
   readonly name: string;
   /** The id of the stream's records: one that is removed and defined again has another. `undefined` while the leader is away. */
   readonly id?: string;
-  /** The node that keeps the records. */
+  /** The leader: the node that takes the new records. */
   readonly home: string;
   /** The second node of a replicated stream, while it has every confirmed record. */
   readonly copy?: string;

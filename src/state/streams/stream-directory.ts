@@ -42,6 +42,7 @@ export interface DataNode extends NodeId, DataOffer {
 
 /** Where a stream lives, as far as this node knows. */
 export interface StreamPlace extends CopyNames {
+  /** The leader. */
   readonly home: string;
   readonly definition: StreamDefinition;
   /** When the leader made it, by its wall clock: of two leaders the older one keeps the stream. */

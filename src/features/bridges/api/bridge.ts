@@ -9,7 +9,7 @@ import type { ConnectTls } from '../../../io/tls/tls-options.js';
 
 export type { BridgeFailure } from './bridge-results.js';
 
-/** One kind of outside system. A connector knows only its protocol. The bridge has the queue, the failover, the retries, the deadlines and the counters. */
+/** The connector for one kind of outside system. It knows only its protocol. The bridge has the queue, the failover, the retries, the deadlines and the counters. */
 export interface BridgeEnd {
   /**
    * Reads the fields of this end, and MUST NOT open anything: it also runs to check a file. Fields that nobody reads are refused, so a connector that

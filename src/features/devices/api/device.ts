@@ -474,7 +474,7 @@ export interface Sessions {
    * `undefined` and changes nothing if the table is full.
    */
   open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined;
-  /** Whether `open` would take a device that has no session. */
+  /** Whether `open` has capacity for a device that has no session. */
   hasRoom?(client: DeviceClient): boolean;
   find(device: DeviceRef): DeviceSession | undefined;
   /** Ends a session. Returns false if it has already ended or a newer one has replaced it. */

@@ -30,7 +30,7 @@ export function createFiller(): Uint8Array {
 /** `failingSinceMs` is set while the stream misses events, and cannot store that. */
 export type PartState = StreamEnds & { readonly failingSinceMs?: number };
 
-/** Its position says what may be deleted. */
+/** The consumer of the leader, under its stored name. Its position says what may be deleted. */
 const consumer = '$keeper';
 const usual: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
 

@@ -17,7 +17,7 @@ export interface DelayedOutputsDeps {
 export interface DelayedOutput {
   readonly slot: OwnedSlot;
   readonly key: string;
-  /** A key has one output in each line. */
+  /** The name of its queue. A key has one output in each. */
   readonly line: string;
   readonly output: KeyOutput;
   readonly record: Uint8Array;

@@ -8,7 +8,7 @@ export interface SlotClaim {
   readonly term: Term;
   /** The owner serves as long as this session lasts. */
   readonly session: string;
-  /** The nodes that have every confirmed change. Empty before the first one. */
+  /** The in-sync replicas: the nodes that have every confirmed change. Empty before the first one. */
   readonly holders: readonly string[];
   /** The epoch of each replica when it was listed. Earlier releases leave it out. */
   readonly epochs?: readonly number[] | undefined;

@@ -103,6 +103,7 @@ export interface CheckedRange {
 
 /** A leader asks a node to keep the copy. */
 export interface CopyRequest extends StreamFacts {
+  /** The leader. */
   readonly home: string;
   /** See `HeldRow.format`. */
   readonly format?: 2;

@@ -30,7 +30,7 @@ const regainedBytes = 0x4000_0000;
 export interface HeldRow extends StreamFacts {
   /** 2 once the stream is kept in a way that earlier releases do not know. They then get no copy, and do not open the folder. */
   readonly format: 1 | 2;
-  /** Random. A node that lost its disk comes back with its old name, but as another replica. */
+  /** The random id of this replica. A node that lost its disk comes back with its old name, but as another replica. */
   readonly holder: string;
   readonly terms: readonly Term[];
   /** Set from the first repair on. */

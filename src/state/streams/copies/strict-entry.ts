@@ -12,6 +12,7 @@ import type { OtherReplicas } from './other-replicas.js';
 interface Entry {
   readonly format: 1;
   readonly id: string;
+  /** The leader. */
   readonly home: string;
   /** The id of the term with which the leader took over. */
   readonly term: string;

@@ -5,6 +5,7 @@ export interface Term {
   readonly number: number;
   /** The sequence of its first record. It ends where the next term begins. */
   readonly first: number;
+  /** The leader. */
   readonly home: string;
   /** The node that had each record of this term before its receipt. */
   readonly copy?: string;

@@ -11,7 +11,7 @@ import type { SavedValues } from './saved-values.js';
 export interface BackupUpdates {
   readonly node: string;
   readonly epoch: number;
-  /** Each replaces the earlier one of its device. */
+  /** The updates. Each replaces the earlier one of its device. */
   readonly news: readonly DirectoryUpdate[];
   /** The records of these devices have everything. */
   readonly stored: readonly string[];

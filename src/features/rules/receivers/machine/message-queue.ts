@@ -6,7 +6,7 @@ import type { Alarm, AlarmDelivery } from '../../api/rule-state.js';
 export interface QueuedMessage {
   /** What it is about: see `placeOf`. */
   readonly place: string;
-  /** Who has written it: a step, or `''` for the change of an alarm itself. A place has one message in each line. */
+  /** Its queue, named after who has written it: a step, or `''` for the change of an alarm itself. A place has one message in each line. */
   readonly line: string;
   /** The messages of a group are sent together, and fail together. */
   readonly group: string;
