@@ -84,7 +84,8 @@ describe('an idle connection of a console', () => {
       port.onLogin(socket);
       return socket;
     });
-    assert.equal(server.keepAliveTimeout, 5000);
+    const crowdedMs = server.keepAliveTimeout;
+    assert.equal(crowdedMs, 5000);
     sockets[0]?.emit('close');
     assert.ok(server.keepAliveTimeout > 61_000);
   });

@@ -9,8 +9,9 @@ describe('the judgment of a node about itself', () => {
   let peersMs: readonly number[];
 
   function pass(ms: number, silencesMs: readonly number[] = [0, 0]): Degradation['cause'] {
-    for (const end = now + ms; now < end;)
+    for (const end = now + ms; now < end;) {
       own.update({ slowSyncs, syncMs: 300, listPeerSyncsMs: () => peersMs, silencesMs }, toMonotonicMs((now += 250)));
+    }
     return own.cause;
   }
 
