@@ -1,5 +1,5 @@
 import { payloadBytesMax } from '../limits.js';
-import { finishNow, type Sliced, type SliceQueue } from './slices.js';
+import type { Sliced, SliceQueue } from './slices.js';
 
 interface Held {
   readonly work: Sliced<void>;
@@ -29,7 +29,7 @@ export class HeldWorks {
     const wasEmpty = this.isEmpty;
     this.#held.add({ work, bytes });
     this.#bytes += bytes;
-    if (wasEmpty && this.#runSlice()) this.#leave = this.#queue.add(this.#runRest());
+    if (wasEmpty && this.#runSlice()) this.#enqueue();
     else if (this.#bytes > payloadBytesMax) this.#makeRoom();
   }
 
@@ -37,7 +37,10 @@ export class HeldWorks {
   finish(): void {
     if (this.#isRunning) return;
     this.#leave?.();
-    finishNow(this.#runRest());
+    this.#leave = undefined;
+    while (this.#runSlice()) {
+      // Each call does one slice.
+    }
   }
 
   #makeRoom(): void {
@@ -45,8 +48,17 @@ export class HeldWorks {
     while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
   }
 
-  *#runRest(): Sliced<void> {
-    while (this.#runSlice()) yield;
+  #enqueue(): void {
+    this.#leave = this.#queue.add(this.#runOldest());
+  }
+
+  /** Then the other senders have their turn, because this one may never pause. */
+  *#runOldest(): Sliced<void> {
+    const [oldest] = this.#held;
+    while (this.#runSlice()) {
+      if (oldest === undefined || !this.#held.has(oldest)) return this.#enqueue();
+      yield;
+    }
     this.#leave = undefined;
   }
 
