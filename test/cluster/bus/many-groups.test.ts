@@ -13,7 +13,7 @@ describe('events of a program for groups of another node', () => {
   const links = () => hostOf(cluster.node('a')).clusterParts.links.links();
 
   async function start(groupCount: number): Promise<void> {
-    [cluster, got] = [new SimCluster(1, ['a', 'b']), []];
+    [cluster, got] = [new SimCluster(1, ['a', 'b', 'c']), []];
     for (const name of ['a', 'b']) await cluster.settle(cluster.start(name));
     for (const at of numbers(groupCount)) {
       cluster.node('b').bus.subscribe('/x', ({ value }) => void (at === 0 && got.push(value)), {
@@ -58,6 +58,35 @@ describe('events of a program for groups of another node', () => {
     await cluster.settle(cluster.node('a').stop());
     await cluster.pass(2000);
     assert.equal(got.length, 1000);
+  });
+
+  /** Each event takes the receiver this long. */
+  function slowDown(eventMs: number): void {
+    const { loop } = cluster.network.machine('b');
+    cluster.node('b').bus.subscribe('/x', () => loop.spend(eventMs), { group: { name: 'slow', strategy: 'oldest' } });
+    cluster.network.faults.clearEdges();
+  }
+
+  it('all reach the handlers of a slow receiver that stops', async () => {
+    await start(200);
+    slowDown(20);
+    await cluster.pass(1000);
+    for (const value of sent) cluster.node('a').bus.publish('/x', value);
+    await cluster.pass(5);
+    await cluster.settle(cluster.node('b').stop());
+    assert.deepEqual(got, sent);
+  });
+
+  it('do not wait until the flood of another node has ended', async () => {
+    await start(200);
+    await cluster.settle(cluster.start('c'));
+    slowDown(1);
+    await cluster.pass(2000);
+    await publish(numbers(1000));
+    for (const value of numbers(10)) cluster.node('c').bus.publish('/x', `c${value}`);
+    await cluster.pass(2000);
+    assert.equal(got.length, 1010);
+    assert.ok(got.indexOf('c9') < 400, `at ${got.indexOf('c9')}`);
   });
 
   for (const groupCount of [4, 16]) {

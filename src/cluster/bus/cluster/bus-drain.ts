@@ -1,7 +1,8 @@
-import type { Clock } from '../../../core/clock.js';
+import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import { sleep, waitFor } from '../../../core/time/waiting.js';
 import type { OpenStream } from '../../rpc/serving/call-drain.js';
 import type { BusCore } from '../bus-core.js';
+import type { InLane } from '../lanes/in-lane.js';
 import { Responder } from '../responder.js';
 import { hasOwnLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
@@ -38,8 +39,10 @@ export class BusDrain {
     for (const part of this.#responders) this.#outlet.withdrawPart(part, 'requests');
     for (const part of parts) part.leave();
     if (parts.length > 0 && this.#outlet.peers().length > 0) {
+      const deadline = after(this.#clock.now(), timeoutMs);
       await waitFor(this.#clock, timeoutMs, (done) => this.#outlet.whenKnown(done));
       await sleep(this.#clock, Math.min(stragglersMs, timeoutMs));
+      await deliverArrived(this.#outlet, this.#clock, deadline);
     }
     // Peers go on sending the topics that a built-in subscription wants too.
     for (const part of this.#subscribers) {
@@ -73,6 +76,14 @@ export class BusDrain {
     // A subscription that was stopped meanwhile may still run a handler.
     return [...new Set([...this.#subscribers, ...this.#responders, ...all.filter(isOfProgram)])];
   }
+}
+
+/** The answer of a peer overtakes its events that wait in a lane. Waits for them, and delivers at once what is left at the deadline. */
+export async function deliverArrived(outlet: ClusterOutlet, clock: Clock, deadline: MonotonicMs): Promise<void> {
+  const listHolding = (): readonly InLane[] =>
+    outlet.peers().flatMap(({ inLanes }) => [...inLanes.values()].filter(({ isHolding }) => isHolding));
+  while (listHolding().length > 0 && clock.now() < deadline) await sleep(clock, stragglersMs);
+  for (const lane of listHolding()) lane.deliverHeld();
 }
 
 function isOfProgram({ options }: Subscriber | Responder): boolean {

@@ -10,7 +10,7 @@ import type { Metrics } from '../../../io/metrics/api.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import type { Tables } from '../../table/api.js';
 import { BusCore, type BusCoreDeps } from '../bus-core.js';
-import { BusDrain } from './bus-drain.js';
+import { BusDrain, deliverArrived } from './bus-drain.js';
 import { ClusterOutlet } from './cluster-outlet.js';
 import { read } from '../../../config/read.js';
 import { clusterBusFields, type ClusterBusOptions } from '../options.js';
@@ -86,8 +86,10 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
     },
     drain: (onProgress: () => void) => new BusDrain(core, outlet, clock, onProgress),
     async withdraw(timeoutMs: number): Promise<void> {
+      const deadline = after(clock.now(), timeoutMs);
       outlet.withdraw();
       await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
+      await deliverArrived(outlet, clock, deadline);
     },
     async leaveGroups(timeoutMs: number): Promise<void> {
       const members = core.subscribers().filter((one) => one.options.group !== undefined && !one.isLeaving);
@@ -96,8 +98,9 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
       outlet.leaveGroups();
       await waitFor(clock, timeoutMs, (done) => outlet.whenKnown(done));
       // Events leave a peer at the end of its turn, so they can follow its answer.
-      do await sleep(clock, settleCheckMs);
-      while (members.some(({ queued }) => queued > 0) && clock.now() < deadline);
+      await sleep(clock, settleCheckMs);
+      await deliverArrived(outlet, clock, deadline);
+      while (members.some(({ queued }) => queued > 0) && clock.now() < deadline) await sleep(clock, settleCheckMs);
     },
     async finish(drainMs: number): Promise<void> {
       const deadline = after(clock.now(), drainMs);

@@ -123,6 +123,16 @@ export class InLane {
     return this.#isOpen;
   }
 
+  /** True while events that have arrived wait for a later turn. */
+  get isHolding(): boolean {
+    return !this.#held.isEmpty;
+  }
+
+  /** Delivers those events now. */
+  deliverHeld(): void {
+    this.#held.finish();
+  }
+
   /** Tells the sender how far the window got; the sender waits for this. */
   begin(known: boolean, credit: number): void {
     writer.reset();
