@@ -38,7 +38,8 @@ export async function* eachPresent(
     const selectors = [...new Set(ofDevices.map(toSelector))];
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
     for await (const page of eachSelected(node, scope, 200)) {
-      yield* page.flatMap((info) => toTopics(node, tenant, info)).filter(isWanted);
+      const gone = await findGoneParents(node, below('device-state').length > 0 ? page : []);
+      yield* page.flatMap((info) => toTopics(node, tenant, info, gone)).filter(isWanted);
     }
   }
   for (const filter of new Set(below('mqtt').map(toFilter))) {
@@ -70,7 +71,30 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
   return (end < 0 && levels.length > 0 ? levels : [...levels, '#']).join('/');
 }
 
-function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo): PresentTopic[] {
+/** A child goes offline with its parent, also if the node of both has stopped. */
+function mayReturn({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
+  if (reason === 'parent-offline') return via !== undefined && !goneParents.has(via);
+  return reason === 'stopping' || reason === 'node-lost';
+}
+
+/** Of the parents with which these devices have gone offline, those that are away for a reason of their own. */
+async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): Promise<ReadonlySet<string>> {
+  const parents = [...new Set(devices.flatMap(({ reason, via }) => (reason === 'parent-offline' ? (via ?? []) : [])))];
+  const gone = new Set<string>();
+  for (let at = 0; at < parents.length; at += selectorsMax) {
+    for await (const page of eachSelected(node, parents.slice(at, at + selectorsMax), selectorsMax)) {
+      for (const info of page) if (info.state !== 'online' && !mayReturn(info, gone)) gone.add(info.device);
+    }
+  }
+  return gone;
+}
+
+function toTopics(
+  node: HostNode,
+  tenant: string | undefined,
+  info: DeviceInfo,
+  goneParents: ReadonlySet<string>,
+): PresentTopic[] {
   const { device, state, sinceMs, reason, via, edge, labels, parent } = info;
   const { product, id } = nameToRef(device);
   const topics: PresentTopic[] = [];
@@ -88,11 +112,10 @@ function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo):
       parent,
       wanted,
     });
-    const mayReturn = reason === 'stopping' || reason === 'node-lost';
     topics.push({
       topic: stateTopic({ product, id }),
       sinceMs,
-      mayReturn,
+      mayReturn: mayReturn(info, goneParents),
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }
@@ -107,19 +130,26 @@ function toTopics(node: HostNode, tenant: string | undefined, info: DeviceInfo):
 /** The values of one time and order have come in one report. */
 function toReports(
   name: string,
-  { properties, timesMs, orders }: OrderedValues,
+  { properties, timesMs, orders, replaced = [] }: OrderedValues,
 ): Awaited<ReturnType<PresentTopic['read']>> {
   const { product, id } = nameToRef(name);
   const byName = new Map(orders);
-  const values = Object.entries(timesMs).map(([property, timeMs]) => {
-    const order = byName.get(property) ?? ([0, 1, timeMs, timeMs] as const);
-    return { property, timeMs, order, header: orderToHeader(order, timeMs) };
-  });
+  const last = Object.entries(timesMs).map(
+    ([property, timeMs]) =>
+      [property, timeMs, properties[property], byName.get(property) ?? ([0, 1, timeMs, timeMs] as const)] as const,
+  );
+  const values = [...replaced, ...last].map(([property, timeMs, value, order]) => ({
+    property,
+    timeMs,
+    value,
+    order,
+    header: orderToHeader(order, timeMs),
+  }));
   const parts = [...new Map(values.map((one) => [`${one.timeMs} ${one.header}`, one])).values()]
     .toSorted((left, right) => (isOlderValue(left.timeMs, right.timeMs, left.order, right.order) ? 1 : -1))
     .map(({ timeMs, header }) => {
       const own = values.filter((one) => one.timeMs === timeMs && one.header === header);
-      const fields = Object.fromEntries(own.map(({ property }) => [property, properties[property]]));
+      const fields = Object.fromEntries(own.map(({ property, value }) => [property, value]));
       const value = { product: toOwnName(product), device: id, timeMs, properties: fields };
       return { value, headers: { [orderHeader]: header } };
     });
