@@ -52,11 +52,14 @@ export class HeldWorks {
     this.#leave = this.#queue.add(this.#runOldest());
   }
 
-  /** Then the other senders have their turn, because this one may never pause. */
+  /** After its oldest work a sender goes to the end of the queue, because it may never stop sending. */
   *#runOldest(): Sliced<void> {
     const [oldest] = this.#held;
     while (this.#runSlice()) {
-      if (oldest === undefined || !this.#held.has(oldest)) return this.#enqueue();
+      if (oldest === undefined || !this.#held.has(oldest)) {
+        this.#enqueue();
+        return;
+      }
       yield;
     }
     this.#leave = undefined;
