@@ -136,7 +136,7 @@ export class StoreReader {
           yield* this.#addInParts(summarizer.addHours(block), group, isFull);
         }
       } else {
-        const layers = [...(await view.readingLayers(settled, key, query.properties)), ...late];
+        const layers = [...(await view.readingLayers(settled, key, query.properties, summarized)), ...late];
         for await (const columns of mergeLayers(readingsShape, layers, pause)) {
           summarizer.addReadings(columns);
           if (isFull()) yield* this.#takeSummaries(group);

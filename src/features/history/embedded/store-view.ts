@@ -70,21 +70,27 @@ export class StoreView {
       .map((run) => new RunCursor(this.pages, run, range));
   }
 
+  /** `summarized` are the cursors of hours of a caller that goes through many keys, and so can read ahead. */
   readingLayers(
     cursors: readonly RunCursor[],
     key: BlockKey,
     properties?: readonly string[],
+    summarized?: readonly RunCursor[],
   ): Promise<Layer<Column>[]> {
     return findLayers(cursors, key, {
       removalOf: this.removalOf,
       decode: (bytes) =>
-        isReference(bytes) ? this.#readFromHours(key, properties) : decodeReadings(bytes, properties),
+        isReference(bytes) ? this.#readFromHours(key, properties, summarized) : decodeReadings(bytes, properties),
     });
   }
 
   /** Summaries that are complete no more were stored together with a later run, which has all readings. */
-  async #readFromHours(key: BlockKey, properties: readonly string[] | undefined): Promise<readonly Column[]> {
-    const block = await this.findHours(this.cursors('hours', 'hours', key.day, { ...wholeRun, last: key }), key);
+  async #readFromHours(
+    key: BlockKey,
+    properties: readonly string[] | undefined,
+    summarized = this.cursors('hours', 'hours', key.day, { ...wholeRun, last: key }),
+  ): Promise<readonly Column[]> {
+    const block = await this.findHours(summarized, key);
     return block !== undefined && isComplete(block.bytes) ? completeHoursToColumns(block.bytes, properties) : [];
   }
 

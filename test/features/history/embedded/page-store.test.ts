@@ -7,11 +7,11 @@ import { hostOf } from '../../../../src/host/host-of.js';
 import { streams } from '../../../../src/state/streams/feature.js';
 import { LoneHistory } from './lone-history.js';
 
-const stream = 'history.test.days';
 const readings = 30;
 
 /** Stores more of yesterday than one chunk has, and counts the searches in its stream for a question that needs all of it. */
-async function countSearches(deviceOf: (n: number) => string): Promise<number> {
+async function countSearches(deviceOf: (n: number) => string, part: 'days' | 'hours'): Promise<number> {
+  const stream = `history.test.${part}`;
   const history = await new LoneHistory({ sizes: findStoreSizes() }).start();
   const fromMs = history.todayMs - dayMs;
   const points = Array.from({ length: readings }, (_, n): HistoryPoint => {
@@ -39,10 +39,14 @@ async function countSearches(deviceOf: (n: number) => string): Promise<number> {
 
 describe('the pages of a question', () => {
   it('need one search for their index and one for all of them, if they follow each other', async () => {
-    assert.equal(await countSearches((n) => `pump/${n}`), 2);
+    assert.equal(await countSearches((n) => `pump/${n % 10}`, 'days'), 2);
+  });
+
+  it('need no more searches if the readings lie in their summaries', async () => {
+    assert.equal(await countSearches((n) => `pump/${n}`, 'hours'), 2);
   });
 
   it('are read once, also if all belong to the last device', async () => {
-    assert.equal(await countSearches(() => 'pump/1'), 2);
+    assert.equal(await countSearches(() => 'pump/1', 'days'), 2);
   });
 });
