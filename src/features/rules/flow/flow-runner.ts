@@ -59,9 +59,6 @@ interface Failure {
 /** Never throws or rejects. */
 type Run = (message: RuleMessage) => End | Promise<End>;
 
-/** The report lacks a property that the step needs. It ends the later steps as a failure does, but no failure path runs. */
-const lacking: Failure = { step: '', code: 'not-found', message: '' };
-
 const itemsMax = 10_000;
 
 class FlowBuilder {
@@ -197,14 +194,14 @@ class FlowBuilder {
 
   #failed(plan: StepPlan, message: RuleMessage, thrown: unknown): Failure {
     const cause = ClusterError.from(thrown, 'handler-failed');
+    const failure = { step: plan.name ?? plan.path, code: cause.code, message: withoutCode(cause.message) };
     const missing = findMissingField(cause);
-    // The change of an alarm must reach people, so its step does fail.
+    // A missing property takes the failure path, but counts as no failure. The change of an alarm must reach people, so there it does.
     if (missing !== undefined && AlarmMessages.of(this.#context) === undefined) {
       this.#report(plan, { outcome: 'skipped', why: `${missing} is missing` });
       this.#fail(cause, message);
-      return lacking;
+      return failure;
     }
-    const failure = { step: plan.name ?? plan.path, code: cause.code, message: withoutCode(cause.message) };
     const isNested = plan.path.includes('.');
     this.#report(plan, { outcome: 'failed', why: cause.message });
     const text = isNested ? `${failure.step}: ${failure.message}` : failure.message;
@@ -278,22 +275,15 @@ function sideBySide(steps: readonly Run[]): Run {
 
 function joinEnds(first: End | Promise<End>, second: End | Promise<End>): End | Promise<End> {
   return andThen(first, (left) =>
-    andThen(
-      second,
-      (right) => [left, right].find((end) => isFailure(end)) ?? [left, right].find((end) => end === lacking) ?? 'next',
-    ),
+    andThen(second, (right) => [left, right].find((end) => typeof end === 'object') ?? 'next'),
   );
-}
-
-function isFailure(end: End): boolean {
-  return typeof end === 'object' && end !== lacking;
 }
 
 function withFailurePath(run: Run, path: Run | undefined): Run {
   if (path === undefined) return run;
   const follow = (message: RuleMessage, running: End | Promise<End>): End | Promise<End> =>
     andThen(running, (end) =>
-      isFailure(end) ? andThen(path(withVariables(message, { error: end })), () => end) : end,
+      typeof end === 'object' ? andThen(path(withVariables(message, { error: end })), () => end) : end,
     );
   return (message) => {
     const end = run(message);
