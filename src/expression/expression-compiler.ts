@@ -8,7 +8,13 @@ import { createEnvironment } from './environment.js';
 import { collectNames, compileFast, type FastValue, isShort } from './fast-expression.js';
 import { explainMistake, findDate, repairSpaces } from './expression-mistakes.js';
 import { findUnmetered, meterExpression } from './metered-expression.js';
-import { findLack, noteMissingFields, type PartialCondition, toPartialCondition } from './missing-fields.js';
+import {
+  findLack,
+  noteMissingFields,
+  type PartialCondition,
+  toPartialCondition,
+  toServesAsPrevious,
+} from './missing-fields.js';
 import { type Instrument, parseExpression } from './parse-expression.js';
 import { runCounted, runInLibrary, runWithPauses } from './run-expression.js';
 import type { WorkMeter } from './work-meter.js';
@@ -145,6 +151,12 @@ export class ExpressionCompiler {
   toLack(text: string, isInAnyBranch: boolean): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
     return (message) => (run ??= findLack(this.parse(text), ['value'], isInAnyBranch))(message);
+  }
+
+  /** See `toServesAsPrevious`, for any of these expressions. */
+  toServesAsPrevious(texts: readonly string[]): RuleValue<boolean> {
+    let runs: readonly RuleValue<boolean>[] | undefined;
+    return (report) => (runs ??= texts.map((text) => toServesAsPrevious(this.parse(text)))).some((run) => run(report));
   }
 
   /** A correct expression as work that pauses. Unless it is simple and gives a short result, it is parsed for each message, so use it only for long values. No budget or meter counts it. */

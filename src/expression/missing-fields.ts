@@ -3,6 +3,7 @@ import type { ASTNode } from '@marcbachmann/cel-js';
 import { ClusterError, readField } from '../core/errors.js';
 import { hasFields } from '../core/value-paths.js';
 import type { RuleMessage, RuleValue } from './api.js';
+import { firstLine } from './environment.js';
 import { withoutTexts } from './expression-mistakes.js';
 import { isNode } from './metered-expression.js';
 import { valueAt } from './value-at.js';
@@ -54,8 +55,7 @@ export function testsPresence(ast: ASTNode): boolean {
  * about something else. Any other test gives the absence of a field a meaning, so the result is empty.
  */
 function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
-  const isParent = (path: Path): boolean => paths.some((other) => isBelow(other, path) && !isBelow(path, other));
-  const read = paths.filter((path) => path.names[0] === 'value' && path.takesNull !== true && !isParent(path));
+  const read = dropParents(paths).filter((path) => path.names[0] === 'value' && path.takesNull !== true);
   const isGuard = (test: ASTNode): boolean => {
     const tested = findTested(test);
     return tested !== undefined && read.some((path) => isBelow(path, tested));
@@ -87,6 +87,13 @@ export function findLack(
   };
 }
 
+/** Says whether a report has a property that an expression reads of `previous`. If it only tests their presence, every report will do. */
+export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
+  const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
+  const own = dropParents(paths).map((path) => ({ ...path, names: path.names.with(0, 'value') }));
+  return (report) => own.some((path) => !lacks(path, report));
+}
+
 const missingFields = new WeakMap<Error, string>();
 
 /** The property of a report that was missing when an expression failed with this error. */
@@ -103,12 +110,18 @@ export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
     } catch (error) {
       if (!(error instanceof ClusterError) || error.code !== 'handler-failed') throw error;
       paths ??= findPaths(ast, undefined, true);
-      const missing = paths.filter((path) => isOfReport(path, message) && lacks(path, message));
+      const why = firstLine(error.cause);
+      const missing = paths.filter((path) => isOfReport(path, message) && lacks(path, message) && mayCause(path, why));
       const path = missing.find(({ names }) => names[0] === 'value') ?? missing[0];
       if (path !== undefined) missingFields.set(error, pathToText(path));
       throw error;
     }
   };
+}
+
+/** An expression may do without a field, and fail for another reason. */
+function mayCause({ names }: Path, why: string): boolean {
+  return /\bnull\b/.test(why) || names.some((name) => why.endsWith(`No such key: ${name}`));
 }
 
 function isOfReport({ names: [root = '', field] }: Path, message: RuleMessage): boolean {
@@ -240,6 +253,10 @@ function toPath(node: ASTNode | undefined): Path | undefined {
 function below(parent: Path | undefined, name: string | undefined): Path | undefined {
   if (parent === undefined || name === undefined || parent.valuePath !== undefined) return undefined;
   return { names: [...parent.names, name] };
+}
+
+function dropParents(paths: readonly Path[]): readonly Path[] {
+  return paths.filter((path) => !paths.some((other) => isBelow(other, path) && !isBelow(path, other)));
 }
 
 function isBelow(path: Path, { names, valuePath }: Path): boolean {

@@ -101,7 +101,10 @@ export class PlanReader {
       lateMs: time === undefined ? 0 : fields.get('late'),
       nextAt,
       where: alarm === undefined ? where : this.#skipMissing(where),
-      lacksProperty: toLacksProperty(ifGiven(where, () => this.eventExpressions.toLack(this.#whereText, true))),
+      lacksProperty: toLacksProperty(
+        this.eventExpressions,
+        ifGiven(where, () => this.#whereText),
+      ),
       window,
       alarm,
       select: fields.get('select'),
@@ -267,9 +270,12 @@ function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
   return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
 }
 
-function toLacksProperty(findInWhere: RuleValue<string | undefined> | undefined): RulePlan['lacksProperty'] {
+function toLacksProperty(expressions: ExpressionCompiler, where: string | undefined): RulePlan['lacksProperty'] {
+  const findInWhere = where === undefined ? undefined : expressions.toLack(where, true);
+  const servesAsPrevious = expressions.toServesAsPrevious(where === undefined ? [] : [where]);
   return (report, error) =>
-    (findMissingField(error) ?? findInWhere?.(report))?.startsWith('value.properties.') === true;
+    (findMissingField(error) ?? findInWhere?.(report))?.startsWith('value.properties.') === true &&
+    !servesAsPrevious(report);
 }
 
 function judgeKeys(rule: RuleMap, needsOrder: boolean): Pick<RulePlan, 'ordersReadings' | 'hasOwnKeys'> {

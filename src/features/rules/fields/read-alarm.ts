@@ -42,6 +42,7 @@ export function readAlarm(field: FileField, roots: readonly string[], where: str
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
     findMissing: (message) => lacks.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
+    servesAsPrevious: expressions.toServesAsPrevious(texts),
     readsAbsence: () =>
       [raiseText, clearText].some((text) => text !== '' && readsAbsence(expressions.parse(text), false)) ||
       (where !== '' && readsAbsence(expressions.parse(where), true)),

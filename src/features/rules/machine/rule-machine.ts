@@ -141,7 +141,7 @@ export class RuleMachine {
     }
     // The next report with the field is compared with the last one that had it.
     const missing = this.plan.alarm?.findMissing(event);
-    if (missing !== undefined) {
+    if (missing !== undefined && this.plan.alarm?.servesAsPrevious(event) !== true) {
       state.previous = previous;
       state.eventMs = eventMs;
     }

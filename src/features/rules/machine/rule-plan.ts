@@ -18,7 +18,7 @@ export interface RulePlan {
   /** 0 without `time`. */
   readonly lateMs: number;
   readonly where: RuleValue<boolean> | undefined;
-  /** True if a report lacks a property that `where` reads, or that the expression with this error needed. */
+  /** True if a report lacks a property that `where` reads, or that the expression with this error needed, and has none that `where` reads of `previous`. */
   readonly lacksProperty: (report: RuleMessage, error: unknown) => boolean;
   readonly window: WindowPlan | undefined;
   readonly alarm: AlarmPlan | undefined;
@@ -74,6 +74,8 @@ export interface AlarmPlan {
   readonly clear: RuleValue<boolean | undefined> | undefined;
   /** A field that `raise`, `clear` or `where` reads, and the value of an event lacks. */
   readonly findMissing: RuleValue<string | undefined>;
+  /** True if a report has a property that they read of `previous`. */
+  readonly servesAsPrevious: RuleValue<boolean>;
   /** True if `raise`, `clear` or `where` gives it a meaning that the value lacks a field. A guard, as in `has(t) && t > 80`, does not. */
   readonly readsAbsence: () => boolean;
   readonly forMs: AlarmWait | undefined;

@@ -105,10 +105,7 @@ describe('a report without a field, in a rule without an alarm', () => {
   for (const [fields, outputs] of [
     [`where: ${t} > 1\nselect: ${t}`, [2]],
     [`select: ${t} + 1`, [2, 3]],
-    [
-      `steps: [{ steps: [{ if: ${t} > 1, delay: 1ms }] }, { to: /out/y, select: 1 }]\nonFailure: [{ to: /out/failed }]`,
-      [1, 1],
-    ],
+    [`steps: [{ steps: [{ if: ${t} > 1, delay: 1ms }] }, { to: /out/y, select: 1 }]`, [1, 1]],
     [`window: 1s\naggregate: { mean: { avg: ${t} } }`, [{ mean: 1.5 }]],
     [`time: value.properties.t + nowMs - 10\nselect: ${t}`, [1, 2]],
     [`where: published == null || ${t} > published\nselect: ${t} + 0`, [1, 2]],
@@ -123,6 +120,41 @@ describe('a report without a field, in a rule without an alarm', () => {
       assert.deepEqual([counters.failed, counters.actionsFailed, lastError], [0, 0, undefined]);
     });
   }
+
+  it('still runs the failure path of its step, which may keep it or do without the field', async () => {
+    const fallback = `onFailure: [{ to: /out/y, select: value.properties.p }]`;
+    const rule = await LocalRule.start(`${head}steps: [{ to: /out/x, select: ${t} + 1, ${fallback} }]`);
+    rule.send('a', { properties: { t: 1 } }, { properties: { p: 7 } });
+    assert.deepEqual([await rule.pass(1000), rule.stats.counters.actionsFailed], [[2, 7], 0]);
+  });
+
+  const either = `(has(value.properties.p) && value.properties.p > 5) || ${rise} > 5`;
+  const begins = `has(${t}) && ${t} > 0 && !has(previous.properties.t)`;
+  for (const [fields, reports, count] of [
+    [`where: previous != null && (${either})\nto: /out/x`, [{ t: 1 }, { t: 2 }, { t: 9 }], 1],
+    [`where: previous != null && ${begins}\nto: /out/x`, [{}, { t: 1 }, { t: 1 }, {}, { t: 1 }], 2],
+    [
+      `alarm: { raise: previous != null && (value.properties.p > 5 || ${rise} > 5) }`,
+      [{ t: 1 }, { t: 5 }, { t: 9 }],
+      0,
+    ],
+  ] as const) {
+    it(`becomes the previous one if it has what is read there: ${fields.split('\n')[0]}`, async () => {
+      const rule = await LocalRule.start(head + fields);
+      rule.send('a', ...reports.map((properties) => ({ properties })));
+      assert.equal((await rule.pass(1000)).length, count);
+    });
+  }
+
+  it('hides no other mistake of an expression that can do without the field', async () => {
+    const reading = `(has(value.properties.p) ? value.properties.p : ${t})`;
+    for (const fields of [`where: "${reading} > 1"\nto: /out/x`, `alarm: { raise: "${reading} > 1" }`]) {
+      const rule = await LocalRule.start(head + fields);
+      rule.send('a', { properties: { t: '7,5' } });
+      await rule.pass(1000);
+      assert.equal(rule.stats.counters.failed, 1, fields);
+    }
+  });
 
   it('gives a hint, while a wrong type and an event that is no report still fail', async () => {
     const rule = await LocalRule.start(`${head}where: ${t} > 1\nto: /out/x`);
