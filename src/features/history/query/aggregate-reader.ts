@@ -41,8 +41,9 @@ export class AggregateReader {
   readonly #needs: SeriesNeeds;
   readonly #calculates: boolean;
   readonly #fill: LookPlan['fill'];
-  /** The single readings that the question may still read. */
-  #budget: number;
+  /** The single readings that the question may read. */
+  readonly #budget: number;
+  #spent = 0;
   #percentileReadings = 0;
   #heldBytes = 0;
 
@@ -111,10 +112,11 @@ export class AggregateReader {
       readPoints: (selection) => store.open().readPoints(selection, cancel, promised.get(store.name)),
       // Readings are deleted by whole days.
       readingsFromMs: nowMs - store.keepMs - dayMs,
-      spend: (readings) => {
+      spend: (readings, what) => {
         const cost = readings + requestReadings;
-        const isAffordable = cost <= this.#budget;
-        if (isAffordable) this.#budget -= cost;
+        // Hours get the larger limit in every question: without them, a counter that begins each day at 0 seems to stand still.
+        const isAffordable = this.#spent + cost <= (what === 'hours' ? historyLimits.singleReadingsMax : this.#budget);
+        if (isAffordable) this.#spent += cost;
         else notes.add(tooManyNote);
         return isAffordable;
       },

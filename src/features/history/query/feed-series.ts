@@ -13,7 +13,7 @@ export interface SeriesSource {
   /** It has no single readings before this time. */
   readonly readingsFromMs: number;
   /** Pays for one more request with this many readings. False if the question cannot afford it. */
-  spend(readings: number): boolean;
+  spend(readings: number, what: 'readings' | 'hours'): boolean;
   pause(): Promise<void>;
 }
 
@@ -50,7 +50,13 @@ export async function feedSeries(
   let at = 0;
   for (const { start, end } of findRuns(summaries, (one) => coarse.has(one) && one.lastMs >= source.readingsFromMs)) {
     const run = summaries.slice(start, end);
-    if (!source.spend(run.reduce((sum, { count }) => sum + count, 0))) continue;
+    if (
+      !source.spend(
+        run.reduce((sum, { count }) => sum + count, 0),
+        'readings',
+      )
+    )
+      continue;
     for (const summary of summaries.slice(at, start)) calculator.add(summary);
     await feedReadings(source, name, run, calculator);
     at = end;
@@ -86,7 +92,7 @@ async function splitIntoHours(
   for (const { start, end } of runs) {
     const firstHour = Math.floor(must(summaries[start], 'the start of a run').firstMs / hourMs);
     const length = Math.floor(must(summaries[end - 1], 'the end of a run').lastMs / hourMs) + 1 - firstHour;
-    if (!source.spend(length * summaryReadings)) continue;
+    if (!source.spend(length * summaryReadings, 'hours')) continue;
     const startsMs = Array.from({ length }, (_, hour) => (firstHour + hour) * hourMs);
     // Whole hours are stored ready, but the neighbours of the run may have a part of them.
     const fromMs = Math.max(firstHour * hourMs, (summaries[start - 1]?.lastMs ?? -Infinity) + 1);

@@ -101,6 +101,12 @@ describe('the increase of a meter', () => {
     assert.ok(store.counts.summaries <= 8, `${store.counts.summaries} requests`);
   });
 
+  it('is right for many counters that begin each month at 0', async () => {
+    const readings = spread(4 * dayMs, [0, 1, 2, 3, 4, 5, 6, 7, 0, 1, 2, 3, 4, 5, 6, 7]);
+    const { ask } = await open(...Array.from({ length: 400 }, () => readings));
+    assert.deepEqual(await ask('increase', 32 * dayMs, 64 * dayMs), [400 * 7]);
+  });
+
   it('has a note if the series is never steady near the range', async () => {
     const values = Array.from({ length: 3000 }, (_, at) => 5000 + at - 2 * (at % 2));
     const { store } = await open(spread(10_000, values));
