@@ -23,8 +23,8 @@ export const leaderContract = defineService('scalebus.history-keeper', {
     catchUp: call<{ readonly fromMs: number; readonly toMs: number }, StoreCompleteness>({ idempotent: true }),
     compact: call({ idempotent: true }),
     rewrite: call<Rewrite>({ idempotent: true }),
-    /** Every node answers for its own disk, unless its storage is no data folder. */
-    readHeadroom: call<undefined, DiskHeadroom | undefined>({ idempotent: true }),
+    /** Every node answers for its own disk, unless its storage is no data folder. Nodes of earlier releases know it by this name. */
+    readRoom: call<undefined, DiskHeadroom | undefined>({ idempotent: true }),
     /** See `HistoryLeader.expectDevices`. A node without a running leader refuses nothing. */
     expectDevices: call<readonly string[], string | undefined>({ idempotent: true }),
     listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
@@ -43,7 +43,7 @@ export function leaderHandlers(
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
     rewrite: async (rewrite, context) => (await seat.find()).rewrite(rewrite, cancelOf(context)),
-    readHeadroom,
+    readRoom: readHeadroom,
     expectDevices: async (names) => seat.leader?.expectDevices(names),
     listDevices: async ({ product, promised }, context) =>
       (await seat.find()).listDevices(product, cancelOf(context), promised),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { HeadroomGuard } from '../../../../src/features/history/embedded/headroom-guard.js';
+import { leaderContract } from '../../../../src/features/history/embedded/leader-contract.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 function createGuard(disk: { spareBytes: number }): HeadroomGuard {
@@ -10,6 +11,10 @@ function createGuard(disk: { spareBytes: number }): HeadroomGuard {
 }
 
 describe('the headroom guard of a leader', () => {
+  it('asks other nodes by the names that release 98126cf8 serves', () => {
+    assert.ok(Object.hasOwn(leaderContract.methods, 'readRoom'));
+  });
+
   it('is given to jobs in turn if it is too small for both', async () => {
     const headroom = createGuard({ spareBytes: 100 });
     const [first, small] = [await headroom.claim(60), await headroom.claim(30)];
