@@ -114,9 +114,9 @@ export function requireCapacity(living: readonly LivingToken[], user: string, le
     throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
   }
   if (own > placesMax.ofTenant) {
-    throw new ClusterError('overloaded', `${owner} has no capacity for another token: revoke some`);
+    throw new ClusterError('overloaded', `${owner} has too many tokens: revoke some`);
   }
   if (all > placesMax.ofCluster || (all > crowded.places && own > crowded.placesOfOwnerMax)) {
-    throw new ClusterError('overloaded', `the cluster has no capacity for another token of ${owner}: revoke some`);
+    throw new ClusterError('overloaded', `the cluster has too many tokens to add one for ${owner}: revoke some`);
   }
 }

@@ -306,7 +306,7 @@ export class SessionEntry implements OfConnection {
     const answer = await asked;
     if (answer.kind !== 'done') return;
     if (answer.code === codes.quota) {
-      this.#client.close(codes.quota, 'the node of its session has no capacity for more');
+      this.#client.close(codes.quota, 'the node of its session cannot store more');
     } else if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
     else if (answer.route !== undefined) await this.#deps.cluster.spread(answer.route);
   }

@@ -54,7 +54,7 @@ const refusals = {
   ],
   lost: ['remote', 'the node of the first call with this idempotency key went away; check what its handler has done'],
   'not-kept': ['too-large', 'the handler has run for this idempotency key, but its answer could not be kept'],
-  full: ['overloaded', 'there is no capacity for this idempotency key; try later, or lower keepAnswersMs'],
+  full: ['overloaded', 'the store of idempotency keys is full; try later, or lower keepAnswersMs'],
 } as const;
 
 /** Runs a handler once for each idempotency key. */

@@ -53,7 +53,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     ...placed.flatMap(({ role, incomplete, moving }) =>
       incomplete + moving > 0 ? [`slots of ${role} are being copied`] : [],
     ),
-    ...single.map(({ name }) => `stream ${name} has no in-sync replica`),
+    ...single.map(({ name }) => `stream ${name} lacks an in-sync replica`),
   ];
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = placed.reduce((sum, { owned }) => sum + owned, 0);

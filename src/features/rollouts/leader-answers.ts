@@ -143,7 +143,7 @@ function covers(scope: InScope['scope'], { product, labels, devices }: RolloutSe
 
 function findWait({ machine: { obstacle, rows }, isFull }: LedRollout): string | undefined {
   if (obstacle !== undefined) return obstacle;
-  if (isFull) return 'there is no capacity for all its devices: delete rollouts that have ended';
+  if (isFull) return 'not all its devices can be tracked: delete rollouts that have ended';
   if (rows.all.length === 0) return 'no device matches';
   const { waiting, absent } = rows.counts;
   return rows.open.size + waiting === 0 && absent > 0 ? 'it waits for absent devices' : undefined;

@@ -315,7 +315,7 @@ export class RuleMonitor {
     if (readField(error, 'code') !== 'overloaded') return;
     this.refuse(
       topic,
-      'has no capacity for latest values',
+      'has no memory left for latest values',
       this.#quota === undefined ? remedies.latest : remedies.tenant,
     );
   }

@@ -117,7 +117,7 @@ describe('drain @slow', () => {
     await cluster.pass(5000);
     const drain = (waitMs: number): Promise<void> =>
       cluster.settle(operate(a.rpc, { node: 'a', timeoutMs: 9000 }, 'drain', { waitMs }));
-    await assert.rejects(drain(2000), /a keeps running, because on a stream s has no in-sync replica/);
+    await assert.rejects(drain(2000), /a keeps running, because on a stream s lacks an in-sync replica/);
     assert.equal(a.state, 'running');
     await drain(0);
     await cluster.until(() => a.state === 'stopped');

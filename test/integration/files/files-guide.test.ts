@@ -97,7 +97,7 @@ describe('the guide to files', function guide() {
     await type('file put ./boiler-1.2.bin own --resume', acme);
     assert.match(
       await type('file put ./boiler-1.2.bin more', acme),
-      /too-large.* file more has no space, because this tenant/,
+      /too-large.* file more does not fit, because this tenant/,
     );
     assert.match(await type('file ls', zeta), /there is no such file/);
     for (const line of ['get own ./x', 'sign own', 'rm own', 'rm tenant--acme.own']) {

@@ -70,7 +70,7 @@ describe('the commands for operators', () => {
     await eventually('the reason', () => terminal.notes.length > 0, 60_000);
     await real.start({}, { name: 'b', data: real.file('second'), seeds: [node.address] });
     assert.equal(await ended, 0);
-    assert.equal(terminal.notes[0], 'a waits, because on a stream s has no in-sync replica');
+    assert.equal(terminal.notes[0], 'a waits, because on a stream s lacks an in-sync replica');
     assert.deepEqual(terminal.lines, ['drained a']);
   });
 

@@ -99,7 +99,7 @@ export class DenyList {
     }
     throw new ClusterError(
       'overloaded',
-      `the deny list has capacity for ${recordsMax} entries, ${testsMax} of them patterns or ranges; remove some`,
+      `the deny list holds at most ${recordsMax} entries, ${testsMax} of them patterns or ranges; remove some`,
     );
   }
 

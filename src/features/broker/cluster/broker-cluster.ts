@@ -281,7 +281,12 @@ export class BrokerCluster {
       chooseMember: this.#handlers.chooseMember,
       onDropped: (why, clientId, topic) => reports.drop(why, clientId, topic),
       onRetainRefused: ({ publisher, topic }) =>
-        reports.add('retainRefused', publisher, 'there is no capacity; see retainedMax and retainedBytesMax', topic),
+        reports.add(
+          'retainRefused',
+          publisher,
+          'the store of retained messages is full; see retainedMax and retainedBytesMax',
+          topic,
+        ),
       onExpired: (clientId, expiryMs, count) =>
         reports.add(
           'sessionsExpired',

@@ -41,7 +41,7 @@ export class CommandWindow {
     if (index < 0) return false;
     this.#waiting
       .splice(index, 1)[0]
-      ?.reject(new ClusterError('unavailable', 'the client had no capacity for the command'));
+      ?.reject(new ClusterError('unavailable', 'the command was not sent, because the client had too many in flight'));
     return true;
   }
 

@@ -51,7 +51,7 @@ export class MqttOutgoing {
     if (index < 0) return false;
     this.#queue
       .splice(index, 1)[0]
-      ?.reject(new ClusterError('unavailable', 'the device had no capacity for the message'));
+      ?.reject(new ClusterError('unavailable', 'the message was not sent, because the device had too many in flight'));
     return true;
   }
 

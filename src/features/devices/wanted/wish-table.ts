@@ -168,7 +168,7 @@ export class WishTable {
       throw new ClusterError('overloaded', text);
     }
     if (tenant !== undefined && used.ofTenants > tenantsBytesMax) {
-      throw new ClusterError('overloaded', 'the cluster has no capacity for more desired values of tenants');
+      throw new ClusterError('overloaded', 'the cluster cannot store more desired values of tenants');
     }
     const fault = this.#role.findRoomFault?.(0);
     if (fault !== undefined) throw fault;

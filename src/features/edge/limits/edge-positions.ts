@@ -80,7 +80,7 @@ export class EdgePositions {
   }
 
   #refuse(edge: string, named: Named): ClusterError {
-    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub has no capacity for more`;
+    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub cannot track more`;
     if (!named.isReported) {
       this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: named.keys.size, remedy });
       this.#parts.concerns.raise({ kind: 'stopped', subject: `new logs of edge ${edge}`, message, remedy });

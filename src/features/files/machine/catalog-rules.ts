@@ -41,7 +41,7 @@ function findExcess(
   const bytes = others.reduce((sum, { size }) => sum + size, wanted.size);
   if (bytes <= bytesMax && others.length < countMax) return undefined;
   const limit = bytes > bytesMax ? `${bytesMax} bytes of files` : `${countMax} files`;
-  const text = `file ${wanted.name} has no space, because ${owner} may have ${limit}, with uploads: remove files, or raise the quota`;
+  const text = `file ${wanted.name} does not fit, because ${owner} may have ${limit}, with uploads: remove files, or raise the quota`;
   return new ClusterError('too-large', text, { details: { reason: 'quota' } });
 }
 

@@ -130,7 +130,7 @@ export class HistoryLeader {
     const { sizes, streams } = this.#parts;
     if (this.#compactor.devices.expect(names, sizes.namesBytes)) return undefined;
     const why = `their names may take ${Math.round(sizes.namesBytes)} bytes of memory on node ${streams.streams.parts.self}`;
-    return `history ${streams.history} has no capacity for further devices: ${why}. Remove the history of some, or give the node a larger heap`;
+    return `history ${streams.history} cannot record further devices: ${why}. Remove the history of some, or give the node a larger heap`;
   }
 
   /** Runs a question. Rejects with `overloaded` if too many run. */
@@ -205,7 +205,7 @@ export class HistoryLeader {
         const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
         if (compactor.lacksHeadroom && compactor.shortages >= shortagesMax) {
           compactor.owedUntil = next;
-          const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is capacity`;
+          const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is free space`;
           throw new ClusterError('disk-full', text);
         }
         if (clock.now() >= untilMs) {

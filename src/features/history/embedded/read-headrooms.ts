@@ -27,7 +27,7 @@ export async function readHeadrooms(
       const headroom = await within(clock, answerMs, ask(node), `the disk of node ${node} does not answer`);
       return headroom === undefined ? [] : [{ ...headroom, node }];
     } catch (error) {
-      logger.debug('a history does not know the space of a node', { history, node, error });
+      logger.debug('a history does not know the free disk space of a node', { history, node, error });
       return [];
     }
   });

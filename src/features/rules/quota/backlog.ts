@@ -55,7 +55,7 @@ export class Backlog<Item> implements Queue {
   add(item: Item, bytes: number): void {
     const { clock, quota, monitor } = this.#deps;
     if (!quota.events.hasCapacity(bytes)) {
-      monitor.lost(1, 'its tenant has no capacity for them');
+      monitor.lost(1, 'its tenant has no memory left for them');
       if (this.#reports.take(clock.now())) return monitor.report(quota.events.refuse());
       return void (quota.events.overCount += 1);
     }

@@ -330,7 +330,7 @@ export class KeyStore {
     try {
       memory.checkCapacity(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#forgetOne(nowMs));
     } catch (error) {
-      this.#deps.monitor.refuse(key, 'has no capacity for keys', remedies.tenant);
+      this.#deps.monitor.refuse(key, 'has no memory left for keys', remedies.tenant);
       throw error;
     }
   }

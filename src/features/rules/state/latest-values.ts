@@ -126,7 +126,7 @@ export class LatestValues {
       this.#delete(topic);
       throw new ClusterError(
         'overloaded',
-        `latest has no capacity for the large value of ${topic}: raise --max-old-space-size`,
+        `latest has no memory left for the large value of ${topic}: raise --max-old-space-size`,
       );
     }
     if (this.#values.size <= topicsMax) {

@@ -414,7 +414,7 @@ export class RuleState {
       state.heardMs = grown.heardMs;
       this.store.save(slot, state);
     }
-    throw monitor.refuse(key, 'has no capacity for large keys', remedies.large);
+    throw monitor.refuse(key, 'has no memory left for large keys', remedies.large);
   }
 
   #restoreReading(slot: OwnedSlot, state: KeyState): void {

@@ -112,7 +112,7 @@ export class LiveTotal {
     if (this.#isStopped) return;
     if (bytes > 0 && !(account?.hasCapacity(bytes) ?? this.#bytes + bytes <= heapLimitBytes / 16)) {
       const remedy = account === undefined ? 'raise --max-old-space-size' : remedies.tenant;
-      throw monitor.refuse('', 'has no capacity for the devices of its total', remedy);
+      throw monitor.refuse('', 'has no memory left for the devices of its total', remedy);
     }
     this.#bytes += bytes;
     if (account !== undefined) account.bytes += bytes;

@@ -72,10 +72,10 @@ export class IndexCapacity {
     capacityMetrics.forgotten.in(metrics, { index: kind }).add(count);
     if (this.#concerns.has(user)) return;
     const { name, effect } = texts[kind];
-    const message = `The heap has no capacity for all its entries, so it forgets the oldest. ${effect}`;
+    const message = `The heap is too small for all its entries, so it forgets the oldest. ${effect}`;
     const remedy =
       'Look for a publisher of too many topics, move streams to other nodes, or raise --max-old-space-size.';
-    logger.warn('the heap has no capacity for the whole index of a stream', { stream, index: kind, effect, remedy });
+    logger.warn('the heap is too small for the whole index of a stream', { stream, index: kind, effect, remedy });
     const subject = `the index ${name} of stream ${stream}`;
     this.#concerns.set(user, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
   }

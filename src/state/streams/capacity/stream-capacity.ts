@@ -40,7 +40,7 @@ export class StreamCapacity {
     const more = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
     if (more > 0 && findHeapShares(heap, { all: this.#bytes + more, stored: 0, left: 0 }).used >= nearShare) {
       const remedy = 'remove other streams, define it on another node, or raise --max-old-space-size';
-      const text = `the heap of node ${this.#parts.self} has no capacity for stream ${name}: ${remedy}`;
+      const text = `the heap of node ${this.#parts.self} is too full for stream ${name}: ${remedy}`;
       throw new ClusterError('overloaded', text, { ran: false });
     }
     // Definitions that come together would all find capacity.

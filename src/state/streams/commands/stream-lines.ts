@@ -35,7 +35,8 @@ export function streamToLine({
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
   const missing = (definition.copies ?? 1) - 1 - copyNodes.length;
-  const lack = missing > 0 ? pc.yellow(copy === undefined ? ' without its replica' : ' without its third replica') : '';
+  const lack =
+    missing > 0 ? pc.yellow(copy === undefined ? ' without its second replica' : ' without its third replica') : '';
   const replicas = [leader, ...copyNodes].join(' and ') + lack;
   return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${users}`;
 }

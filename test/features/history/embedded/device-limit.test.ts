@@ -5,7 +5,7 @@ import { LoneHistory } from './lone-history.js';
 
 /** Space for three devices with short names. */
 const settings = { sizes: { ...findStoreSizes(), namesBytes: 400 } };
-const refusal = { code: 'too-large', message: /history test has no capacity for further devices/ };
+const refusal = { code: 'too-large', message: /history test cannot record further devices/ };
 
 describe('the list of the devices of an embedded history', () => {
   it('refuses new devices when it is full, also after a restart, and takes known ones', async () => {

@@ -57,7 +57,7 @@ describe('a rule with large values', () => {
     const rule = await LocalRule.start(alarm, { host });
     await fill(rule, { hot: true, note });
     assert.deepEqual([rule.stats.state?.alarms, rule.stats.counters.failed], [20, 30]);
-    assert.match(rule.warnings.join(), /no capacity for large keys/);
+    assert.match(rule.warnings.join(), /no memory left for large keys/);
     rule.send('small', { hot: true });
     rule.send('cold', { hot: false, note });
     rule.send('k11', { hot: true, note });
@@ -128,7 +128,7 @@ describe('a rule with large values', () => {
     for (const key of ['k29', 'small', 'new-k59']) rule.send(key, 1);
     assert.deepEqual(await rule.pass(500), [[{ key: 'k29', note }], [1], [null]]);
     assert.match(rule.stats.lastError?.message ?? '', /latest/);
-    assert.match(rule.warnings.join(), /no capacity for latest values/);
+    assert.match(rule.warnings.join(), /no memory left for latest values/);
   });
 
   it('opens all stored alarms with a smaller heap, and lists each once in short pages', async () => {

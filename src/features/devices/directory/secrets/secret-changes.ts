@@ -47,7 +47,7 @@ export class SecretChanges {
   async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
     const { context, register, held } = this.#deps;
     if (isUnknown && !(await register(device))) {
-      throw new ClusterError('overloaded', 'its tenant has no capacity for it');
+      throw new ClusterError('overloaded', 'its tenant cannot have more devices');
     }
     const secret = this.draw();
     const why = await this.#change(device, { kind: 'issue', name, secret, nowMs: Math.floor(context.clock.wallMs()) });
