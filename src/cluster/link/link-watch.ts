@@ -110,6 +110,13 @@ export class LinkWatch {
     return via === undefined ? undefined : this.#deps.dial.hub.findLink(via);
   }
 
+  /** How long a member has owed the answer to a KEEPALIVE. It is 0 unless another member answers, because this node may be at fault. */
+  measureUnansweredMs(name: string): number {
+    const way = this.#ways.get(name);
+    if (way === undefined || way.quietLooks <= pingLooks || this.#hasUpdate(name, way) || !this.#hasSoundLink) return 0;
+    return (way.quietLooks - pingLooks) * this.#deps.dial.hello.options.watchMs;
+  }
+
   /** The port of a member has refused a dial. A fixed list takes that for its end within a second, but it may be a firewall. */
   refused(name: string): void {
     const way = this.#ways.get(name);
@@ -123,6 +130,10 @@ export class LinkWatch {
 
   get #isOn(): boolean {
     return this.#deps.dial.hello.options.capabilities.includes(relayCapability);
+  }
+
+  get #hasSoundLink(): boolean {
+    return [...this.#ways.keys()].some((name) => this.#isSound(name));
   }
 
   get #isNeeded(): boolean {
@@ -154,11 +165,12 @@ export class LinkWatch {
 
   /** Says whether a link has brought a byte since the last look. */
   #hasUpdates(): boolean {
-    for (const [name, way] of this.#ways) {
-      const link = this.#deps.dial.hub.findLink(name);
-      if (link !== undefined && (link !== way.link || link.receivedBytes !== way.receivedBytes)) return true;
-    }
-    return false;
+    return [...this.#ways].some(([name, way]) => this.#hasUpdate(name, way));
+  }
+
+  #hasUpdate(name: string, way: Way): boolean {
+    const link = this.#deps.dial.hub.findLink(name);
+    return link !== undefined && (link !== way.link || link.receivedBytes !== way.receivedBytes);
   }
 
   #measure(name: string, way: Way): void {
@@ -213,8 +225,7 @@ export class LinkWatch {
   #reportSilent(peer: LinkPeer, quietLooks: number): void {
     // A member that has objected is accused only once more. One without any link objects the first time, because it drops gossip only from the second datagram on.
     if (quietLooks > reportLooks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
-    if (![...this.#ways.keys()].some((other) => this.#isSound(other))) return;
-    this.#report(peer, 'silent');
+    if (this.#hasSoundLink) this.#report(peer, 'silent');
   }
 
   #report({ name, epoch, address }: LinkPeer, kind: 'silent' | 'heard'): void {

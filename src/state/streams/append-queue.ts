@@ -1,5 +1,5 @@
 import { begun, ClusterError } from '../../core/errors.js';
-import { sleep } from '../../core/time/waiting.js';
+import { endsInTime, sleep } from '../../core/time/waiting.js';
 import type { AppendReceipt } from './api.js';
 import type { NodeStreamParts } from './stream-context.js';
 import type { AppendResult, NewRecord } from './stream-host.js';
@@ -12,6 +12,8 @@ const waitingMax = 65_536;
 /** How long records wait for a new leader, and the pause between two tries. */
 const takeOverMs = 20_000;
 const retryMs = 50;
+/** How often a call that gets no answer looks whether the stream has another leader. */
+const lookMs = 250;
 
 interface Waiting {
   readonly record: NewRecord;
@@ -96,8 +98,8 @@ export class AppendQueue {
 
   /** While a replicated stream changes its leader, records are sent again if that cannot store them twice. */
   async #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
-    const { records, beatOf } = tries;
-    const { clock, hostOf } = this.#parts;
+    const { records } = tries;
+    const { clock } = this.#parts;
     const untilMs = clock.now() + takeOverMs;
     const isRepeated = (error: unknown): boolean => {
       this.#hasCopies ||= this.#parts.hasCopies(this.#stream);
@@ -106,7 +108,7 @@ export class AppendQueue {
     };
     for (;;) {
       try {
-        const results = await hostOf(this.#stream).append(this.#stream, records, beatOf);
+        const results = await this.#call(tries);
         if (!results.every((result) => 'error' in result && isRepeated(result.error))) return results;
         for (const result of results) if ('error' in result && isUnknown(result.error)) tries.unknown = result.error;
       } catch (error) {
@@ -115,6 +117,26 @@ export class AppendQueue {
       }
       await sleep(clock, retryMs);
     }
+  }
+
+  #call({ records, beatOf }: Tries): Promise<readonly AppendResult[]> {
+    const { self, hostOf, leaderOf } = this.#parts;
+    const leader = this.#hasCopies === true ? leaderOf(this.#stream) : undefined;
+    const results = hostOf(this.#stream).append(this.#stream, records, beatOf);
+    return leader === undefined || leader === self ? results : this.#unlessDeposed(leader, results);
+  }
+
+  /** A silent leader may be replaced while its link stays. All later records would wait for the deadline of this call. */
+  async #unlessDeposed<T>(leader: string, answer: Promise<T>): Promise<T> {
+    const { clock, leaderOf, isSilent } = this.#parts;
+    while (!(await endsInTime(clock, lookMs, answer))) {
+      if (leaderOf(this.#stream) === leader || !isSilent(leader)) continue;
+      throw new ClusterError(
+        'link-lost',
+        `stream ${this.#stream} changed its leader; the records may or may not be stored`,
+      );
+    }
+    return answer;
   }
 
   #take(): readonly Waiting[] {

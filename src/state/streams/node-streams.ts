@@ -27,7 +27,7 @@ import type { StreamHost } from './stream-host.js';
 
 /** What the streams of a node are built on. */
 export interface NodeStreamsParts
-  extends Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts'>, Pick<LocalStreamsParts, 'usualCopies'> {
+  extends Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isSilent'>, Pick<LocalStreamsParts, 'usualCopies'> {
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
@@ -112,6 +112,8 @@ export class NodeStreams implements Streams {
       hasCopies,
       canMerge: (stream) => hasCopies(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
+      leaderOf: (stream) => parts.directory.find(stream)?.home,
+      isSilent: parts.isSilent,
     };
     parts.sinks?.serveStreams({
       append: createKeptAppends(this.#streamParts),

@@ -177,7 +177,8 @@ function createStreams(
   const isGivenUp = (stream: string): Promise<boolean> => areReplicasLost(host.api(registry), stream);
   const findListed = async (stream: string): Promise<string | undefined> =>
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
-  const asks = { isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
+  const isSilent = (node: string): boolean => links.watch.measureUnansweredMs(node) > 0;
+  const asks = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
   const heapLimitBytes = environment.readHeap?.().limitBytes;
   const streams = new NodeStreams({ ...shared, ...asks, decoder, heapLimitBytes, local, scheduler, contexts, metrics });
   return streams;

@@ -70,6 +70,10 @@ export interface NodeStreamParts {
   readonly readingCapacity?: ReadingCapacity | undefined;
   /** The leader of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;
+  /** The name of that leader, also while it is away. */
+  readonly leaderOf: (stream: string) => string | undefined;
+  /** True while a member does not answer on its link, although others do. */
+  readonly isSilent: (node: string) => boolean;
   /** True for a stream whose leader can change. */
   readonly hasCopies: (stream: string) => boolean;
   /** True for a stream that can have two leaders in a partition. */

@@ -6,10 +6,10 @@ const three = ['a', 'b', 'c'];
 let nodes: ReplicaCluster;
 
 /** The leader is a. */
-async function begin(names: readonly string[], copies: 2 | 3 = 3): Promise<void> {
+async function begin(names: readonly string[], copies: 2 | 3 = 3, records = true): Promise<void> {
   nodes = new ReplicaCluster(names);
   await nodes.start(...names);
-  await nodes.define('a', { copies, strict: true, topics: ['/jobs'] });
+  await nodes.define('a', { copies, strict: true, ...(records && { topics: ['/jobs'] }) });
 }
 
 function write(ms: number, work: () => unknown = () => undefined): Promise<number> {
@@ -19,6 +19,16 @@ function write(ms: number, work: () => unknown = () => undefined): Promise<numbe
 async function slowDown(...names: readonly string[]): Promise<void> {
   for (const name of names) nodes.cluster.disk(name).faults.delayMaxMs = 400;
   await write(20_000);
+}
+
+/** Cuts a off for the first time, connects it for the second, and so on. */
+async function flapLeader(...timesMs: readonly number[]): Promise<void> {
+  const { cluster } = nodes;
+  for (const [index, ms] of timesMs.entries()) {
+    cluster.network.faults.setDark('a', index % 2 === 0);
+    await cluster.pass(ms);
+  }
+  cluster.network.faults.setDark('a', false);
 }
 
 async function findReplicas(): Promise<readonly string[]> {
@@ -93,6 +103,58 @@ describe('a strict stream with a degraded replica', () => {
     for (const name of three) nodes.registry.cutOff(name);
     await slowDown('a');
     assert.equal((await nodes.info('b')).home, 'a');
+  });
+
+  describe('whose leader falls silent', () => {
+    /** Without the registry, a cannot hand over. */
+    async function degradeLeader(records: boolean): Promise<void> {
+      await begin(three, 3, records);
+      nodes.registry.cutOff('a');
+      await slowDown('a');
+    }
+
+    it('is taken over if the leader is degraded, and keeps each record once', async () => {
+      await degradeLeader(false);
+      const before = await nodes.read('b');
+      assert.ok((await write(4000, () => flapLeader(4000))) < 3000);
+      nodes.registry.reconnect('a');
+      await nodes.append('a', 'last');
+      await expectBothRecords();
+      const after = await nodes.read('a');
+      assert.deepEqual(after.slice(0, before.length), before);
+      assert.equal(new Set(after).size, after.length);
+      assert.deepEqual(await findReplicas(), ['b', 'c']);
+    });
+
+    it('does not send a record without an id again, and lets the next one pass', async () => {
+      await degradeLeader(false);
+      nodes.cluster.network.faults.isolate('a');
+      const startMs = nodes.cluster.simulator.now();
+      await assert.rejects(
+        nodes.use('c', (stream) => stream.append('unknown')),
+        { code: 'link-lost' },
+      );
+      await nodes.append('c', 'next');
+      assert.ok(nodes.cluster.simulator.now() - startMs < 3000);
+    });
+
+    it('is taken over if the links miss the good seconds, in which gossip keeps the leader a member', async () => {
+      await begin(three, 3, false);
+      assert.ok((await write(8000, () => flapLeader(4000, 1900, 700))) < 8500);
+    });
+
+    it('stays if it would lose events of its topics', async () => {
+      await degradeLeader(true);
+      await flapLeader(2900, 1000);
+      assert.equal((await nodes.info('b')).home, 'a');
+    });
+
+    it('stays with a leader that is only blocked again and again', async () => {
+      await begin(three, 3, false);
+      const { loop } = nodes.cluster.network.machine('a');
+      for (let turn = 0; turn < 3; turn += 1) await write(5500, () => loop.stall(4500, 'timer'));
+      assert.equal((await nodes.info('b')).home, 'a');
+    });
   });
 
   it('keeps all replicas if most disks are slow', async () => {

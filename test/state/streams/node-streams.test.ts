@@ -60,6 +60,7 @@ describe('streams of one node', () => {
       directory,
     });
     streams = new NodeStreams({
+      isSilent: () => false,
       metrics: noMetrics,
       decoder: createMsgpackCodec().createDecoder(),
       ...shared,

@@ -19,6 +19,8 @@ import { degradedRow, syncRow } from '../placement-rows.js';
 export const largeClusterNodes = 5;
 
 const lookMs = 250;
+/** A link that owes an answer for this long has missed the good seconds of a network that flaps, because TCP backs off. */
+const stuckLinkMs = 6000;
 const nobody: readonly string[] = [];
 const texts: Readonly<Record<DegradationCause, { readonly fault: string; readonly remedy: string }>> = {
   'slow-disk': { fault: 'has a slow disk', remedy: 'Check its disk, and what else uses that disk or the processor.' },
@@ -74,6 +76,18 @@ export class DegradedNodes {
     const { membership, zoneOf } = this.#host.clusterParts;
     const hostOf = (name: string): string | undefined => findAddress(membership.findMember(name)?.address ?? '')?.host;
     return chooseAvoided(listReplicas(), degraded, [hostOf, zoneOf]);
+  }
+
+  /**
+   * True if another node should hand over its data, but is silent and cannot. Either it is degraded, or its row cannot arrive, because only gossip
+   * reaches it. A node that is merely blocked is neither.
+   */
+  isUnresponsive(name: string): boolean {
+    const { links, membership } = this.#host.clusterParts;
+    const unansweredMs = links.watch.measureUnansweredMs(name);
+    if (unansweredMs === 0 || this.#own.cause !== undefined) return false;
+    if (unansweredMs >= stuckLinkMs && membership.findMember(name)?.status === 'alive') return true;
+    return this.findAvoided(() => this.#listStoring()).includes(name);
   }
 
   /** True if two nodes may fail at once, so that no data may do with two disks. */

@@ -44,7 +44,7 @@ export interface CopySetLeader {
 /** A node refuses a new stream until it has heard of its leader. So a copy that was not complete yet has this time to succeed without a warning. */
 const quietMs = 10_000;
 /** A stream for which nobody has waited in this time keeps its degraded replicas. Each file is a stream, and each change costs a write to the registry. */
-const idleMs = 600_000;
+export const idleMs = 600_000;
 /** For this time after its answer, the registry counts as working. */
 const entryFreshMs = 1000;
 
@@ -424,6 +424,7 @@ export class CopySet {
     const copies = kept.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
     const replicas = [{ name: self, holder: held.row.holder, run: held.run }, ...copies];
     if ((await strict?.list(firstTerm.id, replicas)) === false) this.isReplaced = true;
+    this.#entrySeenAtMs = this.#parts.clock.now();
     if (!kept.every((copy) => this.#has(copy))) return;
     // Only now: without a majority, each try would add a term.
     await this.#beginTerm(kept);

@@ -79,10 +79,15 @@ export class OtherReplicas {
   }
 }
 
-/** Asks every node with a data folder. */
-export async function askOthers(row: HeldRow, own: Candidate, parts: CopyParts): Promise<OtherReplicas> {
+/** Asks every node with a data folder. The `silent` one counts as away. */
+export async function askOthers(
+  row: HeldRow,
+  own: Candidate,
+  parts: CopyParts,
+  silent?: string,
+): Promise<OtherReplicas> {
   const { stream, id } = row;
-  const nodes = parts.dataNodes().map(({ name }) => name);
+  const nodes = parts.dataNodes().flatMap(({ name }) => (name === silent ? [] : name));
   const results = await Promise.allSettled(nodes.map((node) => parts.peer(node).status({ stream, id })));
   const answers = nodes.map((node, index) => {
     const result = results[index];

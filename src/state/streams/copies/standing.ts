@@ -45,6 +45,21 @@ export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory
   });
 }
 
+/**
+ * True if a follower should not wait for a leader that is still a member. Only the registry can fence that one, so the stream must be strict.
+ * A stream that records topics stays, because it would lose the events that wait for that leader.
+ */
+export function shouldDepose(
+  leader: string,
+  { row, isProven }: HeldStream,
+  { degraded, directory }: CopyParts,
+): boolean {
+  const { strict, topics } = row.definition;
+  if (strict !== true || topics !== undefined || !isProven || !degraded.isUnresponsive(leader)) return false;
+  // The stream would go back to the node whose work needs it.
+  return directory.hasWish(row.stream) || !directory.findWishes(row.stream).includes(leader);
+}
+
 /** See `Term.isDoubtful`. */
 export function mayLackRecords({ held, hasAll }: Standing, { ids, missing }: OtherReplicas): boolean {
   const isAlone = ids.length === 0 || missing.length > 0;

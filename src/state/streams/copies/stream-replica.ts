@@ -17,6 +17,7 @@ import type {
   RemovalNote,
   StandbyRequest,
 } from './copy-peer.js';
+import { idleMs } from './copy-set.js';
 import type { SequenceRange } from './damage.js';
 import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { isDiskError, isDiskFull } from './disk-trouble.js';
@@ -25,7 +26,7 @@ import { logDisagreement } from './log-disagreement.js';
 import { askOthers } from './other-replicas.js';
 import { Standby } from './recording-handover.js';
 import { chooseNotes, type RemovedStreams } from './removed-streams.js';
-import { isNextLeader, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
+import { isNextLeader, isReplaceableCopy, mayLackRecords, shouldDepose, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { giveUpTail } from './tail.js';
 
@@ -59,6 +60,7 @@ export class StreamReplica {
   #steps: Promise<unknown> = Promise.resolve();
   /** Until then this node does not take over while its partner is away. 0 while it has everything. */
   #waitsUntilMs: number;
+  #updatedAtMs = Number.NEGATIVE_INFINITY;
   /** When this node first saw that the stream has no leader. */
   #vacantSinceMs: number | undefined;
   /** This node gave up being the leader, and has stored nothing since. The copy must not wait for it. */
@@ -192,6 +194,7 @@ export class StreamReplica {
       await this.#held.apply(update, session.isNew);
       if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
       session.isNew = false;
+      this.#updatedAtMs = this.#parts.clock.now();
       this.#hasDiskFailed = false;
       this.#waitsUntilMs = this.#held.noteIfComplete() ? 0 : this.#parts.clock.now() + partnerWaitMs;
     });
@@ -313,7 +316,12 @@ export class StreamReplica {
     if (place?.present !== true) return false;
     const leader = this.#leader;
     if (leader !== undefined) return place.home === self && !leader.mustLeave;
+    if (this.#shouldDepose(place)) return false;
     return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.lacksFiles;
+  }
+
+  #shouldDepose({ home: leader }: StreamPlace): boolean {
+    return this.#parts.clock.now() - this.#updatedAtMs <= idleMs && shouldDepose(leader, this.#held, this.#parts);
   }
 
   async #settle(): Promise<void> {
@@ -324,6 +332,10 @@ export class StreamReplica {
     const isOlder = place?.present === true && this.#held.isOlderThan(place);
     if (place?.present !== true || place.term === undefined || isOlder || (await this.#outranks(place))) {
       await this.#succeed(isOlder);
+      return;
+    }
+    if (this.#shouldDepose(place)) {
+      if (await this.#entry.isListed(this.row)) await this.#succeed(false, place.home);
       return;
     }
     this.#endVacancy();
@@ -343,12 +355,12 @@ export class StreamReplica {
     }
   }
 
-  /** Takes over if this node is the right one. */
-  async #succeed(isOlder: boolean): Promise<void> {
+  /** Takes over if this node is the right one. The `silent` leader is not asked. */
+  async #succeed(isOlder: boolean, silent?: string): Promise<void> {
     const { clock } = this.#parts;
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
-    const others = await askOthers(this.row, this.#candidate, this.#parts);
+    const others = await askOthers(this.row, this.#candidate, this.#parts, silent);
     if (others.removals.length > 0) return this.#removeUnlessInUse(chooseNotes(others.removals, this.row));
     const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
