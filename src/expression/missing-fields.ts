@@ -90,7 +90,7 @@ export function findLack(
 /** Says whether a report has a property that an expression reads of `previous`. If it only tests their presence, every report will do. */
 export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
   const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
-  const own = dropParents(paths).map((path) => ({ ...path, names: path.names.with(0, 'value') }));
+  const own = Array.from(dropParents(paths), (path) => ({ ...path, names: path.names.with(0, 'value') }));
   return (report) => own.some((path) => !lacks(path, report));
 }
 

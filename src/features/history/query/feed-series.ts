@@ -50,13 +50,8 @@ export async function feedSeries(
   let at = 0;
   for (const { start, end } of findRuns(summaries, (one) => coarse.has(one) && one.lastMs >= source.readingsFromMs)) {
     const run = summaries.slice(start, end);
-    if (
-      !source.spend(
-        run.reduce((sum, { count }) => sum + count, 0),
-        'readings',
-      )
-    )
-      continue;
+    const readings = run.reduce((sum, { count }) => sum + count, 0);
+    if (!source.spend(readings, 'readings')) continue;
     for (const summary of summaries.slice(at, start)) calculator.add(summary);
     await feedReadings(source, name, run, calculator);
     at = end;
