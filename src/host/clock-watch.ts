@@ -143,7 +143,9 @@ export class ClockWatch {
   #findConcerns(): readonly Concern[] {
     const fault = this.#findFault();
     if (fault === undefined) return [];
-    return [{ kind: 'at-risk', subject: `clock of node ${this.#host.name}`, message: describeFault(fault), remedy }];
+    const effects = describeEffects(fault, this.#check.leadMs(this.#readMachine()) > 0);
+    const message = `${describeFault(fault)}. ${effects}`;
+    return [{ kind: 'at-risk', subject: `clock of node ${this.#host.name}`, message, remedy }];
   }
 
   #report(): void {
@@ -164,9 +166,17 @@ function describeFault({ kind, aheadMs }: ClockFault): string {
   const amount = minutes < 2880 ? `${minutes} min` : `${Math.round(minutes / 1440)} days`;
   const distance = `it is ${amount} ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
   if (kind === 'disputed') return `${distance} half of the machines, and no majority decides which time is right`;
-  const other = kind === 'outvoted' ? 'most machines' : 'the last time that the node knew';
-  const until = kind === 'outvoted' ? '' : ' for now';
-  return `${distance} ${other}, so old data is deleted later${until}, and the disk can fill`;
+  return `${distance} ${kind === 'outvoted' ? 'most machines' : 'the last time that the node knew'}`;
+}
+
+function describeEffects({ aheadMs }: ClockFault, followsMajority: boolean): string {
+  const deletions = 'Old data is deleted later, and the disk can fill';
+  if (aheadMs < 0) return `${deletions}. What the node stamps with its own time can expire too soon`;
+  const stamps =
+    'What it stamps is dated ahead: such readings are missing from queries up to now, and such tokens, messages and planned work end or run late';
+  return followsMajority
+    ? `The node judges age and expiry by their time. ${stamps}`
+    : `Tokens, messages and readings can seem expired on this node, but they are kept. ${stamps}. ${deletions}`;
 }
 
 function addressToMachine(address: string): string {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { TokenList } from '../../src/console/access/token-list.js';
+import { must } from '../../src/core/assert.js';
 import { DenyList } from '../../src/features/broker/access/deny-list.js';
 import { SharedDenyList } from '../../src/features/broker/shared-deny-list.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
@@ -184,5 +185,66 @@ describe('a jump of the clock by a year', function clockJumps() {
         assert.deepEqual((await use.list()).map(String).toSorted(), isPostponed ? ['before'] : ['before', 'during']);
       });
     }
+  }
+});
+
+describe('a clock that two other machines outvote', function outvotedClock() {
+  this.timeout(120_000);
+
+  for (const name of [
+    'entries with a ttl',
+    'readings',
+    'tokens',
+    'bans by a pattern',
+    'retained messages that expire',
+  ]) {
+    it(`still shows ${name} while it is a year ahead`, async () => {
+      const use = await must(uses[name], 'a use')();
+      const { cluster } = use;
+      await cluster.settle(Promise.all(['b', 'c'].map((other) => cluster.start(other, { seeds: ['a:7700'] }))));
+      await cluster.settle(use.put('before'));
+      await cluster.pass(1000);
+      cluster.network.machine('a').loop.setWallClock(yearMs);
+      await cluster.pass(10_000);
+      assert.deepEqual((await use.list()).filter(Boolean), ['before']);
+    });
+  }
+});
+
+describe('MQTT messages with an expiry, while one clock is a year ahead', function expiringMessages() {
+  this.timeout(120_000);
+
+  for (const names of [['a'], ['a', 'b'], ['a', 'b', 'c']]) {
+    const isOutvoted = names.length === 3;
+    it(`${isOutvoted ? 'are delivered' : 'wait for the right time'} with ${names.length} nodes, unless they have expired`, async () => {
+      const brokers = await doubting(new SimBrokers(1, names, {}, { data })).startAll();
+      const { cluster } = brokers;
+      const nodeOf = (index: number): string => names[index % names.length] ?? '';
+      const readers = [];
+      for (let index = 0; index < 9; index += 1) {
+        readers.push(await connect(brokers, nodeOf(index), { clientId: `s${index}`, filters: ['q'] }));
+      }
+      assert.ok(readers.some(({ clientId }) => brokers.placeOf(clientId).owner === 'a'));
+      for (const reader of readers) reader.drop();
+      const sender = await connect(brokers, nodeOf(names.length - 1), { clientId: 'sender' });
+      const topics = Array.from({ length: 9 }, (_, index) => `kept/${index}`);
+      const send = (topic: string, payload: string, messageExpiryInterval: number): unknown =>
+        sender.publish(topic, payload, 1, { retain: topic !== 'q', properties: { messageExpiryInterval } });
+      send('q', 'expired', 1);
+      send('q', 'before', 7200);
+      await cluster.pass(3000);
+      const { loop } = cluster.network.machine('a');
+      loop.setWallClock(yearMs);
+      await cluster.pass(5000);
+      for (const topic of ['q', ...topics]) send(topic, 'during', 7200);
+      await cluster.pass(70_000);
+      for (const [index, reader] of readers.entries()) await connect(brokers, nodeOf(index), reader);
+      if (isOutvoted) for (const { payloads } of readers) assert.deepEqual(payloads, ['before', 'during']);
+      loop.setWallClock(0);
+      await cluster.pass(70_000);
+      for (const { payloads } of readers) assert.deepEqual(payloads.toSorted(), ['before', 'during']);
+      const { payloads } = await connect(brokers, 'a', { clientId: 'reader', filters: ['kept/#'] });
+      assert.equal(payloads.length, topics.length);
+    });
   }
 });

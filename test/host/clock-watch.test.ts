@@ -144,6 +144,18 @@ describe('a node with a wrong clock', function wrongClock() {
     });
   }
 
+  it('says what a clock that is ahead affects, with and without a majority against it', async () => {
+    const cases = [
+      [await startThree(true), /ahead of most machines.*judges age and expiry by their time.*stamps/],
+      [await startAlone(), /ahead of the last time.*can seem expired/],
+    ] as const;
+    for (const [cluster, text] of cases) {
+      await jump(cluster, yearMs);
+      const concerns = concernsOf(cluster.node('a')).examine();
+      assert.match(concerns.find(({ subject }) => subject === 'clock of node a')?.message ?? '', text);
+    }
+  });
+
   it('stamps by the time of the others if it starts a year behind them', async () => {
     const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
     setClock(cluster, 'a', -yearMs);

@@ -9,6 +9,7 @@ import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { bytesToText } from '../../core/text.js';
 import { KeyLimit, RateLimit, WindowLimit } from '../../core/time/rate-limit.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import { accessMetrics } from './access-metrics.js';
 
@@ -233,7 +234,7 @@ export class GuessLimit {
   }
 
   #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginTry): Keys {
-    const isExpired = secret !== undefined && findTokenEndMs(secret) <= this.#parts.clock.wallMs();
+    const isExpired = secret !== undefined && findTokenEndMs(secret) <= majorityMs(this.#parts.clock);
     const mark = isExpired ? ' expired' : '';
     const address = remoteToSource(remote) + mark;
     const account = name === '' ? undefined : this.#hashName(name) + mark;

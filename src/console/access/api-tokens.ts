@@ -18,6 +18,7 @@ import { PendingEnds } from './pending-ends.js';
 import { findStoredToken, pathToId, type StoredToken, TokenText } from './stored-token.js';
 import { ownerOf, requireCapacity, TokenList, type TokenListParts } from './token-list.js';
 import { readLoginName } from '../../core/tenant-names.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import { tokenFolder } from '../../state/resources/api/token-folder.js';
 
 /** How consoles tell each other of the end of a token without the registry. */
@@ -108,7 +109,7 @@ export class ApiTokens {
     if (parent !== undefined && (await this.#find(parent)) === undefined) return undefined;
     const own = this.#revocations.signalOf(id, since);
     const revoked = parent === undefined ? own : firstRevoked(own, this.#revocations.signalOf(parent, since));
-    const hasExpired = (): boolean => clock.wallMs() >= expiresMs;
+    const hasExpired = (): boolean => majorityMs(clock) >= expiresMs;
     const session = { user: { name: stored.user }, proof: base64ToBytes(stored.hash) };
     const proven = toProven(token, stored);
     const hasEnded = (): boolean => revoked.cancelled || logins.resume(session, proven) === undefined;

@@ -1,5 +1,6 @@
 import type { Access } from '../../cluster/access/api.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { Secrets } from '../../core/secrets.js';
 import { textToBytes } from '../../core/text.js';
@@ -66,7 +67,7 @@ export class OidcLogin {
     const { audience } = this.settings;
     if (audience === undefined) return undefined;
     const provider = await this.provider();
-    const claims = await provider.verify(token, audience);
+    const claims = await provider.verify(token, audience, majorityMs(this.#parts.clock));
     const user = claims && this.findUser(claims);
     return user && this.#toCaller(user, { endMs: provider.findEndMs(claims) });
   }

@@ -2,6 +2,7 @@ import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
 import * as client from 'openid-client';
 import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import { timeToDate } from '../../core/date-text.js';
 import { readCertificates } from '../../io/tls/certificates.js';
 import { toConnectTls } from '../../io/tls/tls-options.js';
 import { createFetch } from './provider-fetch.js';
@@ -20,8 +21,8 @@ export interface OidcProvider {
   /** The claims of the ID token for the answer that a browser brings. Rejects if anything does not fit. */
   finish(query: URLSearchParams, pending: Pending): Promise<Claims>;
   /** `undefined` for a token that is not valid here. Rejects if the keys of the provider cannot be read. */
-  verify(token: string, audience: string): Promise<Claims | undefined>;
-  /** From when on `verify` refuses the token with these claims, by the wall clock. */
+  verify(token: string, audience: string, nowMs: number): Promise<Claims | undefined>;
+  /** From when on `verify` refuses the token with these claims. */
   findEndMs(claims: Claims): number;
 }
 
@@ -59,10 +60,10 @@ export async function discoverProvider(settings: OidcSettings): Promise<OidcProv
       return tokens.claims() ?? {};
     },
     findEndMs: (claims) => 1000 * (Math.ceil(Number(claims['exp'])) + clockToleranceSeconds),
-    verify: async (token, audience) => {
+    verify: async (token, audience, nowMs) => {
       try {
         const checks = { issuer: named, audience, requiredClaims: ['exp'], clockTolerance: clockToleranceSeconds };
-        return (await jwtVerify(token, keys, checks)).payload;
+        return (await jwtVerify(token, keys, { ...checks, currentDate: timeToDate(nowMs) })).payload;
       } catch (error) {
         if (error instanceof errors.JOSEError && !outages.has(error.code)) return undefined;
         throw error;

@@ -12,6 +12,7 @@ import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-messa
 import type { AuditLog } from '../../host/audit-log.js';
 import { type ApiTokens, isApiToken } from './api-tokens.js';
 import type { Logger } from '../../core/logger.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import { findCorsOrigin } from './cors.js';
 import { Caller, type ConsoleUser, mayUseConsole } from './caller.js';
 import { isUser, type KnownUser, type Logins } from './logins.js';
@@ -209,8 +210,8 @@ export class RequestGuard {
 
 /** Timers follow another clock, and a check that comes a moment early would find the login valid. */
 function atWallTime(clock: Clock, atMs: number, run: () => void): Unlisten {
-  const wait = (): void => alarm.set(clock.now() + atMs - clock.wallMs());
-  const alarm = new Alarm(clock, () => (clock.wallMs() >= atMs ? run() : wait()));
+  const wait = (): void => alarm.set(clock.now() + atMs - majorityMs(clock));
+  const alarm = new Alarm(clock, () => (majorityMs(clock) >= atMs ? run() : wait()));
   wait();
   return () => alarm.stop();
 }

@@ -4,7 +4,7 @@ import type { Logger } from '../../core/logger.js';
 import { readLoginName } from '../../core/tenant-names.js';
 import { createSerializer } from '../../core/time/serializer.js';
 import { createYield } from '../../core/time/turns.js';
-import { cautiousMs } from '../../core/time/cautious-time.js';
+import { cautiousMs, majorityMs } from '../../core/time/cautious-time.js';
 import type { Registry } from '../../state/registry/api.js';
 import type { readPasswordMarks } from '../../state/resources/api/account-password.js';
 import { pathToId, type StoredToken, TokenText } from './stored-token.js';
@@ -90,7 +90,7 @@ export class TokenList {
       const stored = text.token;
       if (stored === undefined) continue;
       if (await hasEnded(stored)) endedIds.push(id);
-      else if (stored.expiresMs > clock.wallMs()) living.push({ id, stored, length: value.length });
+      else if (stored.expiresMs > majorityMs(clock)) living.push({ id, stored, length: value.length });
     }
     this.#texts = texts;
     return { living, endedIds, findMark };

@@ -11,6 +11,15 @@ export function machineToWallMs(clock: WallClock, machineMs: number): WallMs {
   return toWallMs(clockChecks.get(clock)?.stampMs(machineMs) ?? machineMs);
 }
 
+/**
+ * The time by which a reader judges age and expiry: `wallMs`, unless most machines agree on an earlier time. It is no time for stamps, because
+ * those machines may be the wrong ones.
+ */
+export function majorityMs(clock: WallClock): number {
+  const wallMs = clock.wallMs();
+  return wallMs - (clockChecks.get(clock)?.leadMs(wallMs) ?? 0);
+}
+
 /** The time for what cannot be undone, such as deleting what is old. It is never later than that of the machine, and `wallMs` unless that is in doubt. */
 export function cautiousMs(clock: WallClock): number {
   return clock.wallMs() - doubtMs(clock, -Infinity);

@@ -35,6 +35,14 @@ export interface ClockMemory {
   readonly servedMs: number;
 }
 
+/** The base of another machine, and when it was heard. */
+interface Vote {
+  readonly baseMs: number;
+  readonly at: number;
+  /** The own clock has jumped since. If that was a suspend, the base is wrong. */
+  isBeforeJump?: true;
+}
+
 /**
  * Compares the wall clock of a node with its monotonic clock, its last run and other machines. It says by how much the clock may be
  * wrong. A *base* is a wall time minus the monotonic time, so it is constant until its clock jumps. See docs/internals/clocks.md.
@@ -43,7 +51,7 @@ export class ClockCheck {
   readonly #clock: Pick<Clock, 'now' | 'wallMs'>;
   readonly #isTimeFake: () => boolean;
   readonly #onJump: () => void;
-  readonly #votes = new Map<string, { readonly baseMs: number; readonly at: number }>();
+  readonly #votes = new Map<string, Vote>();
   /** The bases of the votes in their order, and when the first of them ends. */
   #bases: readonly number[] = [];
   #votesEndAt = Infinity;
@@ -55,7 +63,8 @@ export class ClockCheck {
   #checkedAt: number;
   /** The base of stamps. It is the own one, unless that is far behind. */
   #stampMs: number;
-  /** A later time of the machine is a stamp as it is, which saves the check for each event. */
+  #leadMs = 0;
+  /** For `toleranceMs` from this time of the machine on, the last check holds, which saves one for each event. */
   #plainFromMs = Infinity;
 
   /** While `isTimeFake`, a test sets the clock, so its jumps are believed at once. `onJump` is called inside the call that notices one. */
@@ -97,9 +106,15 @@ export class ClockCheck {
 
   /** The time to stamp with, while the machine shows `machineMs`. It is never earlier. */
   stampMs(machineMs: number): number {
-    if (machineMs >= this.#plainFromMs) return machineMs;
+    if (this.#isPlain(machineMs)) return machineMs;
     this.#check();
     return this.#stampMs === this.#ownMs ? machineMs : Math.round(this.#stampMs + this.#checkedAt);
+  }
+
+  /** How far the clock, which shows `wallMs`, is ahead of a time on which most machines agree; never negative. */
+  leadMs(wallMs: number): number {
+    if (!this.#isPlain(wallMs)) this.#check();
+    return this.#leadMs;
   }
 
   /** By how much something with the time `sinceMs` may look older than it is, at the time of `stampMs`. */
@@ -134,6 +149,10 @@ export class ClockCheck {
     if (this.#next !== undefined && this.fault?.kind === 'outvoted') this.#next = { baseMs: this.#ownMs, since: at };
   }
 
+  #isPlain(machineMs: number): boolean {
+    return machineMs >= this.#plainFromMs && !isLater(machineMs, this.#plainFromMs);
+  }
+
   #check(): void {
     const now = this.#clock.now();
     const ownMs = this.#clock.wallMs() - now;
@@ -142,7 +161,10 @@ export class ClockCheck {
     this.#ownMs = ownMs;
     this.#checkedAt = now;
     if (now >= this.#votesEndAt) this.#count();
+    if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const agreedMs = this.#findAgreed();
+    const isOutvoted = agreedMs !== undefined && isLater(ownMs, agreedMs) && this.#isConfirmed(agreedMs);
+    this.#leadMs = isOutvoted ? Math.round(ownMs - agreedMs) : 0;
     // A clock that was ahead has been corrected.
     if (ownMs < this.#believedMs && agreedMs !== undefined && !differ(ownMs, agreedMs)) this.#believedMs = ownMs;
     this.#believe(now);
@@ -173,6 +195,12 @@ export class ClockCheck {
     let count = differ(this.#ownMs, medianMs) ? 0 : 1;
     for (const baseMs of this.#bases) if (!differ(baseMs, medianMs)) count += 1;
     return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
+  }
+
+  /** True if most clocks have told this base since the last jump of the own one. */
+  #isConfirmed(agreedMs: number): boolean {
+    const votes = [...this.#votes.values()].filter((vote) => !vote.isBeforeJump && !differ(vote.baseMs, agreedMs));
+    return 2 * votes.length > this.#votes.size + 1;
   }
 
   #believe(now: number): void {

@@ -13,6 +13,7 @@ import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owne
 import type { Principal } from '../../cluster/access/principal.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
 import { dropLostWill } from './client-offer.js';
@@ -213,7 +214,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#cancelExpiry?.();
     if (untilMs === undefined || this.#isOver) return;
     const { clock } = this.#deps.context;
-    const leftMs = untilMs - clock.wallMs();
+    const leftMs = untilMs - majorityMs(clock);
     if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
     // The wall clock can be set, so it is read again every hour.
     this.#cancelExpiry = clock.setTimer(after(clock.now(), Math.min(leftMs, 3_600_000)), () => this.#expireAt(untilMs));

@@ -11,6 +11,7 @@ import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { onGrid } from '../../core/time/grid.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import { createExemptTable } from '../../io/storage/state/exempt-table.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { HostNode } from '../../host/host-node.js';
@@ -69,7 +70,7 @@ export class SharedDenyList {
 
   async deny(rule: DenyRule): Promise<DenyReport> {
     const record = this.#list.createRecord(rule);
-    if ((record.untilMs ?? Number.POSITIVE_INFINITY) > this.#node.parts.clock.wallMs()) return this.#change(record);
+    if ((record.untilMs ?? Number.POSITIVE_INFINITY) > majorityMs(this.#node.parts.clock)) return this.#change(record);
     throw new ClusterError('invalid-options', 'the end of an entry of the deny list must be in the future');
   }
 

@@ -8,6 +8,7 @@ import type { Secrets } from '../../core/secrets.js';
 import { every } from '../../core/time/every.js';
 import { createFairSerializer } from '../../core/time/serializer.js';
 import { sleep, waitUntil } from '../../core/time/waiting.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { HubAccess } from '../edge/api/hub-files.js';
 import { hubCopyStreamStart } from './api/hub-copy-streams.js';
@@ -93,7 +94,7 @@ export class HubCopies {
     const { secrets, clock } = this.#parts;
     const ticket = readTicket(text);
     const seal = this.#copies.get(ticket.content)?.seal ?? (await this.#askInTurn(ticket.content, text, asker));
-    checkTicket(secrets, ticket, seal.key, clock.wallMs());
+    checkTicket(secrets, ticket, seal.key, majorityMs(clock));
     this.#use(ticket.content);
     return seal;
   }

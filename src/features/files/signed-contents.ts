@@ -5,6 +5,7 @@ import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { findRendezvous } from '../../core/rendezvous.js';
 import type { Secrets } from '../../core/secrets.js';
+import { majorityMs } from '../../core/time/cautious-time.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { ContentStream, contentStreamStart } from './content-stream.js';
 import { Lanes } from './lanes.js';
@@ -66,7 +67,7 @@ export class SignedContents {
       if (found === undefined) throw noContent();
       return found;
     });
-    checkTicket(secrets, ticket, seal.key, clock.wallMs());
+    checkTicket(secrets, ticket, seal.key, majorityMs(clock));
     if (seal.tenant !== undefined && access.findTenant(seal.tenant)?.phase !== undefined) {
       throw new ClusterError('unauthorized', 'the tenant of this file is suspended');
     }

@@ -183,6 +183,34 @@ describe('the check of a clock', () => {
     }
   });
 
+  it('judges by an earlier time only if most clocks agree on it', () => {
+    const cases: readonly (readonly [leadMs: number, ownMs: number, ...othersMs: number[]])[] = [
+      [yearMs, yearMs, 0, 0],
+      [hourMs, hourMs, 0, 0],
+      [0, 0, -yearMs],
+      [0, 0, -yearMs, 0],
+      [0, 0, -yearMs, -dayMs],
+      [0, 0, 0, -yearMs, -yearMs],
+      [0, 0, yearMs, yearMs],
+    ];
+    for (const [leadMs, ownMs, ...othersMs] of cases) {
+      const machine = new Machine(ownMs);
+      machine.run(minuteMs, ...othersMs);
+      assert.equal(machine.check.leadMs(machine.wallMs), leadMs, `${ownMs} beside ${othersMs.join()}`);
+    }
+  });
+
+  it('does not judge by what machines have said before a jump, which may be a suspend', () => {
+    const machine = new Machine();
+    machine.run(0, 0, 0);
+    machine.offsetMs = dayMs;
+    const leadsMs = [[], [0], [0, 0]].map(
+      (others) => (machine.run(0, ...others), machine.check.leadMs(machine.wallMs)),
+    );
+    machine.offsetMs = 0;
+    assert.deepEqual([...leadsMs, machine.check.leadMs(machine.wallMs)], [0, 0, dayMs, 0]);
+  });
+
   it('stamps by a clock that was corrected backwards at once if another machine confirms it', () => {
     const machine = new Machine(yearMs);
     machine.run(minuteMs, 0);

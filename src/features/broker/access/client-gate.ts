@@ -23,6 +23,7 @@ import { Principal } from '../../../cluster/access/principal.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import { findTenant, readLoginName, tenantName, toClusterName } from '../../../core/tenant-names.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
 import { guardLogin, type Held } from '../../devices/api/limit-guesses.js';
 
@@ -173,7 +174,7 @@ export class ClientGate {
     // The login may have found another user, and the list may have changed meanwhile.
     const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
-    if (untilMs !== undefined && untilMs <= this.#deps.clock.wallMs()) return unknown;
+    if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return unknown;
     const names = { clientId, user, remote };
     const asked = 'principal' in admission ? undefined : this.#findAsked(admission, names);
     const principal =

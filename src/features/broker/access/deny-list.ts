@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
 import { findTenant, readLoginName } from '../../../core/tenant-names.js';
-import { cautiousMs } from '../../../core/time/cautious-time.js';
+import { cautiousMs, majorityMs } from '../../../core/time/cautious-time.js';
 import type { ClientNames } from './topic-rules.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
 
@@ -147,7 +147,7 @@ export class DenyList {
   }
 
   #isActive(record: DenyRecord | undefined): boolean {
-    return record !== undefined && (record.untilMs === undefined || record.untilMs > this.#clock.wallMs());
+    return record !== undefined && (record.untilMs === undefined || record.untilMs > majorityMs(this.#clock));
   }
 
   /** A rule that has only ended by a clock in doubt counts again when that clock returns. */

@@ -3,7 +3,7 @@ import type { LimitedLog } from '../../../core/limited-log.js';
 import { Pending } from '../../../core/pending.js';
 import type { Random } from '../../../core/random.js';
 import { Ticker } from '../../../core/time/ticker.js';
-import { doubtMs, dueNowMs } from '../../../core/time/cautious-time.js';
+import { doubtMs, dueNowMs, majorityMs } from '../../../core/time/cautious-time.js';
 import type { Concerns } from '../../../host/concerns.js';
 import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
@@ -237,7 +237,7 @@ export class BrokerCluster {
   /** Reports bytes that are no message as `what`, with the client that they were meant for. */
   toMessage(bytes: Uint8Array, what: string, clientId = ''): Message | undefined {
     const { clock, reports } = this.#deps;
-    const message = bytesToMessage(bytes, clock.wallMs() - clock.now());
+    const message = bytesToMessage(bytes, majorityMs(clock) - clock.now());
     if (message === undefined) reports.add('unreadable', clientId, what);
     return message;
   }
@@ -270,6 +270,7 @@ export class BrokerCluster {
       isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
       doubtMs: (sinceMs) => doubtMs(this.#deps.clock, sinceMs),
       dueNowMs: () => dueNowMs(this.#deps.clock),
+      majorityMs: () => majorityMs(this.#deps.clock),
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
       isLost: (node) => this.missing.isLost(node),

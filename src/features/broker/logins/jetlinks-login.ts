@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import type { DeviceRef } from '../../devices/api/device.js';
 import { type Products, productsOf } from '../../devices/api/node-products.js';
 import { isSameSecret } from './password-hashes.js';
@@ -27,7 +28,7 @@ export function createJetLinksLogin(node: HostNode): BrokerAuthenticate {
       const verdict = await host.login(
         { product, id },
         (secrets) =>
-          (proof.isGiven = isJetLinksSignature(user, bytesToText(password), secrets, node.parts.clock.wallMs())),
+          (proof.isGiven = isJetLinksSignature(user, bytesToText(password), secrets, majorityMs(node.parts.clock))),
       );
       if (verdict === 'admitted' && proof.isGiven) return admit({ product, id }, products);
       if (verdict === 'unavailable') return { kind: 'refused', reason: verdict };

@@ -19,6 +19,7 @@ import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js
 import { isPem } from '../../../io/tls/tls-options.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
 import { timeToDate } from '../../../core/date-text.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 
 /** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
@@ -45,7 +46,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     };
     let claims: JWTPayload;
     try {
-      claims = await verify(token, key, { ...checks, currentDate: timeToDate(clock.wallMs()) });
+      claims = await verify(token, key, { ...checks, currentDate: timeToDate(majorityMs(clock)) });
     } catch (error) {
       if (error instanceof errors.JWTExpired) return refuse(expired);
       if (isEarly(error)) explain('it is not valid yet; check the clocks, or raise clockTolerance');
@@ -55,7 +56,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
     }
     const { acl, exp } = claims;
     const untilMs = exp === undefined ? undefined : exp * 1000 + lateMs;
-    if (untilMs !== undefined && untilMs <= clock.wallMs()) return refuse(expired);
+    if (untilMs !== undefined && untilMs <= majorityMs(clock)) return refuse(expired);
     // The user name in CONNECT proves nothing.
     const user = findName(claims, userClaim);
     if (user === undefined) return refuse(`it has no claim ${userClaim}; name the claim of the user in userClaim`);

@@ -1,5 +1,6 @@
 import { readLoginName } from '../../../core/tenant-names.js';
 import { textToBytes } from '../../../core/text.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { deviceRevocationsOf, devicesOf, loadDevices } from '../../devices/api/directory.js';
@@ -36,7 +37,9 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
     const { user = '', clientId, password } = attempt;
     const isNew = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
     if (!isNew || !isPrivate(provisionTopics.answer) || !hasProvisioning(node)) return byToken(attempt);
-    return admitEnrolling({ name: provisionUser }, provisionTopics, { untilMs: node.parts.clock.wallMs() + enrolMs });
+    return admitEnrolling({ name: provisionUser }, provisionTopics, {
+      untilMs: majorityMs(node.parts.clock) + enrolMs,
+    });
   };
 }
 

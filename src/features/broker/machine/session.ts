@@ -40,6 +40,8 @@ export interface SessionLink {
 export interface SessionObserver {
   /** Replication is on, so publishers wait for the heap as long as it takes. */
   readonly isStrict?: boolean;
+  /** True if the message may only seem expired, because the clock is in doubt. */
+  doubtsExpiry?(delivery: Delivery): boolean;
   /** A delivery is new, was sent, or was released. */
   onDelivery(session: Session, delivery: Delivery): void;
   /** A delivery has ended: the client has the message, or it was dropped. */
@@ -110,6 +112,8 @@ export class Session {
   #queue: Delivery[] = [];
   #queueAt = 0;
   #queueBytes = 0;
+  /** Taken from the queue, but neither sent nor dropped, because of `doubtsExpiry`. `takeWaiting` puts them back. */
+  #doubted: Delivery[] | undefined;
   /** Sent on an earlier connection, to be sent again. */
   #again: Delivery[] = [];
   /** QoS 2 messages of the client between PUBLISH and PUBREL. */
@@ -171,8 +175,9 @@ export class Session {
       else if (link.isFull) this.#observer.onDropped(this, delivery, 'not-reading');
       else if (!link.publish(delivery, false)) this.#observer.onDropped(this, delivery, 'too-large');
     } else if (link !== undefined && this.#maySend(link) && this.queuedCount === 0 && this.#again.length === 0) {
-      if (delivery.message.isExpired(now)) this.#observer.onDropped(this, delivery, 'expired');
-      else this.#send(delivery, link);
+      if (!delivery.message.isExpired(now)) this.#send(delivery, link);
+      else if (this.#setAside(delivery)) this.#observer.onDelivery(this, delivery);
+      else this.#observer.onDropped(this, delivery, 'expired');
     } else this.#enqueue(delivery);
   }
 
@@ -184,11 +189,10 @@ export class Session {
     while (this.queuedCount > 0 && this.#again.length === 0 && (this.#maySend(link) || this.#maySendAhead(link))) {
       const next = this.#shift();
       if (next === undefined) return;
-      if (next.message.isExpired(now)) this.#drop(next, 'expired');
-      else {
+      if (!next.message.isExpired(now)) {
         this.#send(next, link);
         this.#sendHeld(next);
-      }
+      } else if (!this.#setAside(next)) this.#drop(next, 'expired');
     }
   }
 
@@ -269,9 +273,10 @@ export class Session {
     return taken;
   }
 
-  /** Drops the waiting messages that are too old. */
+  /** Drops the waiting messages that are too old. Others whose expiry was in doubt are in the queue again, so `proceed` should follow. */
   dropWaiting(isOld: (delivery: Delivery) => boolean): void {
-    if (this.queuedCount > 0) for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
+    if (this.queuedCount === 0 && this.#doubted === undefined) return;
+    for (const delivery of this.#takeWaiting(isOld)) this.#drop(delivery, 'expired');
   }
 
   findSent(packetId: number): Delivery | undefined {
@@ -281,6 +286,7 @@ export class Session {
   /** All deliveries in order: first those that were sent. */
   *deliveries(): Generator<Delivery, void> {
     yield* this.#sent.values();
+    yield* this.#doubted ?? [];
     for (let index = this.#queueAt; index < this.#queue.length; index += 1) {
       const delivery = this.#queue[index];
       if (delivery !== undefined) yield delivery;
@@ -315,12 +321,25 @@ export class Session {
 
   #takeWaiting(isMeant: (delivery: Delivery) => boolean): readonly Delivery[] {
     const taken: Delivery[] = [];
-    const waiting = this.#queue.slice(this.#queueAt);
+    const waiting = (this.#doubted ?? []).concat(this.#queue.slice(this.#queueAt));
+    this.#doubted = undefined;
     this.#queueAt = 0;
     this.#queue = [];
     for (const delivery of waiting) (isMeant(delivery) ? taken : this.#queue).push(delivery);
     for (const delivery of taken) this.#countQueued(delivery, -1);
     return taken;
+  }
+
+  /** Returns false if the message has expired for sure, or if the limits leave no space for it. */
+  #setAside(delivery: Delivery): boolean {
+    const { queueMax, queueBytesMax } = this.#limits;
+    const { payload } = delivery.message;
+    const fits = (this.#doubted?.length ?? 0) < queueMax && this.#queueBytes + payload.length <= queueBytesMax;
+    if (!fits || this.#observer.doubtsExpiry?.(delivery) !== true) return false;
+    if (this.#findRefusal(delivery) !== undefined) return false;
+    (this.#doubted ??= []).push(delivery);
+    this.#countQueued(delivery, 1);
+    return true;
   }
 
   #maySend({ isFull, receiveMax }: SessionLink): boolean {

@@ -46,6 +46,7 @@ import type {
 import { type RunningWanted, WantedGate, wishesOutOfReach } from '../wanted/wanted-gate.js';
 import { exportEntries } from '../export-entries.js';
 import type { OrderedValues } from '../../../core/report-order.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
@@ -315,7 +316,7 @@ export class NodeDevices implements Devices {
   }
 
   async history(device: DeviceName, options: DeviceHistoryOptions = {}): Promise<readonly DevicePoint[]> {
-    return readHistory(this.#deps.history, await this.get(device), options, this.#context.clock.wallMs());
+    return readHistory(this.#deps.history, await this.get(device), options, majorityMs(this.#context.clock));
   }
 
   async log(device: DeviceName): Promise<readonly DeviceLogEntry[]> {

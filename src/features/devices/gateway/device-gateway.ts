@@ -22,6 +22,7 @@ import type {
 import type { Products } from '../api/node-products.js';
 import type { DeviceLogEntry, PortReply } from '../api.js';
 import type { Startable } from '../../../core/life-cycle.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import { type CommandRequest, DeviceCommands } from './device-commands.js';
 import { DeviceServers } from './device-servers.js';
 import type { GatewayHost, Relay } from '../directory/gateway-host.js';
@@ -235,7 +236,7 @@ export class DeviceGateway implements Startable {
     const { clock } = this.#deps;
     const untilMs = client.pass?.untilMs;
     if (untilMs === undefined) return undefined;
-    const at = after(clock.now(), Math.max(0, untilMs - clock.wallMs()));
+    const at = after(clock.now(), Math.max(0, untilMs - majorityMs(clock)));
     return clock.setTimer(at, () => client.close('not-authorized'));
   }
 

@@ -6,6 +6,7 @@ import { ClusterError, errorText, readField } from '../../../core/errors.js';
 import { remoteToHost } from '../../../core/ip-range.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import { textToBytes } from '../../../core/text.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { auditOf } from '../../../host/node-audit.js';
@@ -104,7 +105,7 @@ export class Provisioner {
       throw new ClusterError('unauthorized', 'the client has logged in for another device');
     };
     const endMs = this.#findSecretEndMs(nameToRef(claim.name).product, claim.secret) ?? 0;
-    const untilMs = Math.min(clock.wallMs() + enrolMs, endMs);
+    const untilMs = Math.min(majorityMs(clock) + enrolMs, endMs);
     return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
   }
 
@@ -146,7 +147,7 @@ export class Provisioner {
   /** Until when the secret counts. `undefined` if it is wrong. */
   #findSecretEndMs(product: string, secret: Uint8Array): number | undefined {
     const { secrets } = hostOf(this.#node).environment;
-    const nowMs = this.#node.parts.clock.wallMs();
+    const nowMs = majorityMs(this.#node.parts.clock);
     // Hashes have one length, so the time of the comparison shows nothing.
     const given = secrets.hmac(hashKey, secret);
     const isGiven = (text: string): boolean => secrets.isEqual(secrets.hmac(hashKey, textToBytes(text)), given);

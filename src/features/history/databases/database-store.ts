@@ -1,6 +1,7 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import { listNames } from '../../../host/concerns.js';
 import type { BridgeInfo } from '../../bridges/api.js';
 import { type FeatureBridge, groupBy } from '../../bridges/api/feature-bridge.js';
@@ -52,7 +53,7 @@ export class DatabaseStore implements HistoryStore {
 
   async catchUp(): Promise<StoreCompleteness> {
     const { clock, bridge } = this.#parts;
-    const askedMs = Math.floor(clock.wallMs());
+    const askedMs = Math.floor(majorityMs(clock));
     // The key of a message is its device, and only a removal lets a key wait.
     const { untilMs: sentUntilMs, waitingKeys: removed } = await bridge.awaitSent(catchUpMs);
     const completeUntilMs = Math.max(this.#completeUntilMs, Math.min(askedMs, sentUntilMs));
@@ -146,7 +147,7 @@ export class DatabaseStore implements HistoryStore {
   /** Databases delete old rows at different times, so no answer has them. */
   #clip<Range extends Pick<StoreRange, 'fromMs' | 'toMs'>>(range: Range): Range {
     const { clock, keepMs } = this.#parts;
-    const fromMs = Math.ceil(Math.max(0, range.fromMs, clock.wallMs() - keepMs));
+    const fromMs = Math.ceil(Math.max(0, range.fromMs, majorityMs(clock) - keepMs));
     return { ...range, fromMs, toMs: Math.ceil(Math.min(range.toMs, readingLimits.timeMsMax)) };
   }
 

@@ -288,7 +288,7 @@ export class Compactor {
     try {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
-      const parts = this.#jobParts({ view, keepMs: this.#parts.keepMs, nowMs: this.#parts.clock.wallMs() });
+      const parts = this.#jobParts({ view, keepMs: this.#parts.keepMs, nowMs: cautiousMs(this.#parts.clock) });
       const pause = (): Promise<void> =>
         cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
       const write = (own: Partial<JobParts>): Promise<readonly Table[]> =>

@@ -1,4 +1,5 @@
 import type { CancelToken } from '../../../core/cancel.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import { Failures } from './failures.js';
 import type { LeaderParts } from './leader-parts.js';
 import type { DeviceList } from './machine/device-list.js';
@@ -35,7 +36,7 @@ export class DeviceSearch {
   constructor(parts: SearchParts) {
     this.#parts = parts;
     this.#failures = new Failures(parts, 'search for the devices');
-    this.#day = firstKeptDay(parts.clock.wallMs(), parts.keepSummariesMs);
+    this.#day = firstKeptDay(majorityMs(parts.clock), parts.keepSummariesMs);
     parts.end.listen(() => this.#failures.clear());
   }
 

@@ -1,4 +1,5 @@
 import { tenantHistoriesMax } from '../../../cluster/access/tenant.js';
+import { cautiousMs } from '../../../core/time/cautious-time.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { StreamSource } from '../../../state/streams/api.js';
 import type { HistoryDefinition } from '../history-definition.js';
@@ -30,7 +31,7 @@ export function toEmbeddedSettings(
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
     // A record may have got its time from a clock that was ahead and has returned.
-    const nowMs = Math.min(recordedMs, host.parts.clock.wallMs());
+    const nowMs = Math.min(recordedMs, cautiousMs(host.parts.clock));
     return dayOf(timeMs) < firstKeptDay(nowMs, kind === 'report' ? keepSummariesMs : keepMs);
   });
   const heapBytes = tenant === undefined ? undefined : host.environment.readHeap?.().limitBytes;

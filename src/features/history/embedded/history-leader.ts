@@ -6,6 +6,7 @@ import { createSerializer } from '../../../core/time/serializer.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { waitUntil } from '../../../core/time/waiting.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import type { StoreCompleteness } from '../history-store.js';
 import { compactMs } from '../wires.js';
 import { Compactor } from './compactor.js';
@@ -88,14 +89,14 @@ export class HistoryLeader {
     range: { readonly fromMs: number; readonly toMs: number },
     cancel: CancelToken,
   ): Promise<StoreCompleteness> {
-    const nowMs = this.#parts.clock.wallMs();
+    const nowMs = majorityMs(this.#parts.clock);
     const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
     // The log takes back records that it could not write.
     this.#firstEnd = Math.min(this.#firstEnd, next);
     const isComplete = await this.#wait(catchUpMs, () => this.#follower.position >= next, this.#follower.moves, cancel);
     const behind = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
     const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
-    const open = { fromMs: recordedUntilMs, toMs: nowMs + 1, reason: 'not-recorded' } as const;
+    const open = { fromMs: recordedUntilMs, toMs: this.#parts.clock.wallMs() + 1, reason: 'not-recorded' } as const;
     const gaps = failingSinceMs === undefined ? this.#compactor.gaps : joinGaps([...this.#compactor.gaps, open]);
     const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
@@ -114,7 +115,7 @@ export class HistoryLeader {
     promised: StoreCompleteness | undefined,
   ): AsyncIterable<readonly string[]> {
     const { devices } = this.#compactor;
-    const firstDay = firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepSummariesMs);
+    const firstDay = firstKeptDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     const pause = (): Promise<void> => this.#pause(cancel);
     return this.ask(cancel, promised, async function* () {
       const all = await finishWithPauses(devices.list(firstDay), pause);
@@ -153,7 +154,9 @@ export class HistoryLeader {
       const pause = (): Promise<void> => this.#pause(cancel);
       const view = (): StoreView => this.#compactor.view();
       // A damaged page that other work has found meanwhile is left out without an error.
-      for await (const item of read(new StoreReader({ keepMs, keepSummariesMs, nowMs: clock.wallMs(), view, pause }))) {
+      for await (const item of read(
+        new StoreReader({ keepMs, keepSummariesMs, nowMs: majorityMs(clock), view, pause }),
+      )) {
         confirmed = await this.#confirm(confirmed, cancel);
         yield item;
       }
@@ -247,7 +250,7 @@ export class HistoryLeader {
   }
 
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
-    const firstDay = firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepSummariesMs);
+    const firstDay = firstKeptDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     return this.#compactor.view().hasUnsettledAmongGone(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
   }
 

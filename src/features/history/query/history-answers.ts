@@ -8,6 +8,7 @@ import { findTenant } from '../../../core/tenant-names.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { within } from '../../../core/time/waiting.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import { findLabel, toName } from '../../devices/api/device-names.js';
 import type {
   HistoryAnswer,
@@ -102,7 +103,7 @@ export class HistoryAnswers {
     const asked = read(questions.query, given ?? {}, { of: 'a query' });
     const { zone, by, fill, properties, valuesMax } = asked;
     const aggregates = [...new Set(asked.aggregates)];
-    const wanted = readRange(asked, this.#deps.clock.wallMs());
+    const wanted = readRange(asked, majorityMs(this.#deps.clock));
     const [every, state] = [readEvery(asked.every, zone), readState(asked.state)];
     const periods = listPeriodsInSlices({ ...wanted, every, zone });
     const startsMs = await finishWithPauses(periods, this.#yield);
@@ -122,7 +123,7 @@ export class HistoryAnswers {
       this.#capacity.check(reader);
       return asking.pause();
     };
-    const nowMs = this.#deps.clock.wallMs();
+    const nowMs = majorityMs(this.#deps.clock);
     const plan = { ...range, properties, startsMs, aggregates, every, zone, fill, state, nowMs };
     const reader = new AggregateReader(plan, { ...asking, pause }, builder, groupOf);
     try {
@@ -199,7 +200,7 @@ export class HistoryAnswers {
   async write(given: unknown, cancel: CancelToken): Promise<WriteResult> {
     const { points, scope, dryRun, skipsFaults } = read(writeFields, given ?? {}, { of: 'write' });
     const asking = this.#open(cancel);
-    const nowMs = this.#deps.clock.wallMs();
+    const nowMs = majorityMs(this.#deps.clock);
     const faults: WriteResult['faults'][number][] = [];
     const byStore = new Map<string, { readonly store: NamedStore; readonly points: HistoryPoint[] }>();
     for (const [index, one] of points.entries()) {
@@ -236,7 +237,7 @@ export class HistoryAnswers {
   }
 
   removeRange(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
-    return removeRange(given, this.#open(cancel), this.#deps.clock.wallMs());
+    return removeRange(given, this.#open(cancel), majorityMs(this.#deps.clock));
   }
 
   move(given: unknown, cancel: CancelToken): Promise<HistoryCorrected> {
@@ -266,7 +267,7 @@ export class HistoryAnswers {
   async #begin(asked: AskedRange, cancel: CancelToken, how: Beginning): Promise<Begun> {
     const { needsLabels, isAll = false, kept = 'readings' } = how;
     const asking = this.#open(cancel);
-    const nowMs = this.#deps.clock.wallMs();
+    const nowMs = majorityMs(this.#deps.clock);
     const { fromMs, toMs } = how.range ?? readRange(asked, nowMs);
     const range = { fromMs, toMs };
     const stores = chooseStores(asking.stores, asked);

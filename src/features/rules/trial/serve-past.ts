@@ -7,6 +7,7 @@ import { withoutUndefined } from '../../../core/option-checks.js';
 import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createYield } from '../../../core/time/turns.js';
+import { majorityMs } from '../../../core/time/cautious-time.js';
 import { warnedSteps } from '../../../expression/work-meter.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
@@ -92,7 +93,7 @@ class PastCall {
   async answer(): Promise<PastResult> {
     const { node, fills, readInfo } = this.#service;
     const { from, to, zone = 'UTC', here } = this.#request;
-    const nowMs = Math.floor(node.parts.clock.wallMs());
+    const nowMs = Math.floor(majorityMs(node.parts.clock));
     const asked = readRange({ from, to, zone }, nowMs);
     const range = { fromMs: asked.fromMs, toMs: Math.min(asked.toMs, nowMs + 1) };
     if (range.fromMs >= range.toMs) {

@@ -72,7 +72,9 @@ export class BrokerSlot {
 
   /** The driver calls it before other methods. */
   setTime(wallMs: number): void {
-    this.journal.now = toMonotonicMs(Math.floor(wallMs));
+    const { journal } = this;
+    journal.now = toMonotonicMs(Math.floor(wallMs));
+    journal.expiryNow = toMonotonicMs(Math.floor(Math.min(wallMs, journal.host.majorityMs?.() ?? wallMs)));
   }
 
   /** This node does not own the slot any more. */
@@ -89,7 +91,9 @@ export class BrokerSlot {
     this.gaps.sweep();
     this.newSubscribers.sweep(this.journal.now);
     for (const { session } of this.clients.all.values()) {
-      if (session !== undefined) this.clients.queues.dropOld(session);
+      if (session === undefined) continue;
+      this.clients.queues.dropOld(session);
+      session.proceed(this.journal.expiryNow);
     }
   }
 
@@ -268,7 +272,7 @@ export class BrokerSlot {
 function acknowledge(
   session: Session,
   { packet, packetId, code }: Extract<ClientCommand, { kind: 'acknowledge' }>,
-  { now }: SlotJournal,
+  { expiryNow: now }: SlotJournal,
 ): void {
   if (packet === 'puback') session.onPuback(packetId, code, now);
   else if (packet === 'pubrec') session.onPubrec(packetId, code, now);

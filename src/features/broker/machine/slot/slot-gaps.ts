@@ -219,7 +219,7 @@ export class SlotGaps {
   }
 
   *#catchUp(gap: Gap, { messages, isFull }: Loading): Sliced<void> {
-    const { now, host } = this.#journal;
+    const journal = this.#journal;
     const returned = yield* this.#findReturned(gap, isFull);
     this.hasReturnedMembers ||= returned.some(({ missed }) => missed.some(({ group }) => group !== undefined));
     for (const [id, record] of gap.kept) {
@@ -227,7 +227,8 @@ export class SlotGaps {
       const bytes = messages.get(id);
       const message = bytes && bytesToMessage(bytes, 0);
       if (bytes === undefined || message === undefined) continue;
-      if (message.isExpired(now) || record.place < (now - host.limits.queueAgeMaxMs) * 1000) continue;
+      const sinceMs = record.place / 1000;
+      if (journal.hasExpired(message) || journal.isOver(sinceMs, sinceMs + journal.host.limits.queueAgeMaxMs)) continue;
       const kept = { message, stored: { id, bytes } };
       if (record.recipient === undefined) yield* this.#giveToAll(gap, kept, returned, isFull);
       else this.#giveToRecipient(gap, kept, record.recipient);

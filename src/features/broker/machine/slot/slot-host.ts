@@ -72,9 +72,10 @@ export interface SlotHost {
   readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */
   readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
-  /** See `doubtMs` and `dueNowMs` of the cautious time. Without them the time of the slot is believed. */
+  /** See `doubtMs`, `dueNowMs` and `majorityMs` of the cautious time. Without them the time of the slot is believed. */
   readonly doubtMs?: (sinceMs: number) => number;
   readonly dueNowMs?: () => number;
+  readonly majorityMs?: () => number;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;
   /** How long a broker has been in the cluster without a break; 0 if it is away. */

@@ -34,6 +34,8 @@ export class SlotJournal {
   readonly host: SlotHost;
   /** The wall time. Sessions and messages in a slot use it as their clock, because they move between nodes. */
   now: MonotonicMs = toMonotonicMs(0);
+  /** The time by which messages expire. */
+  expiryNow: MonotonicMs = toMonotonicMs(0);
   readonly #progress = new Map<string, ProgressRecord>();
   /** By client id: the connections whose wills are open jobs. */
   readonly #wills = new Map<string, Set<string>>();
@@ -163,6 +165,11 @@ export class SlotJournal {
   /** True if something that began at `sinceMs` has reached `endMs`, also by the cautious time. Only then it may be removed. */
   isOver(sinceMs: number, endMs: number): boolean {
     return endMs <= this.now && endMs <= this.now - (this.host.doubtMs?.(sinceMs) ?? 0);
+  }
+
+  /** True if a message may be removed for its expiry. That comes from the clock of another node, so a stamp of the slot says nothing about it. */
+  hasExpired({ expiresAt }: { readonly expiresAt?: number | undefined }): boolean {
+    return expiresAt !== undefined && this.isOver(-Infinity, expiresAt);
   }
 
   /** Forgets sources that have been silent for long. */

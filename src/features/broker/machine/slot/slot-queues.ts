@@ -104,7 +104,7 @@ export class SlotQueues implements SessionObserver {
   deliver(session: Session, message: Message, stored: StoredMessage, terms: DeliveryTerms): void {
     const delivery = new Delivery(message, terms.qos, terms);
     delivery.stored = stored;
-    session.deliver(delivery, this.#journal.now);
+    session.deliver(delivery, this.#journal.expiryNow);
   }
 
   /** Stores a message that no session waits for yet, until `release`. */
@@ -145,7 +145,7 @@ export class SlotQueues implements SessionObserver {
           if (delivery !== undefined) send(delivery, false, undefined);
         },
       },
-      this.#journal.now,
+      this.#journal.expiryNow,
     );
   }
 
@@ -165,7 +165,7 @@ export class SlotQueues implements SessionObserver {
     session.dropWaiting(({ place, message }) => {
       const sinceMs = place / 1000;
       if (place < oldest && journal.isOver(sinceMs, sinceMs + host.limits.queueAgeMaxMs)) return true;
-      return message.isExpired(now) && journal.isOver(sinceMs, message.expiresAt ?? now);
+      return journal.hasExpired(message);
     });
   }
 
@@ -173,6 +173,10 @@ export class SlotQueues implements SessionObserver {
   clear(session: Session): void {
     for (const delivery of session.deliveries()) this.onEnded(session, delivery);
     if (session.incomingCount > 0) this.#journal.write(keyMarks.incoming + session.clientId, undefined);
+  }
+
+  doubtsExpiry({ message }: Delivery): boolean {
+    return !this.#journal.hasExpired(message);
   }
 
   onDelivery(session: Session, delivery: Delivery): void {

@@ -144,15 +144,10 @@ export class SlotRetained {
     const expired: RetainedRecord[] = [];
     for (const record of this.#records.from('')) {
       if (record.expiresAt === undefined) continue;
-      if (expired.length < sweepMessagesMax && this.#isOver(record.value, record.expiresAt)) expired.push(record);
+      if (expired.length < sweepMessagesMax && this.#journal.hasExpired(record)) expired.push(record);
       else this.#mayExpire = true;
     }
     for (const record of expired) this.#remove(record);
-  }
-
-  #isOver(value: Uint8Array, expiresAt: number): boolean {
-    const journal = this.#journal;
-    return expiresAt <= journal.now && journal.isOver(decode(recordLayouts.retained, value)?.at ?? 0, expiresAt);
   }
 
   /** The records after a topic that begin as a filter does. */
