@@ -42,7 +42,10 @@ export function explainSilence(
 function toRemedy(sink: SinkEntry): string {
   const { kind, name, isAwaited } = sink;
   const path = entryToPath({ kind, name, isAwaited });
-  return isAwaited === true
-    ? `Apply the resources again, or start their programs. To go on without ${sinkId(sink)}, run scalebus registry delete ${path}.`
+  if (isAwaited === true) {
+    return `Apply the resources again, or start their programs. To go on without ${sinkId(sink)}, run scalebus registry delete ${path}.`;
+  }
+  return kind === 'stream'
+    ? `Start its node. If that is gone for good, scalebus lose NAME lets another replica go on. Only if no replica is left, remove the stream, or delete its keys at ${path} with scalebus registry delete.`
     : `Start its node, or remove the ${kind}. If it is gone for good, delete its keys at ${path} with scalebus registry delete.`;
 }

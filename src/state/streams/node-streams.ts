@@ -117,7 +117,11 @@ export class NodeStreams implements Streams {
     };
     parts.sinks?.serveStreams({
       append: createKeptAppends(this.#streamParts),
-      replicasOf: (stream) => parts.directory.replicasOf(stream),
+      replicasOf: (stream) => {
+        // While a leader is away, the directory may not know its last copies.
+        const own = parts.local?.holdsCopy(stream) === true ? [parts.self] : [];
+        return [...new Set([...parts.directory.replicasOf(stream), ...own])];
+      },
       isRemoved: (stream, id) => parts.local?.isRemoved(stream, id) === true && !parts.directory.find(stream),
     });
   }

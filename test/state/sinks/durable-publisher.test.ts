@@ -97,6 +97,22 @@ describe('state/sinks', () => {
     assert.deepEqual(concerns(), []);
   });
 
+  it('does not advise to remove a stream that waits for one of its replicas @slow', async () => {
+    await cluster.settle(cluster.node('b').streams.define('s', { topics: ['/in/**'] }));
+    cluster.kill('c', 'reset');
+    assert.equal(await keep('a', 1), 'kept');
+    cluster.failPower('a', 'b');
+    await start('a', 'c');
+    for (const name of ['a', 'c']) {
+      assert.equal(await keep(name, 2), 'retry');
+      const advice = concernsOf(cluster.node(name))
+        .list()
+        .map(({ remedy }) => remedy);
+      assert.match(advice.join(), /Start.* \(?b\b/);
+      assert.doesNotMatch(advice.join(), /remove|delete|lose a|"home":"c"/);
+    }
+  });
+
   for (const [subject, node] of [
     ['stream s', 'a'],
     ['stream s', 'b'],

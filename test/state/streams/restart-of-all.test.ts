@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -58,6 +59,33 @@ describe('a strict stream whose three replicas have all stopped', () => {
     await nodes.append('b', 'two');
     nodes.killAll();
     await expectWaitForC();
+  });
+
+  it('advises to give up only the missing node, although the stale one has started first', async () => {
+    await nodes.stop('a');
+    await nodes.append('b', 'two');
+    nodes.killAll();
+    await nodes.start('a');
+    await nodes.cluster.pass(15_000);
+    await nodes.start('b');
+    await nodes.cluster.pass(15_000);
+    const concerns = ['a', 'b'].flatMap((name) => concernsOf(nodes.cluster.node(name)).list());
+    const advice = concerns.map(({ remedy }) => remedy).join(' ');
+    assert.deepEqual(advice.match(/lose \w|"home":"\w"/g), ['lose c', '"home":"b"']);
+    await nodes.cluster.settle(nodes.cluster.node('a').registry.put(lostNodePath('c'), ''));
+    await nodes.cluster.pass(15_000);
+    assert.deepEqual(await nodes.read('a'), ['one', 'two']);
+  });
+
+  it('does not advise to give up a node that runs without its replica', async () => {
+    await nodes.stop('a');
+    await nodes.append('b', 'two');
+    nodes.killAll();
+    nodes.cluster.disk('b').erase();
+    await startWithout('c');
+    const [concern] = concernsOf(nodes.cluster.node('a')).list();
+    assert.match(concern?.message ?? '', /node c may have records/);
+    assert.deepEqual(concern?.remedy.match(/lose \w|registry put/g), ['lose c']);
   });
 
   it('does not trust the backup of an earlier graceful shutdown', async () => {

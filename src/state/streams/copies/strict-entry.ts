@@ -80,6 +80,8 @@ export class StrictEntry {
   readonly #stream: string;
   readonly #path: string;
   #clearConcern: (() => void) | undefined;
+  /** The other replicas that the concern knows of. */
+  #reportedIds = '';
   /** What `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
   #entered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
 
@@ -150,6 +152,11 @@ export class StrictEntry {
   /** The stream has a leader again, or it has ended on this node. */
   clearConcern(): void {
     this.#clearConcern?.();
+  }
+
+  /** Withdraws advice that was given before these replicas had answered, because it may give up their records. */
+  review({ ids }: OtherReplicas): void {
+    if (ids.join() !== this.#reportedIds) this.clearConcern();
   }
 
   /** Tells the operator that records of this node have got new sequences, which a strict stream otherwise rules out. */
@@ -232,7 +239,7 @@ export class StrictEntry {
     const lost = await findLost(this.#parts.registry, awaited);
     if (lost.length > 0 && lost.length === awaited.length && !hasBetter(row, entry, others)) return lost;
     const absent = awaited.filter((node) => !lost.includes(node));
-    throw this.#reportWaiting(row, absent);
+    throw this.#reportWaiting(row, absent, others);
   }
 
   /**
@@ -289,15 +296,25 @@ export class StrictEntry {
     return this.#parts.dataNodes().length + 1 >= largeClusterNodes ? true : entry?.isLargeCluster;
   }
 
-  #reportWaiting({ id, holder: replica }: HeldRow, awaited: readonly string[]): ClusterError {
-    const { self, concerns } = this.#parts;
-    if (awaited.length === 0) return this.#refusal('another node has more of them');
-    const nodes = awaited.join(' and ');
+  /** Nobody is told to give up a node that runs, or to make this replica the leader while a running node may have more. */
+  #reportWaiting({ id, holder: replica }: HeldRow, awaited: readonly string[], others: OtherReplicas): ClusterError {
+    const { self, concerns, storingMembers } = this.#parts;
+    if (awaited.length === 0) {
+      this.clearConcern();
+      return this.#refusal('another node has more of them');
+    }
+    const away = awaited.filter((node) => !storingMembers().includes(node));
+    const nodes = (away.length > 0 ? away : awaited).join(' and ');
     const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
+    const isBest = away.length === awaited.length && others.ahead.length === 0;
+    const alone = ` To go on with the records of ${self} for this stream alone, and give up any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
     const remedy =
-      `Start ${nodes} with the old data folder. If that is lost, go on with the records of ${self} and give up any others: ` +
-      `scalebus lose ${awaited.join('; scalebus lose ')}. For this stream alone: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
+      away.length === 0
+        ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data folder. If its records are gone for good, stop it and ask again.`
+        : `Start ${nodes} with the old data folder. Give up a node only if its folder is lost, and the best replica that is left goes on: ` +
+          `scalebus lose ${away.join('; scalebus lose ')}.${isBest ? alone : ''}`;
+    this.#reportedIds = others.ids.join();
     this.#clearConcern = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
     return new ClusterError('unavailable', `${message} ${remedy}`);
   }
