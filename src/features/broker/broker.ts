@@ -34,6 +34,8 @@ import type { Revocation } from '../../cluster/access/revocations.js';
 import { Usage } from '../../cluster/access/usage.js';
 import { UserQuotas } from './user-quotas.js';
 
+const lateMessage = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
+
 /** What a broker needs. */
 export interface BrokerDeps {
   readonly bus: BusApi & DirectTopicsDeps['bus'];
@@ -78,6 +80,7 @@ export class Broker implements PacketOwner {
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
   #stopping: Promise<void> | undefined;
   #clearLate: (() => void) | undefined;
+  #endLate: (() => void) | undefined;
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps;
@@ -191,32 +194,44 @@ export class Broker implements PacketOwner {
   /** Names the other nodes with a broker, each with the address for its clients. */
   setBrokers(others: ReadonlyMap<string, string | undefined>): void {
     this.#parts.cluster.setBrokers(others);
+    if (this.#clearLate !== undefined) this.#reportLate();
   }
 
   /** Hands the sessions over, disconnects every client and stops. Idempotent. */
   stop(): Promise<void> {
     const { clock, limits } = this.#deps;
     this.#sysTopics.stop();
-    this.#clearLate?.();
+    this.#endLate?.();
     this.#parts.sessions.endWaits();
     for (const connection of this.#closed.values()) connection.endWait('stop');
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
   }
 
   async #whenReadyOrLate(): Promise<void> {
-    const { clock, concerns, logger } = this.#deps;
+    const { clock, logger } = this.#deps;
     const { ready } = this.#parts.cluster;
     const warnAtMs = after(clock.now(), startGraceMs);
     if (await endsInTime(clock, strictStartMs, ready)) return;
-    const message = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
-    const remedy = 'with the option copies, start a second node with a broker, and a majority of the voters';
-    const cancelWarning = clock.setTimer(warnAtMs, () => logger.warn(message, { remedy }));
-    const clearConcern = concerns.raise({ kind: 'stopped', subject: 'MQTT broker', message, remedy });
-    this.#clearLate = () => {
+    const cancelWarning = clock.setTimer(warnAtMs, () => logger.warn(lateMessage, { remedy: this.#findLateRemedy() }));
+    this.#reportLate();
+    this.#endLate = () => {
       cancelWarning();
-      clearConcern();
+      this.#clearLate?.();
+      this.#clearLate = undefined;
     };
-    void ready.then(this.#clearLate);
+    void ready.then(this.#endLate);
+  }
+
+  #reportLate(): void {
+    const concern = { subject: 'MQTT broker', message: lateMessage, remedy: this.#findLateRemedy() };
+    this.#clearLate = this.#deps.concerns.raise({ kind: 'stopped', ...concern });
+  }
+
+  #findLateRemedy(): string {
+    const { size } = this.#parts.cluster.peers.others;
+    return size === 0
+      ? 'with the option copies, start a second node with a broker, and a majority of the voters'
+      : `${size + 1} nodes run a broker: check that most voters answer, start any node that is away, and check the load and the network. It then goes on by itself`;
   }
 
   #createContext(log: LimitedLog, reports: ClientReports, users: UserQuotas): BrokerContext {

@@ -154,7 +154,8 @@ export class MissingNodes {
     }
     if (this.isCrowded) {
       const message = `${cause}; missingQueueMax messages are kept for them, so publishers at QoS 1 and 2 wait`;
-      const remedy = 'start a second node; in a new cluster that stays alone, remove the seeds or set restoreWait to 0';
+      const alone = 'start a second node; in a new cluster that stays alone, remove the seeds or set restoreWait to 0';
+      const remedy = this.#deps.peers.others.size === 0 ? alone : 'start these nodes';
       return { subject, kind: 'stopped', message, remedy };
     }
     // If replicas may be away, a full gap is reported as a loss.

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { withCopies } from '../../../src/testing/sim-cluster.js';
+
+describe('a broker with copies that admits no client yet', () => {
+  it('asks for a second broker only while there is none', async () => {
+    const names = ['a', 'b', 'c', 'd', 'e'];
+    const brokers = new SimBrokers(1, names, {}, withCopies(names));
+    const readRemedy = (): string => {
+      const concerns = concernsOf(brokers.cluster.node('a')).list();
+      return concerns.find(({ subject }) => subject === 'MQTT broker')?.remedy ?? '';
+    };
+    await brokers.open(['a']);
+    assert.match(readRemedy(), /start a second node/);
+    await brokers.open(['b']);
+    assert.match(readRemedy(), /^2 nodes run a broker.*voters/);
+    await brokers.open(['c', 'd', 'e']);
+    await brokers.cluster.until(() => readRemedy() === '');
+  });
+});
