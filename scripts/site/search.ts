@@ -20,6 +20,8 @@ function processTerm(term: string): string | undefined {
   if (common.test(word)) return undefined;
   return word
     .replace(/^postgres$/, 'postgresql')
+    .replace(/^email(?=s?$)/, 'mail')
+    .replace(/^forgot$/, 'forgotten')
     .replace(/^k8s$/, 'kubernetes')
     .replace(/^max(?:imum)?$/, 'limit')
     .replace(/(?<=..)ie[sd]$/, 'y')

@@ -75,6 +75,7 @@ describe('the site', () => {
     assert.deepEqual(terms('Why are the retained messages retried?'), terms('retain message retry'));
     assert.deepEqual(terms('stopping gracefully'), terms('stop graceful'));
     assert.deepEqual(terms('back up Postgres'), terms('backups PostgreSQL'));
+    assert.deepEqual(terms('forgot emails'), terms('forgotten mail'));
     assert.deepEqual(terms('createNode()'), [...terms('createnode'), ...terms('create node')]);
   });
 
