@@ -163,8 +163,7 @@ export class ClockCheck {
     if (now >= this.#votesEndAt) this.#count();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const agreedMs = this.#findAgreed();
-    const isOutvoted = agreedMs !== undefined && isLater(ownMs, agreedMs) && this.#isConfirmed(agreedMs);
-    this.#leadMs = isOutvoted ? Math.round(ownMs - agreedMs) : 0;
+    this.#leadMs = this.#findLeadMs(agreedMs);
     // A clock that was ahead has been corrected.
     if (ownMs < this.#believedMs && agreedMs !== undefined && !differ(ownMs, agreedMs)) this.#believedMs = ownMs;
     this.#believe(now);
@@ -197,10 +196,11 @@ export class ClockCheck {
     return 2 * count > this.#bases.length + 1 ? medianMs : undefined;
   }
 
-  /** True if most clocks have told this base since the last jump of the own one. */
-  #isConfirmed(agreedMs: number): boolean {
+  /** Only votes from after the last jump of the own clock confirm a lead. */
+  #findLeadMs(agreedMs: number | undefined): number {
+    if (agreedMs === undefined || !isLater(this.#ownMs, agreedMs)) return 0;
     const votes = [...this.#votes.values()].filter((vote) => !vote.isBeforeJump && !differ(vote.baseMs, agreedMs));
-    return 2 * votes.length > this.#votes.size + 1;
+    return 2 * votes.length > this.#votes.size + 1 ? Math.round(this.#ownMs - agreedMs) : 0;
   }
 
   #believe(now: number): void {

@@ -7,7 +7,7 @@ import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
 import { deleteSome, operations, type Outcome } from './changes.js';
 import { findRecord, type SharedRecord } from './shared-record.js';
-import { expiryNowMs, type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
+import { type Cursor, deletesMax, expiryNowMs, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
 
 /** A collection keeps its log this long after the last call of a follower. */
 const idleMs = 10_000;

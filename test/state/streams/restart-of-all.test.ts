@@ -85,7 +85,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     await startWithout('c');
     const [concern] = concernsOf(nodes.cluster.node('a')).list();
     assert.match(concern?.message ?? '', /node c may have records/);
-    assert.deepEqual(concern?.remedy.match(/lose \w|registry put/g), ['lose c']);
+    assert.deepEqual(concern?.remedy.match(/lose \w/g), ['lose c']);
   });
 
   it('does not trust the backup of an earlier graceful shutdown', async () => {

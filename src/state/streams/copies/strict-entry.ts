@@ -307,13 +307,15 @@ export class StrictEntry {
     const nodes = (away.length > 0 ? away : awaited).join(' and ');
     const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
-    const isBest = away.length === awaited.length && others.ahead.length === 0;
+    const isShown = (node: string): boolean => away.includes(node) || others.working.includes(node);
+    const isBest = awaited.every(isShown) && others.ahead.length === 0;
     const alone = ` To go on with the records of ${self} for this stream alone, and give up any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
-    const remedy =
+    const advice =
       away.length === 0
         ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data folder. If its records are gone for good, stop it and ask again.`
         : `Start ${nodes} with the old data folder. Give up a node only if its folder is lost, and the best replica that is left goes on: ` +
-          `scalebus lose ${away.join('; scalebus lose ')}.${isBest ? alone : ''}`;
+          `scalebus lose ${away.join('; scalebus lose ')}.`;
+    const remedy = isBest ? advice + alone : advice;
     this.#reportedIds = others.ids.join();
     this.#clearConcern = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
     return new ClusterError('unavailable', `${message} ${remedy}`);

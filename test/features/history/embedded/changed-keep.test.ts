@@ -83,4 +83,17 @@ describe('the keep of an embedded history', () => {
     assert.equal(countAfter('property/report', history.todayMs / 1000), 1);
     assert.equal(countAfter('event/door', history.todayMs - 31 * dayMs), 2);
   });
+
+  it('takes an event with the right time while its own clock is a year ahead', async () => {
+    const history = new LoneHistory();
+    history.cluster.doubtsJumps = true;
+    await history.start();
+    const settings = { keepMs: 30 * dayMs, keepSummariesMs: 30 * dayMs, inboxBytesMax: 1e9 };
+    const definition = { name: 'test', tenant: undefined, products: undefined, document: undefined, settings };
+    const { take } = toEmbeddedSettings(hostOf(history.node), { ...definition, owns: () => true });
+    history.setDay(365);
+    const [value, timeMs] = [{ timeMs: history.todayMs }, history.node.parts.clock.wallMs()];
+    take({ topic: '/device/pump/1/message/event/door', value, timeMs }, new OwnTimes());
+    assert.equal(history.counts.of('dropped_total'), 0);
+  });
 });
