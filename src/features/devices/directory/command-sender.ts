@@ -89,7 +89,8 @@ export class CommandSender {
 
 function explainAbsence(name: string, { state, reason, edge, session }: Claim): DeviceCommandOutcome {
   if (session !== undefined) return failure('offline', `device ${name} has just disconnected`);
-  if (state === 'unknown')
+  if (state === 'unknown') {
     return failure('unreachable', `device ${name} is behind edge ${edge}, which is not connected`);
+  }
   return failure(state === 'silent' ? state : 'offline', `device ${name} is ${state} (${reason})`);
 }

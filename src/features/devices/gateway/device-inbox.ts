@@ -104,8 +104,9 @@ export class DeviceInbox {
     if (charges && session !== undefined) return 'granted';
     const refuse = (outcome: SubscribeOutcome): SubscribeOutcome => {
       counters.filtersRefused += 1;
-      if (outcome === 'overloaded')
+      if (outcome === 'overloaded') {
         host.reportDrop(device, `the subscription of ${this.#client.clientId} to commands, because of overload`);
+      }
       return outcome;
     };
     if (this.#waiting.isCrowded && this.#client.isPooled !== true) return charges ? 'granted' : refuse('overloaded');
