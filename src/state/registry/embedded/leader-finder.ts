@@ -38,6 +38,8 @@ const suspectMs = 400;
 const redialMs = 5000;
 /** Calls wait this long for a leader: the longest election timeout, and some time for the vote. */
 const electionMsMax = 2200;
+/** The same while a majority of the voters answers: a busy machine needs seconds for a handover. Voters that elect nobody for longer cannot reach each other, or are too slow to serve. */
+const slowElectionMsMax = 10_000;
 const statusQuery = encodeQueries([{ type: 'status', id: 0, subject: '', revision: 0 }]);
 
 /** Keeps a channel to the leader. While there is none, or while it is silent, it asks all voters. */
@@ -77,9 +79,29 @@ export class LeaderFinder {
     return this.#troubleSince !== undefined;
   }
 
-  /** No leader has answered for longer than an election takes. */
+  /** No leader has answered for longer than an election usually takes. */
+  get isOverdue(): boolean {
+    return this.#troubleMs >= electionMsMax;
+  }
+
+  /** No leader is to be expected soon. */
   get isOutage(): boolean {
-    return this.#troubleSince !== undefined && this.#deps.clock.now() - this.#troubleSince >= electionMsMax;
+    return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.#hearsMajority());
+  }
+
+  get #troubleMs(): number {
+    return this.#troubleSince === undefined ? 0 : this.#deps.clock.now() - this.#troubleSince;
+  }
+
+  /** Counts ids, because a voter may have several addresses. */
+  #hearsMajority(): boolean {
+    const heard = new Set<string>();
+    for (const contact of this.#contacts.values()) {
+      const { status } = contact;
+      if (status === undefined || status.role === 'client' || status.role === 'standby') continue;
+      if (this.#silentMs(contact) < electionMsMax) heard.add(status.voter);
+    }
+    return heard.size > (this.#newest?.voters.length ?? Infinity) / 2;
   }
 
   /** The channel for stale reads: to the voter that answers and has applied most. */

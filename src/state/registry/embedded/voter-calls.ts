@@ -120,7 +120,9 @@ export class VoterCalls {
 
   /** Stale reads go to any voter. Other calls wait for the election, and fail at once when it takes too long. */
   #withoutLeader(calls: Iterable<Call>): void {
-    const { addresses, isOutage } = this.#finder;
+    const { addresses, isOutage, isOverdue } = this.#finder;
+    // The error of the deadline would not say that the call had no effect, so the call ends just before it.
+    const dueAt = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
     const readable = this.#finder.findReadable();
     for (const call of calls) {
       const { request } = call;
@@ -129,7 +131,9 @@ export class VoterCalls {
         if (call.readAt !== readable) readable.send(encodeQueries([request]));
         call.readAt = readable;
       } else if (addresses.length === 0) this.#fail(call, noRegistryError());
-      else if (isOutage) this.#fail(call, outageError(this.#finder, addresses, isWrite(request) && call.sent > 0));
+      else if (isOutage || call.deadline <= dueAt) {
+        this.#fail(call, outageError(this.#finder, addresses, isWrite(request) && call.sent > 0));
+      }
     }
   }
 

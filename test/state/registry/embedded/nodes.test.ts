@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/core/errors.js';
 import { silentLogger } from '../../../../src/core/logger.js';
+import { sleep } from '../../../../src/core/time/waiting.js';
 import { findOpening } from '../../../../src/host/readiness.js';
 import {
   ClusterError,
@@ -125,6 +126,45 @@ describe('registry/embedded: whole nodes', function nodes() {
       await cluster.pass(1000);
     }
     assert.equal((await cluster.settle(registry.get('/k')))?.revision, 3);
+  });
+
+  it('lets writes wait through a handover that takes longer than an election timeout', async () => {
+    const { cluster, names, voters, guest } = await startVoters(3);
+    const { registry } = await cluster.settle(cluster.start('client'));
+    const states = await cluster.settle(Promise.all(voters.map((address) => askStatus(guest, address))));
+    const leader = names.find((_, at) => readField(states[at], 'role') === 'leader') ?? '';
+    // This voter falls behind, so the third one is the successor. The votes for it wait for the disks.
+    const resumes = [cluster.disk(names.find((name) => name !== leader) ?? '').hang()];
+    await cluster.settle(registry.put('/k', ''));
+    resumes.push(cluster.disk(leader).hang());
+    const { parts } = cluster.node(leader);
+    parts.onStop('slow', () => sleep(parts.clock, 8000));
+    const stopping = cluster.stop(leader);
+    const writes: Promise<string>[] = [];
+    for (let index = 0; index < 8; index += 1) {
+      await cluster.pass(450);
+      writes.push(registry.put('/k', '').then(() => 'written', String));
+    }
+    for (const resume of resumes) resume();
+    assert.deepEqual(new Set(await cluster.settle(Promise.all(writes))), new Set(['written']));
+    await cluster.settle(stopping);
+  });
+
+  it('fails a write at its deadline if the voters answer but cannot elect, and later at once', async () => {
+    const { cluster, names, voters } = await startVoters(3);
+    // A member would relay the links between the voters.
+    const { registry } = await cluster.settle(cluster.start('client', { seeds: [], registry: { voters } }));
+    await cluster.settle(registry.put('/k', ''));
+    const measureFailure = async (): Promise<number> => {
+      const startMs = cluster.simulator.now();
+      await assert.rejects(cluster.settle(registry.put('/k', '')), { code: 'quorum-lost' });
+      return Math.round((cluster.simulator.now() - startMs) / 1000);
+    };
+    for (const from of names) for (const to of names) if (from !== to) cluster.network.faults.cut(from, to);
+    await cluster.pass(3000);
+    assert.equal(await measureFailure(), 5);
+    await cluster.pass(3000);
+    assert.equal(await measureFailure(), 0);
   });
 
   it('removes a voter while another one pauses, and names a voter that stays silent', async () => {
