@@ -31,6 +31,8 @@ export interface FeatureHost<Options = unknown> extends HostNode {
   keep<Value>(name: string, create: () => Value): Value;
   /** A stop waits a short time for this function's result to be called, once. For work of the program that may never end, such as a lock. */
   holdStop(): Unlisten;
+  /** Aborted when a stop no longer waits for handlers. Work that needs `holdStop` must not begin afterwards. */
+  readonly drained: AbortSignal;
   /** The node option `drain`. */
   readonly drainMs: number;
   /** Lets the running handlers end, and takes no new work from other nodes. The node runs on for its own calls and events. For a framework that destroys its objects next. */

@@ -18,15 +18,19 @@ interface DrainedFeatures {
 }
 
 /**
- * Ends the intake of the program's handlers and waits for them, while the features still work. All its waits share one `drain`.
+ * Ends the intake of the program's handlers and waits for them, while the features still work. All its waits for them share one `drain`.
  * See docs/internals/node.md, Stopping.
  */
 export class HandlerDrain {
   readonly #clock: Clock;
   readonly #graceMs: number;
   readonly #changed = new Listeners<void>();
+  readonly #listen = (check: () => void): Unlisten => this.#changed.add(check);
   /** The streams that were open during the stop, and whose sources may still have to close. */
   readonly #streams = new Set<OpenStream>();
+  readonly #drained = new AbortController();
+  /** When the grace ends for each lock that was granted during the stop and is still held. */
+  readonly #lateLocks = new Set<{ readonly graceEndsAt: number }>();
   #leftMs: number;
   #sources: { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers } | undefined;
   #isCheckPlanned = false;
@@ -43,10 +47,18 @@ export class HandlerDrain {
     return this.#leftMs;
   }
 
+  /** See `FeatureHost.drained`. */
+  get drained(): AbortSignal {
+    return this.#drained.signal;
+  }
+
   /** See `FeatureHost.holdStop`. */
   hold(): Unlisten {
+    const lock = { graceEndsAt: this.#clock.now() + this.#graceMs };
+    if (this.#sources !== undefined) this.#lateLocks.add(lock);
     this.#locks += 1;
     return () => {
+      this.#lateLocks.delete(lock);
       this.#locks -= 1;
       this.#planCheck();
     };
@@ -93,12 +105,22 @@ export class HandlerDrain {
     return this.#wait(() => this.#isIdle(), this.#graceMs);
   }
 
-  /** Waits for the handlers that have begun since `begin`, and ends the streams that are still open. False if a handler still runs. */
+  /** Waits for the handlers that have begun since `begin`, and ends the waits for locks and the streams that are still open. False if a handler still runs. */
   async finish(): Promise<boolean> {
     await this.#wait(() => this.#isIdle());
     const isIdle = this.#isIdle();
+    this.#drained.abort();
     await this.#closeStreams(() => true);
+    await this.#awaitLateLocks();
     return isIdle;
+  }
+
+  /** A lock that was granted at the last moment must not be taken away at once, so this wait may go beyond `drain`. */
+  async #awaitLateLocks(): Promise<void> {
+    for (const lock of this.#lateLocks) {
+      const ms = lock.graceEndsAt - this.#clock.now();
+      if (ms > 0) await waitUntil(this.#clock, ms, () => !this.#lateLocks.has(lock), this.#listen);
+    }
   }
 
   #isIdle(): boolean {
@@ -137,8 +159,7 @@ export class HandlerDrain {
   }
 
   #wait(isDone: () => boolean, limitMs = Infinity): Promise<void> {
-    const listen = (check: () => void): Unlisten => this.#changed.add(check);
-    return this.#spend(limitMs, async (ms) => ms > 0 && waitUntil(this.#clock, ms, isDone, listen));
+    return this.#spend(limitMs, async (ms) => ms > 0 && waitUntil(this.#clock, ms, isDone, this.#listen));
   }
 
   #await(work: Promise<unknown>, limitMs = Infinity): Promise<void> {

@@ -104,6 +104,10 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     return this.#stopSignal.signal;
   }
 
+  get drained(): AbortSignal {
+    return this.#handlers.drained;
+  }
+
   get drainMs(): number {
     return this.options.drainMs;
   }

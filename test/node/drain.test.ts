@@ -6,6 +6,7 @@ import { silentLogger } from '../../src/core/logger.js';
 import { sleep } from '../../src/core/time/waiting.js';
 import { hostOf } from '../../src/host/host-of.js';
 import { call, type ClusterNode, defineObject, defineService } from '../../src/index.js';
+import { streams } from '../../src/state/streams/feature.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 type Work = () => Promise<void>;
@@ -185,6 +186,65 @@ describe('the handlers of a node that stops', () => {
     await assert.rejects(cluster.settle(leader.rpc.client(shop).order(1, { timeoutMs: 1000 })));
     assert.ok((await measureStop()) < 9000);
     assert.deepEqual(steps, [true, 'stored']);
+  });
+
+  for (const method of ['lock', 'elect']) {
+    it(`ends the wait of a handler in ${method} when the time is over, although other parts still stop`, async () => {
+      const take = ({ registry }: ClusterNode) =>
+        method === 'lock' ? registry.lock('books') : registry.elect('books', '');
+      const first = await cluster.settle(take(leader));
+      let outcome = '';
+      await begin('event', async () => void (outcome = await take(worker).then(() => 'granted', String)));
+      // Like a slow handover of its objects.
+      const running = await cluster.settle(hostOf(worker).use(streams));
+      const stop = running.stop.bind(running);
+      running.stop = async () => {
+        await first.release();
+        await pause(1000);
+        await stop();
+      };
+      await measureStop();
+      assert.match(outcome, /\[stopped\] lock books was not granted, because this node stops/);
+      assert.deepEqual(
+        (await cluster.settle(leader.registry.list(`/${method === 'lock' ? 'locks' : 'elections'}/books`))).entries,
+        [],
+      );
+    });
+  }
+
+  for (const [workMs, expected] of [
+    [2000, ['granted', 'done', 'taken']],
+    [60_000, ['granted', 'lost', 'taken']],
+  ] as const) {
+    it(`gives a short grace to a lock that is granted just before the time is over (work of ${workMs} ms)`, async () => {
+      const steps: string[] = [];
+      const first = await cluster.settle(leader.registry.lock('books'));
+      await begin('event', async () => {
+        const lock = await worker.registry.lock('books');
+        steps.push('granted');
+        steps.push(await Promise.race([pause(workMs).then(() => 'done'), once(lock.lost, 'abort').then(() => 'lost')]));
+        await lock.release();
+      });
+      await cluster.pass(100);
+      const taken = leader.registry.lock('books').then(() => steps.push('taken'));
+      void pause(drainMs - 500).then(() => first.release());
+      const stopMs = await measureStop();
+      await cluster.settle(taken);
+      assert.deepEqual(steps, expected);
+      assert.ok(stopMs < drainMs + Math.min(workMs, 3000), `${stopMs} ms`);
+    });
+  }
+
+  it('lets a module take a lock while it stops, also after the time is over', async () => {
+    await begin('event', () => new Promise(() => undefined));
+    let isHeld = false;
+    worker.parts.onStop('books', async () => {
+      const lock = await worker.registry.lock('books');
+      ({ isHeld } = lock);
+      await lock.release();
+    });
+    await measureStop();
+    assert.ok(isHeld);
   });
 
   it('drops no running call, whoever awaits the stop', async () => {

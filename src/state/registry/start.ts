@@ -38,6 +38,7 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     sessionMs,
     heartbeatMs,
     describe,
+    drained: host.drained,
     // It is normal that the other voters of the embedded registry start later.
     onNoSession: backend && onNoSession,
   });

@@ -31,11 +31,13 @@ interface LockRequest {
 export class Locks {
   readonly #context: ClientContext;
   readonly #session: () => Promise<RegistrySession>;
+  readonly #drained: AbortSignal | undefined;
   #serial = 0;
 
-  constructor(context: ClientContext, session: () => Promise<RegistrySession>) {
+  constructor(context: ClientContext, session: () => Promise<RegistrySession>, drained?: AbortSignal) {
     this.#context = context;
     this.#session = session;
+    this.#drained = drained;
   }
 
   async acquire(root: string, name: string, value: string, options: LockOptions): Promise<RegistryLock> {
@@ -52,7 +54,14 @@ export class Locks {
     const end = (reason: ClusterError): void => ended.abort(reason);
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
-    const listeners = [signal && onAbort(signal, cancel), onAbort(stopped, end)];
+    // The session is about to end, and the next holder would begin in the middle of this one's work.
+    const refuse = (): void =>
+      end(new ClusterError('stopped', `lock ${name} was not granted, because this node stops`, { ran: false }));
+    const listeners = [
+      signal && onAbort(signal, cancel),
+      onAbort(stopped, end),
+      this.#drained && onAbort(this.#drained, refuse),
+    ];
     let outage: unknown;
     if (waitMs > 0 && waitMs < Infinity) {
       listeners.push(clock.setTimer(after(clock.now(), waitMs), () => end(notGranted(name, waitMs, outage))));

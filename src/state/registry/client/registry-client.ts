@@ -45,6 +45,8 @@ export interface RegistryClientOptions extends RegistryContext {
   readonly describe: () => OwnFacts;
   /** An attempt to open a session has failed. */
   readonly onNoSession?: ((error: Error) => void) | undefined;
+  /** Ends the waits for locks and elections, and refuses new ones. What is held stays. */
+  readonly drained?: AbortSignal;
 }
 
 // A misspelt condition would make a write unconditional.
@@ -78,7 +80,7 @@ export class RegistryClient implements Registry {
       onState: (state) => this.#state.next(state),
       onNoSession: options.onNoSession,
     });
-    this.#locks = new Locks(context, () => this.session());
+    this.#locks = new Locks(context, () => this.session(), options.drained);
     this.lent = new LentLocks(context.backend);
     this.#directory = new ServiceDirectory(context, this, options.describe);
   }
