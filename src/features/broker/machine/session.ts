@@ -411,7 +411,7 @@ export class Session {
     const countBefore = this.queuedCount;
     let freedBytes = 0;
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
-      const oldest = this.#mayReplaceOldest(delivery) ? this.#shift() : undefined;
+      const oldest = this.#mayReplaceOldest(delivery) ? (this.#shiftDoubted(delivery) ?? this.#shift()) : undefined;
       if (oldest === undefined) {
         this.#observer.onDropped(this, delivery, 'queue-full');
         return;
@@ -449,6 +449,13 @@ export class Session {
   /** A message at QoS 0 does not take the place of one that its publisher knows as kept. */
   #mayReplaceOldest({ qos }: Delivery): boolean {
     return this.#limits.whenFull === 'drop-oldest' && (qos > 0 || this.#queue[this.#queueAt]?.qos === 0);
+  }
+
+  /** Messages that were set aside are the oldest ones. They use bytes of the queue, but none of its places. */
+  #shiftDoubted({ qos }: Delivery): Delivery | undefined {
+    const oldest = qos > 0 && this.queuedCount < this.#limits.queueMax ? this.#doubted?.shift() : undefined;
+    if (oldest !== undefined) this.#countQueued(oldest, -1);
+    return oldest;
   }
 
   #shift(): Delivery | undefined {
