@@ -1,6 +1,7 @@
 /**
  * The delay of one tenant's MQTT messages while another tenant floods the broker, with and without a quota for its rate. Then the longest turn while
- * a tenant feeds 150 rules within its quota, from their node and from another one. `--rules` runs only that part.
+ * a tenant feeds 150 rules within its quota, from their node and from another one: at QoS 0, and as a device at QoS 1 on nodes with replication.
+ * `--rules` runs only that part.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
@@ -24,9 +25,10 @@ const turnMsMax = 100;
 const ruleCount = 150;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
 
-const [role, url = ''] = process.argv.slice(2);
+const [role, url = '', neighbourData] = process.argv.slice(2).filter((word) => word !== '--smoke');
 if (role === 'flood') await flood();
 else if (role === 'feed') await feed();
+else if (role === 'report') await report();
 else if (role === 'probe') await probe();
 else if (role === 'neighbour') await neighbour();
 else await compare();
@@ -34,18 +36,20 @@ else await compare();
 /** The broker, the flood and the probe are three processes, so that only the broker can delay the probe. */
 async function compare(): Promise<void> {
   const data = mkdtempSync(join(tmpdir(), 'bench-tenants-'));
-  const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, data, logger: false });
-  await node.start();
-  const at = await startBroker(node);
-  const parts = [
-    ...(process.argv.includes('--rules') ? [] : [await measureFloods(node, at)]),
-    await measureRules(node, at),
-  ];
+  const parts: Figures[] = [];
+  for (const qos of [0, 1] as const) {
+    const own = { data: join(data, `bench-${qos}`), ...(qos === 1 && ({ copies: 2 } as const)) };
+    const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, logger: false, ...own });
+    await node.start();
+    const at = await startBroker(node, qos);
+    if (qos === 0 && !process.argv.includes('--rules')) parts.push(await measureFloods(node, at));
+    parts.push(await measureRules(node, at, qos, join(data, 'neighbour')));
+    await node.stop();
+  }
   show(
     parts.flatMap(({ rows }) => rows),
     isSmoke ? [] : parts.flatMap(({ goals }) => goals),
   );
-  await node.stop();
   rmSync(data, { recursive: true });
 }
 
@@ -54,12 +58,16 @@ interface Figures {
   readonly goals: readonly ProgramGoal[];
 }
 
-function start(name: string, address: string): ChildProcess {
-  return fork(import.meta.filename, [name, address, ...(isSmoke ? ['--smoke'] : [])]);
+function start(name: string, ...words: readonly string[]): ChildProcess {
+  return fork(import.meta.filename, [name, ...words, ...(isSmoke ? ['--smoke'] : [])]);
 }
 
-async function startBroker(node: ClusterNode): Promise<string> {
-  const broker = createMqttBroker(node, { listen: '127.0.0.1:0', logins: [{ kind: 'accounts' }] });
+async function startBroker(node: ClusterNode, qos: 0 | 1): Promise<string> {
+  const broker = createMqttBroker(node, {
+    listen: '127.0.0.1:0',
+    logins: [{ kind: 'accounts' }],
+    ...(qos === 1 && { devices: true }),
+  });
   await broker.start();
   return broker.urls[0] ?? '';
 }
@@ -99,30 +107,31 @@ async function measureFloods(node: ClusterNode, at: string): Promise<Figures> {
 }
 
 /** The rules run on this node, which is the older one. The probe is always its client. */
-async function measureRules(node: ClusterNode, at: string): Promise<Figures> {
+async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: string): Promise<Figures> {
+  const [from, field, sender] =
+    qos === 0
+      ? ['/mqtt/in', 'json(value).temperature', 'feed']
+      : ['/device/boiler/*/message/property/report', 'value.properties.temperature', 'report'];
   const rules = Array.from({ length: ruleCount }, (_, index) => {
-    const action = {
-      where: 'json(value).temperature > 10',
-      select: { t: 'json(value).temperature' },
-      to: `/out/${index}`,
-    };
-    return JSON.stringify({ kind: 'rule', name: `r${index}`, tenant: 'loud', from: '/mqtt/in', ...action });
+    const action = { where: `${field} > 10`, select: { t: field }, to: `/out/${index}` };
+    return JSON.stringify({ kind: 'rule', name: `r${index}`, tenant: 'loud', from, ...action });
   });
   const text = [toDocuments({ messagesPerSecondMax: 2 * quota }), ...rules].join('\n---\n');
   await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
-  const other = start('neighbour', node.address);
+  const other = start('neighbour', node.address, ...(qos === 0 ? [] : [data]));
   const [there] = await once(other, 'message');
   let outputs = 0;
   node.bus.subscribe('/$tenant/loud/out/0', () => void (outputs += 1));
   const delays = monitorEventLoopDelay({ resolution: 1 });
   delays.enable();
   const rows = [];
+  const level = qos === 0 ? '' : ' at QoS 1';
   for (const [name, sendsAt] of [
-    [`${ruleCount} rules without messages`, undefined],
-    [`${ruleCount} rules on another node`, String(there)],
-    [`${ruleCount} rules on the same node`, at],
+    [`${ruleCount} rules without messages${level}`, undefined],
+    [`${ruleCount} rules on another node${level}`, String(there)],
+    [`${ruleCount} rules on the same node${level}`, at],
   ] as const) {
-    const [loud, quiet] = [sendsAt === undefined ? undefined : start('feed', sendsAt), start('probe', at)];
+    const [loud, quiet] = [sendsAt === undefined ? undefined : start(sender, sendsAt), start('probe', at)];
     await askTurnMs(other);
     delays.reset();
     outputs = 0;
@@ -135,6 +144,7 @@ async function measureRules(node: ClusterNode, at: string): Promise<Figures> {
     await node.rpc.invoke('scalebus.mqtt', 'kick', 'tenant--loud.c0');
   }
   other.kill();
+  await once(other, 'exit');
   const goals = rows.slice(1).map(({ name, turnMs }) => ({ name, metric: 'turnMs', value: turnMs, atMost: turnMsMax }));
   return { rows, goals };
 }
@@ -146,9 +156,10 @@ async function askTurnMs(child: ChildProcess): Promise<number> {
 
 /** A second node with a broker. It answers each message with its longest turn since the one before. */
 async function neighbour(): Promise<void> {
-  const node = createNode({ name: 'neighbour', port: 0, seeds: [url], logger: false });
+  const replication = neighbourData === undefined ? {} : ({ data: neighbourData, copies: 2 } as const);
+  const node = createNode({ name: 'neighbour', port: 0, seeds: [url], logger: false, ...replication });
   await node.start();
-  const at = await startBroker(node);
+  const at = await startBroker(node, neighbourData === undefined ? 0 : 1);
   await pause(phaseMs);
   const delays = monitorEventLoopDelay({ resolution: 1 });
   delays.enable();
@@ -165,6 +176,13 @@ async function feed(): Promise<void> {
   setInterval(() => {
     for (let left = quota / 10; left > 0; left -= 1) client.publish('in', '{"temperature":20}');
   }, 100);
+}
+
+/** A device that keeps as many reports open as the broker allows by default. The first ones wait for the directory. */
+async function report(): Promise<void> {
+  const client = await connect('loud', 'c0');
+  const send = (): void => void client.publish('boiler/b1/report', '{"temperature":20}', { qos: 1 }, send);
+  for (let left = 64; left > 0; left -= 1) send();
 }
 
 function show(rows: readonly object[], goals: readonly ProgramGoal[]): void {

@@ -209,9 +209,7 @@ export class ConsoleApp {
     const { tenant } = caller;
     const run = (): Promise<Answer> => this.#runInTurn(found, request, caller);
     if (tenant === undefined || found.route.operation.http !== 'POST /api/publish') return run();
-    const turns = tenantTurnsOf(this.#parts.clock);
-    if (!turns.isUsedUp(tenant)) return run();
-    return new Promise((resolve) => void turns.wait(tenant, () => resolve(run())));
+    return Promise.resolve(tenantTurnsOf(this.#parts.clock).admit(tenant, run));
   }
 
   /** Requests wait here with their connections, so the limits of the port bound them. */

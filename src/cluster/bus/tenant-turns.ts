@@ -80,6 +80,17 @@ export class TenantTurns {
     return () => void senders.delete(proceed);
   }
 
+  /** Runs the work of a sender now, or when it has waited. The deliveries that it makes at once count before the next sender goes on. */
+  admit<Result>(tenant: string | undefined, work: () => Result | Promise<Result>): Result | Promise<Result> {
+    if (tenant === undefined || !this.isUsedUp(tenant)) return work();
+    const attempt = async (): Promise<Result> => {
+      // Work without receivers counts too, or all that has waited would run in one turn.
+      this.count(tenant, 1);
+      return work();
+    };
+    return new Promise((resolve) => void this.wait(tenant, () => resolve(attempt())));
+  }
+
   /**
    * Runs work now or in a later turn that has capacity, in the order of these calls. It MUST count itself and MUST NOT throw, and its callers limit how much
    * waits. It does not wait for other nodes, or two nodes could wait for each other.

@@ -10,6 +10,7 @@ import { findRetainer } from './machine/slot/retained-charges.js';
 import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
 import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
+import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
@@ -193,12 +194,15 @@ export class IncomingMessages {
     packetId: number,
     decoded: MessageOutcome | Promise<MessageOutcome>,
   ): Promise<number> {
-    const { entry, terms } = this.#deps;
-    const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) => {
+    const { entry, terms, context, device } = this.#deps;
+    const publish = (outcome: MessageOutcome): { readonly outcome: MessageOutcome; readonly published: Outcome } => {
       const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
       // In an object, so that the next message does not wait until this one is stored.
       return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
-    });
+    };
+    const turn = Promise.all([decoded, this.#lastTurn]).then(([outcome]) =>
+      tenantTurnsOf(context.clock).admit(device?.tenant, () => publish(outcome)),
+    );
     this.#lastTurn = turn;
     const { outcome, published } = await turn;
     if (this.#lastTurn === turn) this.#lastTurn = undefined;

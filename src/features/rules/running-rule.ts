@@ -105,7 +105,7 @@ export class RunningRule {
     this.#gate = rule.meter && new EventGate(gate, rule.meter);
     if (sinks === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
-    this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#quota?.idTables.create());
+    this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#quota?.idTables.create(clock));
     if (deps.isPlain === true) return;
     this.#createOutputs = () => new KeptOutputs({ sinks, clock, cancel: this.#cancel, refused });
   }

@@ -54,7 +54,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.receivers/test", {"action":"alarms/receivers/test","subject":["name"]}],
   ["scalebus.resources/apply", {"action":"resources/apply","subject":[],"isCommit":true}],
   ["scalebus.resources/delete", {"action":"resources/delete","subject":["ids"],"isCommit":true,"isBare":true}],
-  ["scalebus.resources/removeTenant", {"action":"tenants/remove","subject":["name",["yes","confirmed","only asked"]]}],
+  ["scalebus.resources/removeTenant", {"action":"tenants/remove","subject":["name",["yes","(confirmed)","(only asked)"]]}],
   ["scalebus.resources/restoreTenant", {"action":"tenants/restore","subject":["name"]}],
   ["scalebus.resources/resumeTenant", {"action":"tenants/resume","subject":["name"]}],
   ["scalebus.resources/rollback", {"action":"resources/rollback","subject":["filter"],"isCommit":true}],

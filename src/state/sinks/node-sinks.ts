@@ -76,6 +76,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #queues = new Map<string, SinkQueue>();
   /** Each report needs the ids of its sinks, and a new text must be hashed again. */
   readonly #ids = new WeakMap<SinkEntry, string>();
+  /** The attempts of other nodes that wait for the turn of their tenant, by sink and event. */
+  readonly #attempts = new Map<string, Promise<unknown>>();
   readonly #beat: Beat;
   /** On the beat of reports, the output of a lone report would hold back the next report of its sender. */
   readonly #outputBeat: Beat;
@@ -154,7 +156,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     rpc.register(
       sinksContract,
       {
-        take: async ({ taker: sink, event }) => void (await this.#takeHere(sink, event)),
+        take: async ({ taker: sink, event }) => void (await this.#takeSent(sink, event)),
         refresh: () => this.#list.check(),
       },
       { id: 'node' },
@@ -415,9 +417,19 @@ export class NodeSinks implements Sinks, SinkDirectory {
     });
   }
 
-  #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<unknown> {
+  /** An attempt whose call has timed out keeps its place, or later events would overtake it. Its repetitions join it, so they do not make the queue longer. */
+  #takeSent(id: string, event: KeptEvent): Promise<unknown> {
+    if (findBusTenant(event.topic) === undefined) return this.#takeHere(id, event);
+    const key = `${id} ${event.id}`;
+    const taken = this.#attempts.get(key) ?? this.#takeHere(id, event, false, () => this.#attempts.delete(key));
+    this.#attempts.set(key, taken);
+    return taken;
+  }
+
+  #takeHere(id: string, event: KeptEvent, isOwn = false, onTurn?: () => void): Promise<unknown> {
     const tenant = findBusTenant(event.topic);
     return (tenant === undefined ? resolved : this.#awaitTurn(tenant)).then(() => {
+      onTurn?.();
       const take = this.#own.find(id)?.take;
       if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
       // What the sink begins must not end with the call that brought the event. `outsideCalls` would make three more promises.

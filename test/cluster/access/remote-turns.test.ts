@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.js';
-import { remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
+import { keptDeliveryWeight, remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { hostOf } from '../../../src/host/host-of.js';
 import { message } from '../../features/broker/broker-fixture.js';
@@ -104,6 +104,27 @@ describe('the work that a client of a tenant causes for the rules of another nod
       assert.ok(work.sum > 60 * ruleCount && work.turnMax <= (qos === 0 ? 600 : 60), JSON.stringify(work));
     });
   }
+
+  it('takes one turn for an attempt that has timed out while it waited, and for its repetitions @slow', async () => {
+    await start({ copies: 3 });
+    const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
+    const turns = tenantTurnsOf(hostOf(site.node).environment.clock);
+    const isFull = turns.isFull.bind(turns);
+    let weight = 0;
+    const count = turns.count.bind(turns);
+    turns.count = (tenant, deliveries) => {
+      weight += deliveries;
+      count(tenant, deliveries);
+    };
+    turns.isFull = () => true;
+    flood(client, 1, 0, 1);
+    await site.plant.pass(10_500);
+    turns.isFull = isFull;
+    turns.count('acme', 0);
+    await site.plant.pass(3000);
+    assert.deepEqual(out, ['0']);
+    assert.ok(weight < 2 * ruleCount * keptDeliveryWeight, `${weight} deliveries`);
+  });
 
   it('holds back the events that its tenant publishes by HTTP, but not its administration', async () => {
     await start();

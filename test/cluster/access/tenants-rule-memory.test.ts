@@ -50,8 +50,15 @@ describe('the memory of the rule of a tenant', () => {
         [50, 50],
       );
       // The warning does not wait for a reader of the metrics.
-      assert.match(warnings.join('\n'), /no memory left/);
+      assert.match(warnings.join('\n'), /a repeated report can count twice/);
       // Half of 4 KiB has capacity for 8 ids.
+      assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
+    });
+
+    it('counts no overflow for ids that are too old to come again @slow', async () => {
+      await site.plant.pass(20_000);
+      const payloads = numbers(8).map((n) => `{"n":${n}}`);
+      assert.deepEqual(await report(`select: '2'`, payloads), [8, 8]);
       assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
     });
 

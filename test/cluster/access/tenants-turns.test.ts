@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { takeoverDeliveriesMax, tenantTurnsOf, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
+import { readField } from '../../../src/core/errors.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { TenantQuota } from '../../../src/features/rules/quota/tenant-quota.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
-import { TenantSite } from './tenant-site.js';
+import { key, TenantSite } from './tenant-site.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 const ruleCount = 50;
@@ -69,6 +70,50 @@ describe('the work that a tenant with many rules causes in one turn', () => {
     assert.ok(arrived.turnMax <= 10, `${arrived.turnMax} messages`);
     assert.equal(client.take().filter((packet) => /^puback \d+( 0x0)?$/.test(packet)).length, 30);
     assert.deepEqual(out.values, numbers(30).map(String));
+  });
+
+  describe('with devices whose messages have waited for the directory', () => {
+    const reports = '/device/boiler/*/message/property/report';
+    const one = (n: number): string => `{"n":${n}}`;
+
+    for (const [what, from, deviceCount, payloads, levels] of [
+      ['the messages of one', reports, 1, numbers(40).map(one), [1]],
+      ['their MQTT topics', '/mqtt/boiler/*/report', 1, numbers(40).map(one), [1]],
+      ['the first messages of many', reports, 30, [one(0)], [0]],
+      ['a list of readings', reports, 1, [`[${numbers(40).map(one).join()}]`], [0, 1]],
+    ] as const) {
+      for (const qos of levels) {
+        it(`is limited for ${what} at QoS ${qos} @slow`, async () => {
+          await start(filters(from), { copies: 3 }, ['b', 'c']);
+          const devices = numbers(deviceCount).map((at) => `boiler/b${at}`);
+          const clients: RawClient[] = [];
+          for (const device of devices) {
+            await site.read('admin@acme', 'devices/put', { device, entry: { secrets: { password: key } } });
+            clients.push(await site.connect('admin@acme', device));
+          }
+          const [arrived, order] = [watch(from), [] as unknown[]];
+          site.node.bus.subscribe(`/$tenant/acme${reports}`, ({ value }) => {
+            order.push(readField(readField(value, 'properties'), 'n'));
+          });
+          // The answers of the directory come together.
+          for (const node of ['b', 'c']) site.plant.network.machine(node).loop.stall(300, 'timer');
+          for (const [at, client] of clients.entries()) {
+            const packets = payloads.map((text, n) => ({
+              ...message(`${devices[at]}/report`, text, qos),
+              messageId: n + 1,
+            }));
+            client.bytes(Buffer.concat(packets.map((packet) => generate(packet, { protocolVersion: 5 }))));
+          }
+          await site.plant.pass(5000);
+          assert.ok(arrived.turnMax * ruleCount <= turnDeliveriesMax + ruleCount, `${arrived.turnMax} messages`);
+          assert.deepEqual(order, deviceCount === 1 ? numbers(40) : devices.map(() => 0));
+          const acknowledged = clients
+            .flatMap((client) => client.take())
+            .filter((packet) => /^puback \d+( 0x0)?$/.test(packet));
+          assert.equal(acknowledged.length, qos * deviceCount * payloads.length);
+        });
+      }
+    }
   });
 
   it('costs a rule no outputs of an acknowledged message, however many receive them', async () => {

@@ -1,3 +1,4 @@
+import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
 import { cloneData, findDataFault } from '../../../core/data.js';
 import { errorText } from '../../../core/errors.js';
 import type {
@@ -147,13 +148,24 @@ export class DeviceInbox {
     if (this.#waiting.isFull) return this.#refuse(message, 'overloaded', 'too many of its messages wait');
     const kept = { ...message, payload: new Uint8Array(message.payload) };
     const turn = this.#waiting.needsPause(kept.payload.length) ? tail.then(this.#deps.pause) : tail;
-    const read = turn.then(async () => {
+    const take = async (): Promise<{ readonly outcome: Outcome }> => {
       const delays = this.#delays;
       const outcome = this.#read(kept);
       // In an object, so that the next message does not wait for the confirmation of this one.
       return { outcome: delays === this.#delays ? outcome : await outcome };
-    });
+    };
+    const read = turn.then(() => this.#inTurn(take));
     return this.#waiting.hold(read, kept.topic.length + kept.payload.length).then(({ outcome }) => outcome);
+  }
+
+  /** What has waited has left the turn in which its transport read it. So it needs another one of its tenant, or all of it would be published at once. */
+  #inTurn<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
+    return tenantTurnsOf(this.#deps.clock).admit(this.#client.tenant, work);
+  }
+
+  get #isTurnUsedUp(): boolean {
+    const { tenant } = this.#client;
+    return tenant !== undefined && tenantTurnsOf(this.#deps.clock).isUsedUp(tenant);
   }
 
   /** The parent is checked first, because a broker also passes on a message that cannot be read. The payload of a broker stays valid. */
@@ -165,7 +177,8 @@ export class DeviceInbox {
     const verdict = this.allows(child) ? this.#admit(child) : 'not-authorized';
     if (typeof verdict === 'string') return take(verdict);
     this.#delays += 1;
-    return this.#waiting.tail === undefined ? this.#waiting.hold(verdict.then(take)) : verdict.then(take);
+    const outcome = verdict.then((answer) => this.#inTurn(() => take(answer)));
+    return this.#waiting.tail === undefined ? this.#waiting.hold(outcome) : outcome;
   }
 
   #decode(message: TransportMessage): Outcome {
@@ -218,17 +231,22 @@ export class DeviceInbox {
   }
 
   /** One refused item does not cost the others. The frame has the outcome of the first refusal, unless an item must be sent again. */
-  #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: MessageOutcome): Outcome {
+  #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: Outcome): Outcome {
     let result: Outcome = before;
     const goOn = (earlier: Outcome, index: number): Outcome => {
       this.#delays += 1;
-      return Promise.resolve(earlier).then((last) => this.#onItems(items, message, index, last));
+      return Promise.resolve(earlier).then((last) => this.#inTurn(() => this.#onItems(items, message, index, last)));
     };
     for (let index = from; index < items.length; index += 1) {
       const item = items[index];
       if (item === undefined || (typeof result === 'string' && isSkippedAfter(result, item))) continue;
       // An answer to the device often is its acknowledgement.
       if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more')) return goOn(result, index);
+      if (index > from && this.#isTurnUsedUp) {
+        this.#delays += 1;
+        const earlier = result;
+        return this.#inTurn(() => this.#onItems(items, message, index, earlier));
+      }
       const delays = this.#delays;
       const outcome = this.#onItem(item, message);
       result = combineLater(result, outcome);
@@ -308,7 +326,7 @@ export class DeviceInbox {
     }
     const decoded = protocol.readMore(() => read(facts), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
-    return this.#onItems([decoded].flat(), message, 0, 'taken');
+    return this.#inTurn(() => this.#onItems([decoded].flat(), message, 0, 'taken'));
   }
 
   /** A client that takes nothing over must not do so by being at another node. */
@@ -321,7 +339,7 @@ export class DeviceInbox {
     if (typeof where === 'string') return this.#onPlaced(item, message, claim, where);
     this.#delays += 1;
     const later = toKept(item);
-    return where.then((found) => this.#onPlaced(later, message, claim, found));
+    return where.then((found) => this.#inTurn(() => this.#onPlaced(later, message, claim, found)));
   }
 
   #onPlaced(item: DeviceItem, message: TransportMessage, claim: Claim, where: Whereabouts): Outcome {
@@ -402,7 +420,7 @@ export class DeviceInbox {
     if (typeof verdict === 'string') return this.#refuseVerdict(verdict, item.device, message);
     this.#delays += 1;
     const kept = toKept(item);
-    return verdict.then((answer) => this.#onVerdict(answer, kept, message, claim));
+    return verdict.then((answer) => this.#inTurn(() => this.#onVerdict(answer, kept, message, claim)));
   }
 
   #refuseVerdict(verdict: DeviceVerdict, device: DeviceRef, message: TransportMessage): MessageOutcome {

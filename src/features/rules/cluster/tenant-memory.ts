@@ -14,6 +14,9 @@ interface Watch {
 }
 
 const lookMs = 500;
+const fullText = 'the rules of a tenant have no memory left: raise its ruleMax';
+const idsText =
+  'the rules of a tenant forget the ids of reports early, so a repeated report can count twice: raise its ruleMax';
 
 const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
 
@@ -45,7 +48,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
     for (const { part, overCount } of quota.accounts) {
       if (overCount === (told.get(part) ?? 0)) continue;
       told.set(part, overCount);
-      log.warn('the rules of a tenant have no memory left: raise its ruleMax', { tenant, part });
+      log.warn(part === 'ids' ? idsText : fullText, { tenant, part });
     }
   };
   const cancelLook = onGrid(parts.clock, lookMs, warn);

@@ -1,3 +1,4 @@
+import type { Clock } from '../../../core/clock.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
 
@@ -13,6 +14,8 @@ interface TableAccount {
 
 const entryBytes = 256;
 const keyLengthMax = 64;
+/** A node repeats its attempt to hand over a report for this long. */
+const neededMs = 20_000;
 
 /** Tables of the rules of one tenant. They lie in one map, which forgets its oldest key. */
 export class SharedTables<Value> {
@@ -22,6 +25,9 @@ export class SharedTables<Value> {
   #entriesMax = 0;
   #bytes = 0;
   #tableCount = 0;
+  /** When the last keys were added, as a ring. So the place of a new key has the time of the one that it replaces. */
+  readonly #addedMs: number[] = [];
+  #addedCount = 0;
 
   /** They use at most `fillMax` of the account. */
   constructor(account: TableAccount, fillMax: number) {
@@ -29,7 +35,8 @@ export class SharedTables<Value> {
     this.#fillMax = fillMax;
   }
 
-  create(): SharedTable<Value> {
+  /** With a clock it holds ids. No other way removes those, so only one that is forgotten within `neededMs` is an overflow. */
+  create(clock?: Clock): SharedTable<Value> {
     this.#tableCount += 1;
     const table = this.#tableCount;
     const toKey = (key: string): string =>
@@ -37,12 +44,12 @@ export class SharedTables<Value> {
     return {
       get: (key) => this.#entries.get(toKey(key)),
       has: (key) => this.#entries.has(toKey(key)),
-      set: (key, value) => this.#set(toKey(key), value),
+      set: (key, value) => this.#set(toKey(key), value, clock),
       delete: (key) => this.#entries.delete(toKey(key)),
     };
   }
 
-  #set(key: string, value: Value): void {
+  #set(key: string, value: Value, clock: Clock | undefined): void {
     const account = this.#account;
     const max = Math.floor((account.bytesMax * this.#fillMax) / entryBytes);
     if (max !== this.#entriesMax) {
@@ -50,10 +57,22 @@ export class SharedTables<Value> {
       [this.#entries, this.#entriesMax] = [new BoundedMap(max), max];
       for (const entry of before) this.#entries.set(...entry);
     }
-    if (this.#entries.size >= max && !this.#entries.has(key)) account.overCount += 1;
+    if (!this.#entries.has(key)) {
+      const isOldestNeeded = clock === undefined || this.#replaceTime(clock.now()) < neededMs;
+      if (this.#entries.size >= max && isOldestNeeded) account.overCount += 1;
+    }
     this.#entries.set(key, value);
     const bytes = this.#entries.size * entryBytes;
     account.bytes += bytes - this.#bytes;
     this.#bytes = bytes;
+  }
+
+  /** Returns the age of the key that a full map forgets for the new one. */
+  #replaceTime(nowMs: number): number {
+    const at = this.#addedCount % this.#entriesMax;
+    const ageMs = nowMs - (this.#addedMs[at] ?? nowMs);
+    this.#addedMs[at] = nowMs;
+    this.#addedCount += 1;
+    return ageMs;
   }
 }

@@ -78,7 +78,7 @@ export const tenantOperations = [
     // The audit log takes only `true` as a yes.
     relay: (asked, { call }) => call({ name: asked.name, yes: readField(asked, 'yes') === true }),
     http: 'POST /api/tenants/remove',
-    audit: ['name', ['yes', 'confirmed', 'only asked']],
+    audit: ['name', ['yes', '(confirmed)', '(only asked)']],
     cli: {
       usage: 'tenant remove <name>',
       flags: fields({ yes, wait: flag('--wait', 'wait until all is removed, however long a node is away', toggle) }),
