@@ -347,9 +347,11 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const alias = templates === undefined ? this.#aliases?.find(topic) : undefined;
     if (expiresAt === undefined && subscriptionIds === undefined && alias === undefined) return undefined;
     const leftMs = expiresAt === undefined ? 0 : expiresAt - this.#deps.context.clock.now();
+    // A stamp of a clock that is ahead can leave more time than the property holds.
+    const messageExpiry = Math.min(0xffff_ffff, Math.max(0, Math.ceil(leftMs / 1000)));
     return {
       properties: {
-        ...(expiresAt === undefined ? {} : { messageExpiry: Math.max(0, Math.ceil(leftMs / 1000)) }),
+        ...(expiresAt === undefined ? {} : { messageExpiry }),
         ...(subscriptionIds === undefined ? {} : { subscriptionIds }),
         ...(alias === undefined ? {} : { topicAlias: alias.alias }),
       },

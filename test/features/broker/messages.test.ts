@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IPublishPacket } from 'mqtt-packet';
 import type { BusEvent } from '../../../src/cluster/bus/api.js';
+import { toWallMs } from '../../../src/core/clock.js';
 import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
 import type { RawClient } from './gateway/mqtt-fixture.js';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
@@ -156,6 +157,20 @@ describe('messages of a broker', () => {
     assert.deepEqual(back.take(), ['connack 0x0', 'publish a q1 long']);
     assert.equal((long as IPublishPacket).properties?.messageExpiryInterval, 40);
     assert.equal(fixture.broker.counters.droppedExpired, 1);
+  });
+
+  it('keep the longest expiry if the clock that stamped them was ahead', async () => {
+    const fixture = await new BrokerFixture().start();
+    const sender = await fixture.connect('sender');
+    const properties = { sessionExpiryInterval: 100 };
+    await leave(await subscribed(fixture, 'receiver', { topic: 'a', qos: 1 }, { properties }));
+    const { simulator } = fixture;
+    const wallMs = simulator.wallMs.bind(simulator);
+    simulator.wallMs = () => toWallMs(wallMs() + 5000);
+    await sender.say({ ...message('a', 'long', 1), properties: { messageExpiryInterval: 0xffff_ffff } });
+    simulator.wallMs = wallMs;
+    const [, long] = (await fixture.greet('receiver', { clean: false, properties })).packets;
+    assert.equal((long as IPublishPacket).properties?.messageExpiryInterval, 0xffff_ffff);
   });
 
   it('are refused with a reason, and the connection stays', async () => {
