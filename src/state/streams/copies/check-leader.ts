@@ -14,7 +14,7 @@ export interface Witnesses {
 const answerMs = 5000;
 
 /**
- * Rejects with `unavailable` unless no other node has given a receipt until now. A leader that was paused or partitioned does not notice its successor, and
+ * Rejects with `unavailable` if another node may have given a receipt. A leader that was paused or partitioned does not notice its successor, and
  * would take its own end for that of the stream. A successor is a listed copy and is entered in the registry, so either of them is proof enough.
  */
 export async function checkLeader(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
