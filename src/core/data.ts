@@ -57,6 +57,13 @@ export function hasMap(value: unknown): boolean {
   return false;
 }
 
+let checkedMapCount = 0;
+
+/** The number of times that `isData` has met a `Map`. If a check leaves it as it was, `hasMap` need not walk through the value again. */
+export function countCheckedMaps(): number {
+  return checkedMapCount;
+}
+
 /** Gets the name and the number of a field, if one of them is above 1,024. It throws if its codec cannot carry the field. */
 export type CheckWide = (name: string, count: number) => void;
 
@@ -93,6 +100,7 @@ function isDataObject(value: object, depth: number, checkWide: CheckWide | undef
 
 function isBuiltIn(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (value instanceof Map) {
+    checkedMapCount += 1;
     // A loop over the entries would make a list for each.
     for (const key of value.keys()) if (!isData(key, depth, checkWide)) return false;
     for (const item of value.values()) if (!isData(item, depth, checkWide)) return false;

@@ -1,5 +1,5 @@
 import type { BusEvent, ConfirmOptions, ConfirmReport, EventHandler, PublishOptions, Receipt } from './api.js';
-import { headersBytesMax } from '../../core/limits.js';
+import { headersBytesMax, headersMax } from '../../core/limits.js';
 import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderTexts } from './event-options.js';
 import type { Draft } from './hooks.js';
@@ -60,12 +60,17 @@ export function leaveOut(
   const options = Object.assign({}, given, { exceptGroups });
   if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
-  if (!fitsAlone(mark, given.headers)) checkHeaderTexts({ [bypassHeader]: mark, ...given.headers });
+  if (!surelyFits(mark, given.headers)) checkHeaderTexts({ [bypassHeader]: mark, ...given.headers });
   return { options, mark, later, subscriptions };
 }
 
-/** Most reports have no headers, and then their mark needs no exact count. A character has at most three bytes. */
-function fitsAlone(mark: string, headers: PublishOptions['headers']): boolean {
-  if (headers !== undefined && Object.keys(headers).length > 0) return false;
-  return 3 * (bypassHeader.length + mark.length) <= headersBytesMax;
+/** Few and short headers need no exact count, because a character has at most three bytes. */
+function surelyFits(mark: string, headers: PublishOptions['headers']): boolean {
+  let count = 1;
+  let length = bypassHeader.length + mark.length;
+  for (const name in headers) {
+    count += 1;
+    length += name.length + (headers[name]?.length ?? 0);
+  }
+  return count <= headersMax && 3 * length <= headersBytesMax;
 }

@@ -2,7 +2,7 @@ import { after, type Clock } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Random } from '../../core/random.js';
 import { findBusTenant } from '../../core/tenant-names.js';
-import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import { parsePattern } from '../../core/topic.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
@@ -210,7 +210,7 @@ export class Publisher {
 
   /** Runs the hooks. They see the topic in normal form, and may change, drop or refuse the event. */
   #admit(topic: string, value: unknown, options: PublishOptions): Draft | undefined {
-    const draft = { topic: normalizeTopic(topic), value, options };
+    const draft = { topic: this.#delivery.find(topic).topic, value, options };
     this.#assertAllowed('publish', draft.topic);
     if (this.#deps.hooks.onPublish === undefined) return draft;
     const changed = assertAtOnce('onPublish', this.#deps.hooks.onPublish(draft));

@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr';
-import { hasMap } from '../../core/data.js';
+import { countCheckedMaps, hasMap } from '../../core/data.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 import { malformed, toPackable } from './data-codec.js';
@@ -69,7 +69,11 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   encode(value: unknown): Uint8Array {
-    return packKnown(value) ?? this.pack(toPackable(value));
+    const known = packKnown(value);
+    if (known !== undefined) return known;
+    const mapCount = countCheckedMaps();
+    const own = toPackable(value);
+    return countCheckedMaps() === mapCount ? pack(this.#plain, own, plainByte) : this.pack(own);
   }
 
   *encodeInSlices(value: unknown): Sliced<Uint8Array> {

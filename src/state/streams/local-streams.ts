@@ -5,6 +5,7 @@ import type { Copies } from '../../host/copies.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
+import type { ReceivedRecord } from './machine/packed-records.js';
 import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
@@ -375,7 +376,7 @@ export class LocalStreams implements StreamHost {
     await this.closed.whenDeleted(name);
   }
 
-  async append(name: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
+  async append(name: string, records: readonly ReceivedRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
     const others = beatOf === undefined ? undefined : this.#find(name).beat.join(beatOf, records.length);
     if (others !== undefined) await others;
     return this.#find(name).leader.appendAll(records);

@@ -2,13 +2,14 @@ import { ByteWriter } from '../../core/bytes.js';
 import { begun, ClusterError, readField } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import type { ReceivedRecord } from './machine/packed-records.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
 import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
-import type { AppendResult, NewRecord } from './stream-host.js';
+import type { AppendResult } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';
 import { TopicHeads } from './reading/topic-heads.js';
 import type { IndexCapacity } from './capacity/index-capacity.js';
@@ -76,7 +77,7 @@ export class StreamLeader {
   }
 
   /** Stores a record; see `EventStream.append`. */
-  async append(record: NewRecord): Promise<AppendReceipt> {
+  async append(record: ReceivedRecord): Promise<AppendReceipt> {
     const { head, expect } = record;
     for (let loading = this.#prepare(record); loading !== undefined; loading = this.#prepare(record)) {
       try {
@@ -97,7 +98,7 @@ export class StreamLeader {
   }
 
   /** Like `append` for each record, but all of them wait for one promise. */
-  async appendAll(records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+  async appendAll(records: readonly ReceivedRecord[]): Promise<readonly AppendResult[]> {
     // One record can make the index forget the topic that the next one expects.
     if (records.some((record) => record.expect !== undefined || this.#prepare(record) !== undefined)) {
       return Promise.all(records.map((record) => this.append(record).catch(toFailure)));
@@ -120,7 +121,7 @@ export class StreamLeader {
   }
 
   /** Writes a record, unless the stream has its id. The receipt holds when `stored()` resolves. */
-  #place(record: NewRecord): AppendReceipt {
+  #place(record: ReceivedRecord): AppendReceipt {
     const { topic, head, expect } = record;
     const sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
     if (sequence !== undefined) return { sequence, repeated: true };
@@ -162,11 +163,14 @@ export class StreamLeader {
   }
 
   /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
-  write({ topic, head, value }: NewRecord, timing?: WriteTiming): number {
+  write({ topic, head, value }: ReceivedRecord, timing?: WriteTiming): number {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkCapacity();
     this.#lives?.begin();
-    const sequence = this.log.append({ topic, headers: headToBytes(head), value }, timing);
+    const sequence = this.log.append(
+      { topic, headers: 'bytes' in head ? head.bytes : headToBytes(head), value },
+      timing,
+    );
     if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
     return sequence;
   }
@@ -258,7 +262,7 @@ export class StreamLeader {
   }
 
   /** Returns what a record must wait for; it rejects if an index cannot be read. */
-  #prepare({ topic, head, expect }: NewRecord): Promise<void> | undefined {
+  #prepare({ topic, head, expect }: ReceivedRecord): Promise<void> | undefined {
     // First, so that all waiting records share one look-up.
     const isForgotten = expect !== undefined && this.#heads?.ask(topic, expect) === true;
     if (this.#loading !== undefined) return this.#loading;

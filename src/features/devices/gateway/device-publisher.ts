@@ -53,6 +53,13 @@ interface TimedMessage {
   readonly report: KeptReport | undefined;
 }
 
+/** What an acknowledgement waits for. */
+interface Awaiting {
+  readonly published: MessageOutcome | Promise<MessageOutcome>;
+  /** Of the latest values, and of the progress of a rollout. */
+  readonly backups: readonly (Promise<boolean> | undefined)[];
+}
+
 /** A wrong time zone puts a time ahead by less than this. */
 const aheadMsMax = 86_400_000;
 const aheadText =
@@ -104,33 +111,40 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     const settle = timed.report && known?.attached.offer(timed.report);
-    const outcome = this.#publish(session, known, timed, message);
-    const backedUp = this.#after(session, message.topic, outcome, timed.report && known?.attached.backUp?.());
-    const last = this.#after(session, message.topic, backedUp, this.#deps.hold?.keep?.(session.device, timed.decoded));
-    if (typeof last === 'string') timing?.end();
-    else timing?.endAfter(last);
-    if (settle !== undefined) settleWith(last, settle);
-    return last;
+    const published = this.#publish(session, known, timed, message);
+    const backups = [
+      timed.report && known?.attached.backUp?.(),
+      this.#deps.hold?.keep?.(session.device, timed.decoded),
+    ];
+    const end = (outcome: MessageOutcome | undefined): void => {
+      timing?.end();
+      settle?.(isAccepted(outcome));
+    };
+    if (typeof published !== 'string' || backups.some(Boolean)) {
+      return this.#awaitAll(session, message.topic, { published, backups }, end);
+    }
+    end(published);
+    return published;
   }
 
-  #after(
+  /** `end` runs before the transport acknowledges, also after a rejection. */
+  async #awaitAll(
     session: Sender,
     topic: string,
-    outcome: MessageOutcome | Promise<MessageOutcome>,
-    backup: Promise<boolean> | undefined,
-  ): MessageOutcome | Promise<MessageOutcome> {
-    return backup === undefined ? outcome : this.#onBackup(session, topic, outcome, backup);
-  }
-
-  async #onBackup(
-    session: Sender,
-    topic: string,
-    published: MessageOutcome | Promise<MessageOutcome>,
-    backup: Promise<boolean>,
+    { published, backups }: Awaiting,
+    end: (outcome: MessageOutcome | undefined) => void,
   ): Promise<MessageOutcome> {
-    const outcome = await published;
-    if (!isAccepted(outcome) || (await backup)) return outcome;
-    return this.#deps.refuse(session, topic, 'retry', 'no other node has taken its last values');
+    let outcome: MessageOutcome | undefined;
+    try {
+      const result = await published;
+      for (const backup of isAccepted(result) ? backups : []) {
+        if (backup === undefined || (await backup)) continue;
+        return (outcome = this.#deps.refuse(session, topic, 'retry', 'no other node has taken its last values'));
+      }
+      return (outcome = result);
+    } finally {
+      end(outcome);
+    }
   }
 
   #publish(
@@ -156,7 +170,9 @@ export class DevicePublisher {
     const options = { key, headers };
     if (message.qos > 0 && durablePublisher?.isNeeded(topic) === true) {
       const keepOptions = { id: findReportId(message, decoded), key, headers, ...this.#keepOptions };
-      return this.#onKept(session, topic, durablePublisher.keep(topic, withOwnBytes(value), keepOptions));
+      return durablePublisher
+        .keep(topic, withOwnBytes(value), keepOptions)
+        .then((kept) => this.#onKept(session, topic, kept));
     }
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
@@ -205,9 +221,8 @@ export class DevicePublisher {
     return this.#deps.refuse(session, topic, 'overloaded', 'the queues of its subscribers are full');
   }
 
-  async #onKept(session: Sender, topic: string, keeping: Promise<KeepOutcome>): Promise<MessageOutcome> {
+  #onKept(session: Sender, topic: string, outcome: KeepOutcome): MessageOutcome {
     const { counters, refuse } = this.#deps;
-    const outcome = await keeping;
     if (outcome.kind !== 'kept') {
       const { code, message } = outcome.error;
       // The failure of a program's handler may pass, and `handled` asks for its success.
@@ -245,13 +260,6 @@ export class DevicePublisher {
 
 function isAccepted(outcome: unknown): boolean {
   return outcome === 'taken' || outcome === 'no-subscribers';
-}
-
-/** It runs before the transport acknowledges, which also handles a rejection. */
-function settleWith(outcome: MessageOutcome | Promise<MessageOutcome>, settle: (isAccepted: boolean) => void): void {
-  if (typeof outcome === 'string') return settle(isAccepted(outcome));
-  const end = (result: unknown): void => settle(isAccepted(result));
-  return void outcome.then(end, end);
 }
 
 /** The headers of a device can fill their capacity, in which a bridge needs one more. Its report then goes without the order, and is not refused. */

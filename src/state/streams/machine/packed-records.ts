@@ -4,7 +4,13 @@
  */
 import { ByteReader, ByteWriter } from '../../../core/bytes.js';
 import { topicLengthMax } from '../../../core/limits.js';
-import { type RecordHead, RecordHeadReader, writeRecordHead } from './record-head.js';
+import {
+  type EncodedHead,
+  findEncodedHead,
+  type RecordHead,
+  RecordHeadReader,
+  writeRecordHead,
+} from './record-head.js';
 
 /** A record before it has a sequence. */
 export interface NewRecord {
@@ -14,6 +20,11 @@ export interface NewRecord {
   readonly value: Uint8Array;
   /** The newest sequence that the writer knows of the topic. */
   readonly expect?: number | undefined;
+}
+
+/** A record as its leader gets it. */
+export interface ReceivedRecord extends Omit<NewRecord, 'head'> {
+  readonly head: RecordHead | EncodedHead;
 }
 
 /** Space for all but the value of a usual record. */
@@ -39,10 +50,10 @@ export function packRecords(records: readonly NewRecord[]): Uint8Array {
 }
 
 /** The values are views of `bytes`. Returns `undefined` unless all records can be read. */
-export function findPackedRecords(bytes: Uint8Array): readonly NewRecord[] | undefined {
+export function findPackedRecords(bytes: Uint8Array): readonly ReceivedRecord[] | undefined {
   const reader = new ByteReader(bytes);
   const heads = new RecordHeadReader();
-  const records: NewRecord[] = [];
+  const records: ReceivedRecord[] = [];
   let topic = '';
   while (reader.remaining > 0) {
     topic = reader.text(topicBytesMax) || topic;
@@ -51,7 +62,9 @@ export function findPackedRecords(bytes: Uint8Array): readonly NewRecord[] | und
     const { offset } = reader;
     reader.skip(headBytes);
     const value = reader.block(bytes.length);
-    const head = reader.ok && topic !== '' ? heads.read(bytes, offset, offset + headBytes) : undefined;
+    if (!reader.ok || topic === '') return undefined;
+    // Heads with ids all differ, and the others mostly repeat.
+    const head = findEncodedHead(bytes, offset, offset + headBytes) ?? heads.read(bytes, offset, offset + headBytes);
     if (head === undefined) return undefined;
     records.push({ topic, head, value, expect });
   }

@@ -14,6 +14,13 @@ export interface RecordHead {
   readonly missed: MissedTime | undefined;
 }
 
+/** The head of an event with an id, as its writer has encoded it. A leader needs only the id, and stores the bytes. */
+export interface EncodedHead {
+  readonly id: string;
+  readonly missed: undefined;
+  readonly bytes: Uint8Array;
+}
+
 /** A time in which a stream recorded nothing, by the wall clock. */
 export interface MissedTime {
   readonly sinceMs: number;
@@ -69,10 +76,36 @@ export function readRecordHead(bytes: Uint8Array, start: number, end: number): R
   return reader.ok && reader.remaining === 0 ? { source, id, key, edge, headers, missed } : undefined;
 }
 
-function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
+/** Checks a head like `readRecordHead`, but decodes only its id. `undefined` also if it has none, or is that of a gap. */
+export function findEncodedHead(bytes: Uint8Array, start: number, end: number): EncodedHead | undefined {
+  const flags = bytes[start] ?? 0;
+  if ((flags & (flagId | flagMissed)) !== flagId) return undefined;
+  const reader = new ByteReader(bytes, start + 1, end);
+  skipText(reader, nodeNameBytesMax);
+  const id = reader.text(recordNameBytesMax);
+  if ((flags & flagKey) !== 0) skipText(reader, recordNameBytesMax);
+  if ((flags & flagEdge) !== 0) skipText(reader, nodeNameBytesMax);
+  const count = (flags & flagHeaders) === 0 ? 0 : readHeaderCount(reader);
+  for (let left = 2 * count; left > 0; left -= 1) skipText(reader, headersBytesMax);
+  return reader.ok && reader.remaining === 0 ? { id, missed: undefined, bytes: bytes.subarray(start, end) } : undefined;
+}
+
+function skipText(reader: ByteReader, bytesMax: number): void {
+  const length = reader.varint();
+  if (length > bytesMax) reader.fail();
+  reader.skip(length);
+}
+
+function readHeaderCount(reader: ByteReader): number {
   const count = reader.varint();
   // A dead letter has two more.
-  if (count > headersMax + 2) reader.fail();
+  if (count <= headersMax + 2) return count;
+  reader.fail();
+  return 0;
+}
+
+function readHeaders(reader: ByteReader): Readonly<Record<string, string>> {
+  const count = readHeaderCount(reader);
   const pairs: [string, string][] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
     pairs.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);

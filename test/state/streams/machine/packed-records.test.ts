@@ -5,6 +5,7 @@ import {
   type NewRecord,
   packRecords,
 } from '../../../../src/state/streams/machine/packed-records.js';
+import { readRecordHead } from '../../../../src/state/streams/machine/record-head.js';
 import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
 
 const text = fc.string({ unit: 'grapheme', maxLength: 10 });
@@ -36,8 +37,20 @@ const records: fc.Arbitrary<readonly NewRecord[]> = fc.array(
 
 describe('packed records', () => {
   it('are read as they were given', () => {
-    const isSame = (given: readonly NewRecord[]): void =>
-      assert.deepEqual(findPackedRecords(packRecords(given)), given);
+    const isSame = (given: readonly NewRecord[]): void => {
+      const found = findPackedRecords(packRecords(given)) ?? [];
+      assert.deepEqual(
+        found.map((one) => ({
+          ...one,
+          head: 'bytes' in one.head ? readRecordHead(one.head.bytes, 0, Infinity) : one.head,
+        })),
+        given,
+      );
+      assert.deepEqual(
+        found.map((one) => one.head.id),
+        given.map((one) => one.head.id),
+      );
+    };
     fc.assert(fc.property(records, isSame), fuzzRuns());
   });
 
@@ -47,11 +60,15 @@ describe('packed records', () => {
     fc.assert(fc.property(records, isRefused), fuzzRuns());
   });
 
-  it('give no record without a topic, and no more bytes than they have, if some bytes are wrong', () => {
+  it('give no record without a topic or with a head that cannot be read, and no more bytes than they have, if some bytes are wrong', () => {
     const isSound = (bytes: Uint8Array): boolean => {
       const found = findPackedRecords(bytes) ?? [];
       const valueBytes = found.reduce((sum, { value }) => sum + value.length, 0);
-      return found.every(({ topic }) => topic !== '') && valueBytes < bytes.length;
+      // A leader stores these bytes, so each reader must be able to read them.
+      const isReadable = found.every(
+        (one) => !('bytes' in one.head) || readRecordHead(one.head.bytes, 0, Infinity)?.id === one.head.id,
+      );
+      return isReadable && found.every(({ topic }) => topic !== '') && valueBytes < bytes.length;
     };
     fc.assert(fc.property(mutated(records.map(packRecords)), isSound), fuzzRuns());
   });
