@@ -2,11 +2,13 @@ import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import { isHeardLate } from '../../cluster/access/revocations.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
+import { ValueLog } from './directory/backups/value-log.js';
+import type { DirectoryContext } from './directory/directory-context.js';
 import type { HistorySources } from './directory/device-history.js';
 import { DirectoryWire } from './directory/device-record.js';
 import { holderContract, Holders } from './directory/holders.js';
 import { EndedLogins } from './directory/ended-logins.js';
-import { NodeDevices } from './directory/node-devices.js';
+import { NodeDevices, type NodeDevicesDeps } from './directory/node-devices.js';
 import { WorkThrottle } from './directory/work-throttle.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { copiesOf } from '../../host/copies.js';
@@ -41,42 +43,41 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const { clock, logger, secrets, deviceSlots: slots = 1024 } = node.environment;
   const placement = await placementOf(node);
   const [ofBridge] = await node.loadExtensions(bridgeHistory);
-  checkUsable(node);
   const events: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
   const members = new Map<string, number>();
-  const devices = new NodeDevices(
-    {
-      bus,
-      clock,
-      random: parts.random.fork('devices'),
-      logger,
-      count: (event) => void (events[event] = (events[event] ?? 0) + 1),
-      members,
-      self: node,
-      products: productsOf(node),
-      throttle: new WorkThrottle(clock),
-      notes: historyNotesOf(node),
-      hold: messageHoldOf(node),
-      dataKeys,
-      onPlainSecret: () => node.storage && dataKeys.notePlain(),
-    },
-    {
-      placement,
-      slots,
-      usage: usageOf(node),
-      isStrict: copiesOf(node) !== undefined,
-      secrets,
-      node,
-      durablePublisher: durablePublisherOf(node),
-      store: node.storage?.state,
-      findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
-      wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
-      holders: new Holders(node),
-      history: historySourcesOf(node, must(ofBridge, 'bridges that read history')),
-      loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of desired state'),
-    },
-  );
+  const context: DirectoryContext = {
+    bus,
+    clock,
+    random: parts.random.fork('devices'),
+    logger,
+    count: (event) => void (events[event] = (events[event] ?? 0) + 1),
+    members,
+    self: node,
+    products: productsOf(node),
+    throttle: new WorkThrottle(clock),
+    notes: historyNotesOf(node),
+    hold: messageHoldOf(node),
+    dataKeys,
+    onPlainSecret: () => node.storage && dataKeys.notePlain(),
+  };
+  const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
+  const durable = await openDurable(node, context, wire);
+  checkUsable(node);
+  const devices = new NodeDevices(context, {
+    placement,
+    slots,
+    usage: usageOf(node),
+    isStrict: copiesOf(node) !== undefined,
+    secrets,
+    node,
+    durable,
+    findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
+    wire,
+    holders: new Holders(node),
+    history: historySourcesOf(node, must(ofBridge, 'bridges that read history')),
+    loadWanted: async () => must((await node.loadExtensions(wantedCode))[0], 'the code of desired state'),
+  });
   const learnVersions = createVersionLearner(node, devices);
   const following = node.members$.subscribe(() => {
     learnVersions();
@@ -106,6 +107,18 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     metrics.stop();
   };
   return { directory: devices, stop };
+}
+
+/** The log is read before the directory starts, so that the first reader gets the values from before a crash. */
+async function openDurable(
+  node: FeatureHost,
+  context: DirectoryContext,
+  wire: DirectoryWire,
+): Promise<NodeDevicesDeps['durable']> {
+  const publisher = durablePublisherOf(node);
+  if (publisher === undefined) return undefined;
+  const { logs, state } = must(node.storage, 'the data folder that the option copies needs');
+  return { publisher, store: state, log: await ValueLog.open(context, logs, wire) };
 }
 
 /** The result asks each node once for its versions. A node that was away has missed connections, and with a slow clock its own would pass for earlier ones. */

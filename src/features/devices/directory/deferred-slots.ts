@@ -3,7 +3,7 @@ import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 
 /** What `DeferredSlots` asks and tells. */
 export interface DeferredUser {
-  /** False while the values may be on no other node. */
+  /** False while the values may have no backup. */
   mayWait(): boolean;
   send(name: string): void;
 }

@@ -51,6 +51,7 @@ import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { HeldValues } from './backups/held-values.js';
 import { SavedValues } from './backups/saved-values.js';
 import { ValueBackups } from './backups/value-backups.js';
+import type { ValueLog } from './backups/value-log.js';
 import { checkNotAborted, ClusterCommands, type NamedOutcome, planCommand } from './cluster-commands.js';
 import { outcomeToResult } from './command-outcome.js';
 import { checkEntry } from './device-entry.js';
@@ -75,10 +76,8 @@ import type { SlotQueries } from './slot-queries.js';
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly node: HostNode;
   readonly history: HistorySources;
-  /** Only with replication. */
-  readonly durablePublisher: Sinks | undefined;
-  /** Only with a data folder. */
-  readonly store: StateStore | undefined;
+  /** Only with the option `copies`. */
+  readonly durable: { readonly publisher: Sinks; readonly store: StateStore; readonly log: ValueLog } | undefined;
   /** The `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
   readonly loadWanted: () => Promise<(parts: WantedParts) => RunningWanted>;
@@ -138,12 +137,12 @@ export class NodeDevices implements Devices {
     this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
     this.#owner.onOrphan = (name, claim) => this.host.held.adopt(name, claim);
     const { outbox } = this.host.held;
-    const { node, durablePublisher, store, wire } = deps;
-    if (durablePublisher !== undefined) {
-      const held = new HeldValues(context, this.#owner, store && new SavedValues(context, store, wire));
+    const { node, durable, wire } = deps;
+    if (durable !== undefined) {
+      const held = new HeldValues(context, this.#owner, new SavedValues(context, durable.store, wire), durable.log);
       outbox.backups = new ValueBackups(
         context,
-        { rpc: node.rpc, durablePublisher, degraded: degradedNodesOf(node) },
+        { rpc: node.rpc, durablePublisher: durable.publisher, degraded: degradedNodesOf(node) },
         held,
         outbox,
       );

@@ -70,7 +70,7 @@ export interface OutboxHandlers {
 
 /** Brings claims, values and log lines to the owners of the records. Only the newest of each device waits, and it is repeated until it arrives. */
 export class UpdateOutbox {
-  /** Only with replication. */
+  /** Only with the option `copies`. */
   backups: ValueBackups | undefined;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;

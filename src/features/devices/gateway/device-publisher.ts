@@ -130,7 +130,7 @@ export class DevicePublisher {
   ): Promise<MessageOutcome> {
     const outcome = await published;
     if (!isAccepted(outcome) || (await backup)) return outcome;
-    return this.#deps.refuse(session, topic, 'retry', 'no other node has taken its last values');
+    return this.#deps.refuse(session, topic, 'retry', 'no backup has stored its latest values');
   }
 
   #publish(

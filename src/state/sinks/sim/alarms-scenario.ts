@@ -75,6 +75,7 @@ class AlarmsRun {
     for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
     this.#isSending = false;
     await cluster.settle(sending);
+    await boilers.stop();
     const ofBoilers = await boilers.check();
     const changes = await cluster.settle(this.#readChanges());
     const devices = this.#devices.map(({ name, reports, openCount }) => {

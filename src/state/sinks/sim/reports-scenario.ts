@@ -19,7 +19,7 @@ export const reportsScenario: SimScenario = {
   name: 'reports',
   weight: 25,
   summary:
-    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, partitioned or stopped, flaps, loses its files, or has a wrong clock or a full, slow or hanging disk: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, partitioned or stopped, flaps, loses its files, or has a wrong clock or a full, slow or hanging disk, and then all lose their power: each acknowledged one is recorded, bridged and has one alarm, and in the end alarms and latest values agree with the newest reports',
   run: (seed) => new ReportsRun(seed).run(),
 };
 
@@ -96,6 +96,9 @@ class ReportsRun {
     await cluster.pass(3000);
     for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
     this.#isSending = false;
+    await boilers.stop();
+    // Right after the last reports, whose values no record has yet.
+    if (this.#seed % 2 === 1) await this.#cutPower();
     const ofBoilers = await boilers.check();
     await cluster.pass(2000);
     const faults = clients.some(({ openCount }) => openCount > 0) ? ['reports still wait after the last repair'] : [];
@@ -193,6 +196,14 @@ class ReportsRun {
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#start([name]);
     await cluster.pass(6000);
+  }
+
+  async #cutPower(): Promise<void> {
+    const { cluster } = this.#brokers;
+    addCount(this.#counts, 'power cut');
+    cluster.failPower(...names);
+    await this.#start(names);
+    await cluster.pass(10_000);
   }
 
   async #end(name: string, how: 'stop' | 'reset' | 'silent'): Promise<void> {

@@ -46,11 +46,15 @@ export class SimBoilers {
     this.#sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
   }
 
-  /** Ends the reports, and compares. All faults MUST have ended. */
+  /** Ends the reports. All faults MUST have ended. */
+  async stop(): Promise<void> {
+    this.#isSending = false;
+    await this.#fleet.cluster.settle(this.#sending);
+  }
+
+  /** Compares, after `stop`. */
   async check(): Promise<string[]> {
     const { cluster } = this.#fleet;
-    this.#isSending = false;
-    await cluster.settle(this.#sending);
     await cluster.pass(3000);
     const node = cluster.node('a');
     const { alarms } = await cluster.settle(clusterAlarms(node).list({ rule: 'boiler-hot', limit: 1000 }));

@@ -6,6 +6,7 @@ import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { devicesPerTurn } from '../work-throttle.js';
 import { type DeviceMarks, judgeOrigin } from './update-origin.js';
 import type { SavedValues } from './saved-values.js';
+import type { Updates, ValueLog } from './value-log.js';
 
 /** What a node gives to its backup. */
 export interface BackupUpdates {
@@ -19,6 +20,8 @@ export interface BackupUpdates {
   readonly round: number;
   /** Nothing of earlier rounds is needed any more. */
   readonly endsEarlier: boolean;
+  /** The answer need not wait for the disk. An earlier release never does. */
+  readonly skipsSync?: boolean;
 }
 
 /** Updates that their records may lack, by the names of the devices. */
@@ -31,7 +34,7 @@ interface Waiting {
 /** What a node holds for another one. */
 interface Held {
   readonly epoch: number;
-  readonly updates: Map<string, DirectoryUpdate>;
+  readonly updates: Updates;
   readonly rounds: Map<string, number>;
 }
 
@@ -43,36 +46,45 @@ const stopMsMax = 3000;
 export class HeldValues {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
-  readonly #saved: SavedValues | undefined;
+  readonly #saved: SavedValues;
+  readonly #log: ValueLog;
   /** By the names of the nodes. A node has no more than its outbox takes. */
   readonly #held = new Map<string, Held>();
-  /** Of nodes that are gone, until the records have it. */
-  readonly #orphans = new Set<Map<string, DirectoryUpdate>>();
+  /** Of nodes that are gone, and from before a crash of this one, until the records have it. */
+  readonly #orphans = new Set<Updates>();
   readonly #storing = new Set<Promise<unknown>>();
   #isStopped = false;
 
-  constructor(context: DirectoryContext, owners: Owners, saved: SavedValues | undefined) {
+  constructor(context: DirectoryContext, owners: Owners, saved: SavedValues, log: ValueLog) {
     this.#context = context;
     this.#owners = owners;
     this.#saved = saved;
-    if (saved !== undefined) void this.#store(saved);
+    this.#log = log;
+    log.listNeeded = () => [...this.#orphans, ...Array.from(this.#held.values(), ({ updates }) => updates)];
+    void this.#store(saved);
+    for (const updates of log.takeFound()) void this.#adopt({ updates });
   }
 
-  hold({ node, epoch, news: updates, stored, round, endsEarlier }: BackupUpdates): void {
+  /** Resolves when the updates survive a power cut. If the disk fails, it rejects and has them in memory all the same. */
+  async hold({ node, epoch, news: updates, stored, round, endsEarlier, skipsSync }: BackupUpdates): Promise<void> {
     // The stop has saved what it had. After this refusal the node chooses another backup.
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
     const earlier = this.#held.get(node);
     if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
     const held: Held = earlier?.epoch === epoch ? earlier : { epoch, updates: new Map(), rounds: new Map() };
     this.#held.set(node, held);
-    for (const name of stored) drop(held, name);
+    const dropped = stored.filter((name) => drop(held, name));
     for (const one of updates) {
       held.updates.set(one.name, one);
       held.rounds.set(one.name, round);
     }
-    if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round) drop(held, name);
+    if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round && drop(held, name)) dropped.push(name);
     // No later change of the members would tell of a node that has gone already.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
+    if (updates.length + dropped.length === 0) return;
+    const logged = this.#log.add(held.updates, dropped, updates);
+    if (skipsSync === true) logged.catch((error: unknown) => reportRetry(this.#context, error));
+    else await logged;
   }
 
   activityOf(name: string, marks: DeviceMarks): Activity {
@@ -100,41 +112,47 @@ export class HeldValues {
 
   /** Stores all that this node holds, for a limited time. When it has left, the others may be too few to store anything. */
   async storeAll(): Promise<void> {
-    for (const { updates } of this.#held.values()) if (updates.size > 0) void this.#store(updates);
+    for (const updates of this.#ofOthers) if (updates.size > 0) void this.#store(updates);
     if (this.#storing.size > 0) await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#storing));
   }
 
   /** Saves `own`, and what no other node may have, in the data folder. Never rejects. */
   async stop(own: readonly DirectoryUpdate[]): Promise<void> {
     this.#isStopped = true;
-    const { logger, count } = this.#context;
     // A node that still counts as a member may have died.
-    const held = [...this.#orphans, ...Array.from(this.#held.values(), ({ updates }) => updates)];
+    const held = [...this.#orphans, ...this.#ofOthers];
     const left = [...held.flatMap((updates) => Array.from(updates.values())), ...own].filter(
       ({ activity }) => (activity?.values.length ?? 0) > 0,
     );
-    if (left.length === 0) return;
+    const isSaved = left.length === 0 || (await this.#save(left));
+    await this.#log.close(!isSaved);
+  }
+
+  async #save(left: readonly DirectoryUpdate[]): Promise<boolean> {
+    const { logger, count } = this.#context;
     const fields = { devices: left.length };
-    let error: unknown;
     try {
-      await this.#saved?.add(left);
-    } catch (thrown) {
-      error = thrown;
+      await this.#saved.add(left);
+      logger.info('last values of devices wait in the data folder for the next start of this node', fields);
+      return true;
+    } catch (error) {
+      count('dropped');
+      logger.warn('this node stops with last values of devices that it could store nowhere', { ...fields, error });
+      return false;
     }
-    if (this.#saved !== undefined && error === undefined) {
-      return logger.info('last values of devices wait in the data folder for the next start of this node', fields);
-    }
-    count('dropped');
-    logger.warn('this node stops with last values of devices that it could store nowhere', { ...fields, error });
+  }
+
+  /** A node that is its own backup has newer values in its outbox. */
+  get #ofOthers(): readonly Updates[] {
+    return [...this.#held].flatMap(([node, { updates }]) => (node === this.#context.self.name ? [] : [updates]));
   }
 
   /** The oldest first, because the later of two values with the same time stays. */
   get #all(): readonly Waiting[] {
-    const saved = this.#saved === undefined ? [] : [this.#saved];
-    return [...saved, ...this.#orphans, ...Array.from(this.#held.values(), ({ updates }) => updates)];
+    return [this.#saved, ...this.#orphans, ...this.#ofOthers];
   }
 
-  async #adopt({ updates }: Held): Promise<void> {
+  async #adopt({ updates }: Pick<Held, 'updates'>): Promise<void> {
     this.#orphans.add(updates);
     await this.#store(updates);
     if (!this.#isStopped) this.#orphans.delete(updates);
@@ -182,7 +200,8 @@ export class HeldValues {
   }
 }
 
-function drop({ updates, rounds }: Held, name: string): void {
+/** Says whether the log may have the device. It still has one that `forget` has deleted from `updates`. */
+function drop({ updates, rounds }: Held, name: string): boolean {
   updates.delete(name);
-  rounds.delete(name);
+  return rounds.delete(name);
 }

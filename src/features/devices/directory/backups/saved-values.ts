@@ -48,10 +48,10 @@ export class SavedValues {
   async add(updates: readonly DirectoryUpdate[]): Promise<void> {
     const { throttle, clock, count, logger } = this.#context;
     const cut: string[] = [];
-    for (const { name, claim, activity = noActivity, since } of updates) {
+    for (const { name, claim, activity = noActivity, since, savedMs } of updates) {
       await throttle.take(0.1);
       await this.#store.ready();
-      const next = { claim, activity, since, savedMs: clock.wallMs() };
+      const next = { claim, activity, since, savedMs: savedMs ?? clock.wallMs() };
       const { parts, isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);
       if (isCut) {
         count('dropped');

@@ -1,7 +1,7 @@
 import { call, defineService } from '../../../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
 import { Pending } from '../../../../core/pending.js';
-import { sleep } from '../../../../core/time/waiting.js';
+import { sleep, within } from '../../../../core/time/waiting.js';
 import type { DegradedNodes } from '../../../../state/placement/api/degraded-nodes.js';
 import type { Sinks } from '../../../../state/sinks/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
@@ -9,6 +9,7 @@ import type { DirectoryUpdate } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import type { BackupUpdates, HeldValues } from './held-values.js';
 import type { DeviceMarks } from './update-origin.js';
+import { devicesPerBatch } from './value-log.js';
 
 /** What the records lack of the devices of this node. */
 export interface UnstoredUpdates {
@@ -35,15 +36,21 @@ const patienceMs = 10_000;
 const retryMs = 100;
 /** A node that did not answer is not asked for this time, unless no other one is left. */
 const avoidMs = 10_000;
-/** With the largest values, this is 4 MiB. */
-const devicesPerCall = 256;
+
+/** How a round asks one node. */
+interface Request {
+  readonly node: string;
+  readonly skipsSync: boolean;
+  readonly timeoutMs: number;
+}
 
 /**
- * Keeps the newest values of devices in the memory of another node until their records have them. That node stands in if this one is lost. So an
- * acknowledged report costs a share of one message, and no write. See docs/decisions/0057-acknowledged-means-kept.md.
+ * Keeps the newest values of devices on another node until their records have them. That node stands in if this one is lost, and has them in a log
+ * for a power cut. So an acknowledged report costs a share of one message and of one sync. Without a sound other node, the log of this one is used.
+ * See docs/decisions/0124-latest-values-in-a-log.md.
  */
 export class ValueBackups {
-  /** Another node has answered the last round. */
+  /** The last round has succeeded, on another node if the cluster has one. */
   hasBackup = false;
   /** What this node has as the backup of others. */
   readonly held: HeldValues;
@@ -85,7 +92,7 @@ export class ValueBackups {
     );
   }
 
-  /** Resolves with true when the present values of a device survive this node, and with false if no other node has answered. */
+  /** Resolves with true when the present values of a device survive this node and a power cut, and with false if no backup has answered. */
   cover(name: string): Promise<boolean> {
     this.#changed.add(name);
     return this.#plan();
@@ -158,10 +165,11 @@ export class ValueBackups {
   async #send(changed: ReadonlySet<string>): Promise<boolean> {
     const { clock } = this.#context;
     const untilMs = clock.now() + patienceMs;
-    for (let timeoutMs = answerMs; !this.#isStopped; timeoutMs *= 2) {
+    const hasOthers = this.#listOthers().length > 0;
+    for (let timeoutMs = hasOthers ? answerMs : patienceMs; !this.#isStopped; timeoutMs *= 2) {
       const leftMs = untilMs - clock.now();
       // A node that the others have left meanwhile may be partitioned.
-      if (leftMs <= 0 || (timeoutMs > answerMs && this.#choose(new Set()).length === 0)) break;
+      if (leftMs <= 0 || (hasOthers && this.#listOthers().length === 0)) break;
       if (await this.#sendToAny(changed, Math.min(timeoutMs, leftMs))) return true;
       await sleep(clock, retryMs);
     }
@@ -170,19 +178,23 @@ export class ValueBackups {
 
   /** Asks each node at most once. */
   async #sendToAny(changed: ReadonlySet<string>, timeoutMs: number): Promise<boolean> {
+    const { self, members } = this.#context;
     const failed = new Set<string>();
     while (!this.#isStopped) {
       const nodes = this.#choose(failed);
       this.#round += 1;
-      this.hasBackup &&= nodes.length > 0;
-      if (nodes.length === 0) return failed.size === 0;
+      if (nodes.length === 0) break;
       const backups = nodes.map((node) => this.#nameOf(node));
-      const isNew = backups.some((one) => !this.#backups.includes(one));
+      // A backup that was asked together with this node may lack the values on its disk.
+      const isNew = backups.length !== this.#backups.length || backups.some((one) => !this.#backups.includes(one));
       const names = [...(isNew ? new Set([...this.#sent, ...changed]) : changed)];
-      const answered = await Promise.all(nodes.map((node) => this.#sendTo(node, names, isNew, timeoutMs)));
-      this.#backups = backups.filter((_, at) => answered[at]);
-      this.hasBackup = !answered.includes(false);
-      if (this.hasBackup) return true;
+      const usesOwnDisk = nodes.includes(self.name);
+      const requests = nodes.map((node) => ({ node, skipsSync: usesOwnDisk && node !== self.name, timeoutMs }));
+      const answered = await Promise.all(requests.map((request) => this.#sendTo(request, names, isNew)));
+      const isCovered = !answered.includes(false);
+      this.#backups = isCovered || !usesOwnDisk ? backups.filter((_, at) => answered[at]) : [];
+      this.hasBackup = isCovered && (nodes[0] !== self.name || members.size <= 1);
+      if (isCovered) return true;
       for (const node of nodes.filter((_, at) => !answered[at])) failed.add(node);
     }
     return false;
@@ -199,7 +211,7 @@ export class ValueBackups {
 
   async #dismiss(name: string, node: string): Promise<void> {
     try {
-      await this.#call(node, { news: [], stored: [] }, true, answerMs);
+      await this.#call({ node, skipsSync: true, timeoutMs: answerMs }, { news: [], stored: [] }, true);
     } catch (error) {
       reportRetry(this.#context, error);
       this.#asked.set(name, node);
@@ -221,26 +233,28 @@ export class ValueBackups {
   }
 
   #call(
-    node: string,
+    { node, skipsSync, timeoutMs }: Request,
     updates: Pick<BackupUpdates, 'news' | 'stored'>,
     endsEarlier: boolean,
-    timeoutMs: number,
   ): Promise<void> {
-    const { name, epoch } = this.#context.self;
-    return this.#client.hold({ node: name, epoch, ...updates, round: this.#round, endsEarlier }, { node, timeoutMs });
+    const { self, clock } = this.#context;
+    const given = { node: self.name, epoch: self.epoch, ...updates, round: this.#round, endsEarlier, skipsSync };
+    if (node !== self.name) return this.#client.hold(given, { node, timeoutMs });
+    return within(clock, timeoutMs, this.held.hold(given), 'no sync of latest values');
   }
 
   /** With `isWhole`, the names are all that the node must hold. */
-  async #sendTo(node: string, names: readonly string[], isWhole: boolean, timeoutMs: number): Promise<boolean> {
+  async #sendTo(request: Request, names: readonly string[], isWhole: boolean): Promise<boolean> {
     const { clock } = this.#context;
-    const calls = Math.max(Math.ceil(names.length / devicesPerCall), isWhole ? 1 : 0);
+    const { node, skipsSync } = request;
+    const calls = Math.max(Math.ceil(names.length / devicesPerBatch), isWhole ? 1 : 0);
     this.#asked.set(this.#nameOf(node), node);
     try {
       for (let at = 1; at <= calls; at += 1) {
-        const updates = this.#collect(names.slice((at - 1) * devicesPerCall, at * devicesPerCall));
-        await this.#call(node, updates, isWhole && at === calls, timeoutMs);
+        const updates = this.#collect(names.slice((at - 1) * devicesPerBatch, at * devicesPerBatch));
+        await this.#call(request, updates, isWhole && at === calls);
       }
-      this.#avoidedUntil.delete(node);
+      if (!skipsSync) this.#avoidedUntil.delete(node);
       return true;
     } catch (error) {
       reportRetry(this.#context, error);
@@ -265,18 +279,28 @@ export class ValueBackups {
     return { news: updates, stored };
   }
 
-  /** The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. */
+  #listOthers(): readonly string[] {
+    return this.#rpc.instances(backupContract).flatMap(({ node }) => (node === this.#context.self.name ? [] : [node]));
+  }
+
+  /**
+   * The next nodes by name, and degraded ones last. Two of five nodes may fail at once, and then two backups are needed. This node comes last: it is
+   * chosen if it is alone, or if its disk can stand in for that of a backup that is not sound.
+   */
   #choose(failed: ReadonlySet<string>): readonly string[] {
     const { self, clock } = this.#context;
-    const others = this.#rpc.instances(backupContract).flatMap(({ node }) => (node === self.name ? [] : [node]));
+    const others = this.#listOthers();
+    if (others.length === 0) return failed.size === 0 ? [self.name] : [];
     const degraded = this.#degraded.list();
     const rank = (node: string): number =>
       ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 4 : 0) +
       (degraded.includes(node) ? 2 : 0) +
       (node < self.name ? 1 : 0);
-    return others
+    const chosen = others
       .filter((node) => !failed.has(node))
       .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1))
       .slice(0, others.length >= 3 ? 2 : 1);
+    const isSound = (node: string): boolean => rank(node) < 2 && !failed.has(node);
+    return chosen.every(isSound) || !isSound(self.name) ? chosen : [...chosen, self.name];
   }
 }

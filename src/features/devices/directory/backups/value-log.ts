@@ -1,0 +1,148 @@
+import { ClusterError } from '../../../../core/errors.js';
+import { Alarm } from '../../../../core/time/alarm.js';
+import type { Log, Logs, RecordBatch } from '../../../../io/storage/log.js';
+import { RecordCursor } from '../../../../io/storage/machine/record-cursor.js';
+import type { DirectoryWire } from '../device-record.js';
+import type { DirectoryUpdate } from '../directory-calls.js';
+import { type DirectoryContext, reportRetry } from '../directory-context.js';
+
+/** What a backup has of one life of a node, by the names of the devices. */
+export type Updates = Map<string, DirectoryUpdate>;
+
+/** A record: the number of the `Updates` that it changes, the names to delete, and then the updates to set. */
+type Change = readonly [source: number, dropped: readonly string[], updates: readonly DirectoryUpdate[]];
+
+/** With the largest values, this is 4 MiB. */
+export const devicesPerBatch = 256;
+
+const logName = 'latest-values';
+/** The topic of each record; see docs/reference/formats.md. */
+const format = '1';
+/** Longer than values usually wait for their records, so most of them are written once. */
+const compactMs = 60_000;
+const readBytes = 0x4_0000;
+
+/**
+ * The write-ahead log of what a backup has in memory. It is read only at a start. Once a minute, what is still in memory goes to a new file and the
+ * older files are deleted. So neither a record that cannot be stored nor a removed device keeps old files alive.
+ */
+export class ValueLog {
+  /** Lists all that must stay in the log. */
+  listNeeded: () => readonly Updates[] = () => [];
+  readonly #context: DirectoryContext;
+  readonly #logs: Logs;
+  readonly #log: Log;
+  readonly #wire: DirectoryWire;
+  readonly #alarm: Alarm;
+  readonly #found = new Map<number, Updates>();
+  readonly #sources = new WeakMap<Updates, number>();
+  #lastSource = 0;
+  #isCompacting = false;
+
+  private constructor(context: DirectoryContext, logs: Logs, log: Log, wire: DirectoryWire) {
+    this.#context = context;
+    this.#logs = logs;
+    this.#log = log;
+    this.#wire = wire;
+    this.#alarm = new Alarm(context.clock, () => void this.#compact());
+  }
+
+  /** Reads what a crash has left. Damaged records are skipped. Rejects like `Logs.open`. */
+  static async open(context: DirectoryContext, logs: Logs, wire: DirectoryWire): Promise<ValueLog> {
+    const log = await logs.open(logName);
+    const values = new ValueLog(context, logs, log, wire);
+    const reader = log.read(log.first);
+    try {
+      while (reader.position < log.end) {
+        for (const batch of await reader.next(readBytes)) {
+          if (batch.kind === 'records') values.#replay(batch);
+          else context.logger.warn('a part of the log of latest values cannot be read: check the disk');
+        }
+      }
+    } catch (error) {
+      await log.close();
+      throw error;
+    }
+    reader.close();
+    if (values.#found.size > 0) values.#planCompaction();
+    return values;
+  }
+
+  /** What the log had at its opening, the oldest first. A second call gives nothing. */
+  takeFound(): readonly Updates[] {
+    const found = [...this.#found.values()];
+    this.#found.clear();
+    return found;
+  }
+
+  /** Resolves when a change of `changed` survives a power cut. All changes of one turn share a sync. Rejects like `Log.append` and `Log.stored`. */
+  async add(changed: Updates, dropped: readonly string[], updates: readonly DirectoryUpdate[]): Promise<void> {
+    let source = this.#sources.get(changed);
+    if (source === undefined) this.#sources.set(changed, (source = this.#lastSource += 1));
+    this.#planCompaction();
+    await this.#append([source, dropped, updates]);
+  }
+
+  /** Closes the log, and deletes it unless it `isNeeded`. Never rejects. */
+  async close(isNeeded: boolean): Promise<void> {
+    this.#alarm.stop();
+    try {
+      await this.#log.close();
+      if (!isNeeded) await this.#logs.remove(logName);
+    } catch (error) {
+      this.#context.logger.debug('the log of latest values stays, and is read at the next start', { error });
+    }
+  }
+
+  #append(change: Change): Promise<void> {
+    this.#log.append({ topic: format, value: this.#wire.encode(change) });
+    return this.#log.stored();
+  }
+
+  #replay(batch: RecordBatch): void {
+    const cursor = new RecordCursor();
+    cursor.open(batch);
+    while (cursor.move()) {
+      if (cursor.topic !== format) {
+        throw new ClusterError('incompatible', `the log ${logName} has format ${cursor.topic}: update this node`);
+      }
+      const [source, dropped, updates] = this.#wire.decode<Change>(cursor.value);
+      const found: Updates = this.#found.get(source) ?? new Map();
+      this.#found.set(source, found);
+      this.#sources.set(found, source);
+      this.#lastSource = Math.max(this.#lastSource, source);
+      for (const name of dropped) found.delete(name);
+      for (const one of updates) found.set(one.name, { ...one, savedMs: one.savedMs ?? cursor.timeMs });
+    }
+  }
+
+  #planCompaction(): void {
+    this.#alarm.set(this.#context.clock.now() + compactMs);
+  }
+
+  async #compact(): Promise<void> {
+    if (this.#isCompacting) return this.#planCompaction();
+    this.#isCompacting = true;
+    try {
+      const { next } = this.#log;
+      this.#log.endFile?.();
+      // The last file of a log is never deleted, so a new one begins also if nothing is needed.
+      await this.#append([0, [], []]);
+      for (const needed of this.listNeeded()) await this.#writeAgain(needed);
+      this.#log.trim(next);
+    } catch (error) {
+      reportRetry(this.#context, error);
+      this.#planCompaction();
+    }
+    this.#isCompacting = false;
+  }
+
+  async #writeAgain(needed: Updates): Promise<void> {
+    const names = [...needed.keys()];
+    for (let at = 0; at < names.length; at += devicesPerBatch) {
+      // Each is read only now, or it would replace a newer one in the log.
+      const updates = names.slice(at, at + devicesPerBatch).flatMap((name) => needed.get(name) ?? []);
+      await this.add(needed, [], updates);
+    }
+  }
+}

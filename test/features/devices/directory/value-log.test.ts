@@ -1,0 +1,141 @@
+import assert from 'node:assert/strict';
+import { type SimDevice, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { beginDiskOutage } from '../../../../src/io/storage/sim/disk-outages.js';
+import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
+import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+
+describe('the log of latest values', function () {
+  this.timeout(180_000);
+
+  let cluster: SimCluster;
+  let fleet: SimFleet;
+  let gateways: readonly string[];
+
+  async function start(some: readonly string[] = names): Promise<void> {
+    const options = withCopies(names);
+    const starts = some.map(async (name) => (gateways.includes(name) ? fleet : cluster).start(name, options));
+    await cluster.settle(Promise.all(starts));
+  }
+
+  async function begin(withGateway: readonly string[] = names): Promise<void> {
+    cluster = new SimCluster(1, names);
+    fleet = new SimFleet(cluster);
+    gateways = withGateway;
+    await start();
+    await cluster.pass(7000);
+  }
+
+  async function report(device: SimDevice, values: object): Promise<void> {
+    assert.equal(await cluster.settle(device.report(values)), true);
+  }
+
+  async function cutPower(): Promise<void> {
+    cluster.failPower(...names);
+    await start();
+  }
+
+  async function read(...ids: string[]): Promise<readonly unknown[]> {
+    const all = await cluster.settle(Promise.all(ids.map((id) => cluster.node('a').devices.read(`p/${id}`))));
+    return all.map(({ properties }) => properties);
+  }
+
+  function readLog(node: string): string {
+    const files = [...cluster.disk(node).backUp()].filter(([path]) => path.includes('latest-values'));
+    return Buffer.concat(files.flatMap(([, bytes]) => (bytes === undefined ? [] : [bytes]))).toString('latin1');
+  }
+
+  it('keeps them through a power cut of all nodes, also for a device without a record @slow', async () => {
+    await begin();
+    const known = names.map((name) => fleet.connect(name, `p/${name}`));
+    for (const device of known) await report(device, { old: 1, level: 1 });
+    await cluster.pass(3000);
+    for (const device of [...known, fleet.connect('b', 'p/new')]) await report(device, { level: 2 });
+    await cutPower();
+    const expected = [...names.map(() => ({ old: 1, level: 2 })), { level: 2 }];
+    assert.deepEqual(await read(...names, 'new'), expected);
+    await cluster.pass(70_000);
+    assert.doesNotMatch(names.map(readLog).join(''), /level/);
+    await cutPower();
+    assert.deepEqual(await read(...names, 'new'), expected);
+  });
+
+  it('keeps them for minutes without a majority, in bounded space and through another power cut @slow', async () => {
+    await begin();
+    await report(fleet.connect('a', 'p/one'), { waiting: 2 });
+    cluster.failPower(...names);
+    await start(['b']);
+    await cluster.pass(190_000);
+    assert.equal(readLog('b').split('waiting').length - 1, 1);
+    await cutPower();
+    assert.deepEqual(await read('one'), [{ waiting: 2 }]);
+  });
+
+  for (const withGateway of [names, ['a', 'b']]) {
+    for (const fault of ['slowDisk', 'full', 'hanging'] as const) {
+      it(`is on another disk if that of the backup is ${fault}, with ${withGateway.length} gateways @slow`, async () => {
+        await begin(withGateway);
+        const { simulator } = cluster;
+        const [device, early] = [fleet.connect('a', 'p/one'), fleet.connect('a', 'p/early')];
+        for (const one of [device, early]) await report(one, { level: 0 });
+        await cluster.pass(3000);
+        await report(early, { level: 1 });
+        const repair =
+          fault === 'slowDisk'
+            ? beginGrayFailure(cluster, 'b', fault, simulator.random)
+            : beginDiskOutage(cluster.disk('b'), fault, simulator.random);
+        const waitsMs: number[] = [];
+        for (let level = 1; level <= 100; level += 1) {
+          await cluster.pass(200);
+          const sinceMs = simulator.now();
+          await report(device, { level });
+          waitsMs.push(simulator.now() - sinceMs);
+        }
+        const late = waitsMs.filter((ms) => ms > 100);
+        assert.ok(late.length <= 10 && Math.max(...waitsMs) < 1500, `waits of ${late.join(', ')} ms`);
+        cluster.failPower(...names);
+        repair();
+        await start();
+        assert.deepEqual(await read('one', 'early'), [{ level: 100 }, { level: 1 }]);
+      });
+    }
+  }
+
+  it('does not keep a refused report @slow', async () => {
+    await begin();
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/**'] }));
+    const device = fleet.connect('a', 'p/one');
+    await report(device, { level: 1 });
+    assert.equal(await cluster.settle(device.report({ level: 2, text: 'x'.repeat(17 * 2 ** 20) })), false);
+    await cluster.pass(100);
+    await cutPower();
+    assert.deepEqual(await read('one'), [{ level: 1 }]);
+  });
+
+  it('forgets a removed device, and brings nothing old back from a restored folder @slow', async () => {
+    await begin();
+    const [gone, newer] = [fleet.connect('a', 'p/gone'), fleet.connect('a', 'p/newer')];
+    for (const device of [gone, newer]) await report(device, { level: 1 });
+    const backup = cluster.disk('b').backUp();
+    assert.match(readLog('b'), /p\/gone/);
+    assert.equal(await cluster.settle(cluster.node('a').devices.remove('p/gone')), true);
+    await report(newer, { level: 2 });
+    await cluster.pass(65_000);
+    assert.doesNotMatch(readLog('b'), /p\/gone/);
+    cluster.kill('b', 'reset');
+    cluster.disk('b').restore(backup);
+    await start(['b']);
+    await cluster.pass(10_000);
+    assert.deepEqual(await read('gone', 'newer'), [{}, { level: 2 }]);
+    assert.equal(await cluster.settle(cluster.node('a').devices.remove('p/gone')), false);
+  });
+
+  it('is deleted at a graceful shutdown @slow', async () => {
+    await begin();
+    await report(fleet.connect('a', 'p/one'), { level: 1 });
+    assert.match(readLog('b'), /p\/one/);
+    await cluster.settle(cluster.stop('b'));
+    assert.equal(readLog('b'), '');
+  });
+});
