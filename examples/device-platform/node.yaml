@@ -5,6 +5,8 @@ data: data/main
 # This node looks for no others, and keeps the resources itself.
 seeds: []
 registry: true
+# A report is acknowledged only when it is on the disk, so a crash or a power cut loses none.
+copies: 1
 
 # The cluster key lets nodes in. The data key encrypts stored secrets: keep a copy of it.
 key: !file secrets/cluster-key
@@ -26,7 +28,5 @@ mqttBroker:
   clientIds: { '*': ['${username}', '${username}:*'] }
   sharedGroups: { '*': [] }
   quotas: { connectionsMax: 10, sessionsMax: 10 }
-  # A report is acknowledged only when the history has stored it.
-  devices: { acknowledge: handled }
 
 load: [services/boilers.mjs]

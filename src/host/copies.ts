@@ -2,11 +2,20 @@ import { readField } from '../core/errors.js';
 import type { HostNode } from './host-node.js';
 import { hostOf } from './host-of.js';
 
-/** The values of the node option `copies`, which turns replication on. */
+/** The values of the node option `copies` that turn replication on. */
 export type Copies = 2 | 3;
 
-/** The replication factor of a node (its option `copies`): the default of all that it defines or holds. Without it, each feature keeps its own default. */
-export function copiesOf(node: Pick<HostNode, 'parts'>): Copies | undefined {
+/** All values of that option. With each of them an acknowledgement waits for the sinks. With 1, data is kept as without the option. */
+export type CopiesOption = 1 | Copies;
+
+/** The option `copies` of a node. */
+export function copiesOptionOf(node: Pick<HostNode, 'parts'>): CopiesOption | undefined {
   const copies = readField(hostOf(node).options, 'copies');
-  return copies === 2 || copies === 3 ? copies : undefined;
+  return copies === 1 || copies === 2 || copies === 3 ? copies : undefined;
+}
+
+/** The replication factor of a node: the default of all that it defines or holds. Without it, each feature keeps its own default. */
+export function copiesOf(node: Pick<HostNode, 'parts'>): Copies | undefined {
+  const copies = copiesOptionOf(node);
+  return copies === 1 ? undefined : copies;
 }

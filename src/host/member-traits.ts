@@ -4,7 +4,7 @@ import type { ClusterParts } from './cluster-parts.js';
 /** Says in hello that a node has a data folder. Its rows and services say that only later in its start. */
 export const folderCapability: string = `${traitMark}data-folder`;
 
-/** Says in hello that a node has replication. */
+/** Says in hello that a node has the option `copies`. */
 export const copiesCapability: string = `${traitMark}copies`;
 
 /** The node reads calls of objects that have headers. */

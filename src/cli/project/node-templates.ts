@@ -12,7 +12,9 @@ export function createNodeFiles(count: 1 | 3): Readonly<Record<string, string>> 
 
 const alone = `# This node looks for no others, and keeps the resources itself.
 seeds: []
-registry: true`;
+registry: true
+# A report is acknowledged only when it is on the disk, so a crash or a power cut loses none.
+copies: 1`;
 
 const together = `# For three machines, replace each 127.0.0.1 by the address of the machine.
 seeds: ${addresses}
@@ -49,13 +51,8 @@ mqttBroker:
   # It cannot take the client id of another device, or messages of a shared subscription.
   clientIds: { '*': ['\${username}', '\${username}:*'] }
   sharedGroups: { '*': [] }
-  quotas: { connectionsMax: 10, sessionsMax: 10 }${cluster === alone ? handled : ''}
+  quotas: { connectionsMax: 10, sessionsMax: 10 }
 
 load: [${root}services/boilers.mjs]
 `;
 }
-
-/** With `copies`, an acknowledgement waits for that anyway. */
-const handled = `
-  # A report is acknowledged only when the history has stored it.
-  devices: { acknowledge: handled }`;

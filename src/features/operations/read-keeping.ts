@@ -1,7 +1,7 @@
 import { findAddress } from '../../core/address.js';
 import { after } from '../../core/clock.js';
 import { concernsOf } from '../../host/concerns.js';
-import { copiesOf } from '../../host/copies.js';
+import { copiesOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findOnlyZone } from '../../core/zone-spread.js';
 import { placement } from '../../state/placement/feature.js';
@@ -25,7 +25,7 @@ export function watchKeeping(node: FeatureHost): void {
 
 /** Logs a wrong option `copies`, because `status` needs a registry. The node MUST run: before that it does not know its registry. */
 export function logWrongReplication(node: FeatureHost): void {
-  if (copiesOf(node) === undefined) return;
+  if (copiesOptionOf(node) === undefined) return;
   const { clock, logger } = node.parts;
   const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
     const { hasRegistry, dataNodes } = readKeeping(node);
@@ -45,7 +45,7 @@ function readKeeping(node: FeatureHost): Keeping {
   const directory = node.find(streams)?.directory;
   const { voters, isPresent } = node.api(registry);
   const { zoneOf, membership } = node.clusterParts;
-  const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOf(node) }];
+  const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOptionOf(node) }];
   const members = new Set([node.name, ...node.clusterParts.membership.members().map(({ name }) => name)]);
   const places = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
     const place = directory?.find(name);
@@ -53,7 +53,7 @@ function readKeeping(node: FeatureHost): Keeping {
   });
   return {
     self: node.name,
-    copies: copiesOf(node),
+    copies: copiesOptionOf(node),
     dataNodes: [...own, ...(directory?.dataNodes() ?? [])].map(({ name, copies }) => ({
       name,
       copies,

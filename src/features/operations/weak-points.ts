@@ -1,5 +1,5 @@
 import { listNames, type WeakPoint } from '../../host/concerns.js';
-import type { Copies } from '../../host/copies.js';
+import type { Copies, CopiesOption } from '../../host/copies.js';
 import { findOnlyZone } from '../../core/zone-spread.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
 import { awaitsStrict } from '../../state/streams/api/first-copy.js';
@@ -13,7 +13,7 @@ export interface DataNode {
   readonly machine: string;
   readonly zone?: string | undefined;
   /** Its option `copies`. */
-  readonly copies: Copies | undefined;
+  readonly copies: CopiesOption | undefined;
 }
 
 interface KeptStream {
@@ -30,7 +30,7 @@ type KeptRole = Pick<RoleInfo, 'role' | 'kept' | 'incomplete' | 'zone'>;
 /** How one node keeps its data. */
 export interface Keeping {
   readonly self: string;
-  readonly copies: Copies | undefined;
+  readonly copies: CopiesOption | undefined;
   /** This node too, if it has a folder. */
   readonly dataNodes: readonly DataNode[];
   readonly hasRegistry: boolean;
@@ -58,7 +58,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
     ...judgeMachines(keeping),
     ...judgeZones(keeping),
     ...judgeRegistry(keeping),
-    ...keeping.streams.flatMap((stream) => judgeStream(stream, keeping.copies)),
+    ...keeping.streams.flatMap((stream) => judgeStream(stream, keeping.copies === 1 ? undefined : keeping.copies)),
     ...keeping.roles.flatMap((role) => judgeRole(role)),
     ...judgeReports(keeping),
     ...judgeUnlisted(keeping),
@@ -67,7 +67,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
 
 /** Names the nodes by their option `copies` if they disagree, as in `3 on a, b; not set on c`. */
 export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies'>[]): string | undefined {
-  const groups = ([3, 2, undefined] as const).flatMap((value) => {
+  const groups = ([3, 2, 1, undefined] as const).flatMap((value) => {
     const names = nodes.filter(({ copies }) => copies === value).map(({ name }) => name);
     return names.length === 0 ? [] : `${value ?? 'not set'} on ${listNames(names)}`;
   });

@@ -22,8 +22,10 @@ export interface RuleRunnerDeps {
   readonly host?: RuleHost;
   /** Missing outside a node. */
   readonly sinks?: RuleSinks | undefined;
-  /** The node runs without replication. Its rules take the reports of nodes that have it, and keep nothing more for that. */
+  /** The node runs without the option `copies`. Its rules take the reports of nodes that have it, and keep nothing more for that. */
   readonly isPlain?: boolean;
+  /** The node has replication, so the state of a rule is strict unless the rule says otherwise. */
+  readonly isStrict?: boolean;
 }
 
 /** How rules run. */

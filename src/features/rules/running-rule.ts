@@ -264,7 +264,7 @@ export class RunningRule {
   #createKeyed({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
-    const strict = role.strict ?? this.#createOutputs !== undefined;
+    const strict = role.strict ?? this.#deps.isStrict === true;
     const finders = createFinders(plan.name, cluster, () => this.#removed);
     const holdsTaken = (): boolean => this.#facts?.holdsTaken === true;
     const deps = {

@@ -16,7 +16,7 @@ export interface CoreNodeOptions extends Given<typeof coreFields> {}
 /** Other nodes learn of these options of features in the handshake. */
 interface AnnouncedOptions {
   readonly data?: string;
-  readonly copies?: 2 | 3;
+  readonly copies?: 1 | 2 | 3;
 }
 
 type ReadOptions = Resolved<typeof coreFields> & AnnouncedOptions;

@@ -31,13 +31,14 @@ export const nodeFields = fields({
   /**
    * Keeps everything on this many nodes, unless it is defined with its own value: streams, queues of bridges, objects, shared data, MQTT sessions,
    * retained messages, devices and the state of rules. What cannot merge without loss is then strict, and a report is acknowledged only when it
-   * is stored. Needs `data` and a registry, and the same value on all nodes that have a folder. @defaultValue the default of each feature
+   * is stored. Needs `data` and a registry, and the same value on all nodes that have a folder. `1` is for a single node: a report is acknowledged
+   * when it is synced on its disk, and nothing becomes strict. @defaultValue the default of each feature
    */
-  copies: choice([2, 3], {
-    expected: '2 or 3',
+  copies: choice([1, 2, 3], {
+    expected: '1, 2 or 3',
     flag: '--copies <N>',
     variable: 'SCALEBUS_COPIES',
-    about: 'keep all data on 2 or 3 nodes, and acknowledge only what is stored; needs --data and a registry',
+    about: 'keep all data on 1, 2 or 3 nodes, and acknowledge only what is stored; needs --data and a registry',
   }),
   /**
    * Records the readings, events, commands, connects and alarms of all devices, for `node.history`. A time says how long they are kept. Needs

@@ -48,13 +48,18 @@ async function loadEngine(): Promise<EngineFactory> {
   return rsocketJsEngines(await loadRsocketJs());
 }
 
-function checkDisk({ data, storage, copies, history }: ReadOptions): void {
+function checkDisk({ data, storage, copies, registry, history }: ReadOptions): void {
   if (data !== undefined && storage !== undefined) {
     throw new ClusterError('invalid-options', 'data and storage are two places for the same: give one of them');
   }
   const hasDisk = data !== undefined || storage !== undefined;
   if (copies !== undefined && !hasDisk) {
     throw new ClusterError('invalid-options', 'option copies needs the option data: copies are kept on disk');
+  }
+  // No other member would bring a registry, and without one the node would run and acknowledge nothing.
+  if (copies === 1 && !registry) {
+    const text = 'option copies: 1 needs the option registry, which lists what a report waits for: give registry: true';
+    throw new ClusterError('invalid-options', text);
   }
   if (history && !hasDisk) {
     throw new ClusterError('invalid-options', 'option history needs the option data: readings are kept on disk');

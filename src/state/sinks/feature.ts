@@ -1,12 +1,12 @@
-import { copiesOf } from '../../host/copies.js';
+import { copiesOptionOf } from '../../host/copies.js';
 import { defineFeature, extend, type Feature, type FeatureHost, type RunningFeature } from '../../host/feature.js';
 import { tenantParts } from '../../host/tenant-part.js';
 import { copiesCapability } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
 
 /**
- * Brings acknowledged events to the streams, bridges and rules that select them. It runs with replication, and
- * on a node with a data folder as soon as another member has replication.
+ * Brings acknowledged events to the streams, bridges and rules that select them. It runs with the option `copies`, and
+ * on a node with a data folder as soon as another member has that option.
  */
 export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   // Earlier releases call sinks takers. Names that are stored or sent keep that word.
@@ -16,7 +16,7 @@ export const sinks: Feature<RunningFeature, unknown, unknown> = defineFeature({
   load: () => import('./start.js'),
   extensions: [extend(tenantParts, () => import('./tenant-part.js'))],
   onJoined: async (host) => {
-    if (copiesOf(host) !== undefined) await host.use(sinks);
+    if (copiesOptionOf(host) !== undefined) await host.use(sinks);
     else if (host.storage !== undefined) startWithOthers(host);
   },
 });

@@ -12,7 +12,7 @@ import { findBusTenant, findTenant } from '../../core/tenant-names.js';
 import { nextOnGrid, onGrid } from '../../core/time/grid.js';
 import { sleep } from '../../core/time/waiting.js';
 import { concernsOf } from '../../host/concerns.js';
-import { copiesOf } from '../../host/copies.js';
+import { copiesOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { addReadinessCheck, outageMs } from '../../host/readiness.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
@@ -106,7 +106,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#host = host;
     this.#beat = new Beat(clock);
     this.#outputBeat = new Beat(clock);
-    this.#isPlain = copiesOf(host) === undefined;
+    this.#isPlain = copiesOptionOf(host) === undefined;
     this.#eventIds = new EventIds(newSalt(), secrets);
     this.#list = new SinkList({ ...deps, changed: () => this.#changed() });
     this.#unchecked = new UncheckedEvents(this.#list);

@@ -2,7 +2,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { withoutUndefined } from '../../core/option-checks.js';
-import type { Copies } from '../../host/copies.js';
+import type { Copies, CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 
 /** A definition as nodes store it. */
@@ -14,7 +14,7 @@ export interface KeptDefinition extends StreamDefinition {
 /** Another node with a data folder; see `DataNode`. */
 interface OtherNode {
   readonly name: string;
-  readonly copies: Copies | undefined;
+  readonly copies: CopiesOption | undefined;
   readonly isCurrent: boolean;
 }
 
@@ -111,9 +111,9 @@ export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullab
   return strict === true ? 'always' : sync;
 }
 
-/** The option `copies` that all these nodes have, or the smallest of them. */
-export function findCommonCopies(options: readonly (Copies | undefined)[]): Copies | undefined {
-  if (options.length === 0 || options.includes(undefined)) return undefined;
+/** The replication factor that all these nodes have, or the smallest of them. */
+export function findCommonCopies(options: readonly (CopiesOption | undefined)[]): Copies | undefined {
+  if (options.length === 0 || options.includes(undefined) || options.includes(1)) return undefined;
   return options.includes(2) ? 2 : 3;
 }
 
@@ -123,7 +123,7 @@ export function findUsualCopies(
   others: readonly OtherNode[],
 ): Copies | undefined {
   if (!others.every(({ isCurrent }) => isCurrent)) return undefined;
-  return own === undefined ? findCommonCopies(others.map(({ copies }) => copies)) : own.copies;
+  return findCommonCopies((own === undefined ? others : [own]).map(({ copies }) => copies));
 }
 
 /** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */

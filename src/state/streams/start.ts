@@ -1,6 +1,6 @@
 import { assert } from '../../core/assert.js';
 import { concernsOf } from '../../host/concerns.js';
-import { copiesOf } from '../../host/copies.js';
+import { copiesOf, copiesOptionOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { countNamedNodes } from '../../host/named-nodes.js';
@@ -71,7 +71,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           ...shared,
           concerns: concernsOf(host),
           degraded: degradedNodesOf(host),
-          ownCopies: copiesOf(host),
+          ownCopies: copiesOptionOf(host),
           zoneOf: host.clusterParts.zoneOf,
           storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),
@@ -103,7 +103,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Copi
   const { name: self, environment, storage, stopAsked } = host;
   const { clock, logger, secrets } = environment;
   const sinks = durablePublisherOf(host);
-  if (sinks === undefined || storage === undefined) return undefined;
+  if (sinks === undefined || storage === undefined || copiesOf(host) === undefined) return undefined;
   const life = bytesToHex(secrets.randomBytes(8), 0, 8);
   const running = await host.use(placement);
   const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, sinks, placement: running.placement });

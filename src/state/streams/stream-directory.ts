@@ -3,7 +3,7 @@ import { readField } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
-import type { Copies } from '../../host/copies.js';
+import type { CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
@@ -29,7 +29,7 @@ export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean
 /** What a node that can keep copies says about itself. */
 export interface DataOffer {
   /** Its option `copies`. */
-  readonly copies: Copies | undefined;
+  readonly copies: CopiesOption | undefined;
   /** It stops soon, and takes no new copy. */
   readonly isLeaving: boolean;
 }
@@ -264,7 +264,7 @@ function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
   const known = offers.get(row);
   if (known !== undefined) return known;
   const said = parse(row);
-  const copies = ([2, 3] as const).find((one) => one === readField(said, 'copies'));
+  const copies = ([1, 2, 3] as const).find((one) => one === readField(said, 'copies'));
   const offer = { copies, isLeaving: readField(said, 'isLeaving') === true, isCurrent: said !== undefined };
   offers.set(row, offer);
   return offer;

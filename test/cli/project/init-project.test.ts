@@ -117,7 +117,7 @@ describe('scalebus init', () => {
         );
         assert.equal(node.key, read('secrets/cluster-key').trim());
         assert.equal(node.dataKeyFile, join(folder, 'secrets/data-key'));
-        assert.equal(node.copies, count === 3 ? 3 : undefined);
+        assert.equal(node.copies, count);
         // With the usual time, the fastest of three nodes warns that it is alone.
         assert.equal(node.joinTimeoutMs, count === 3 ? 30_000 : undefined);
       }

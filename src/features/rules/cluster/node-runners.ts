@@ -4,6 +4,7 @@ import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
 import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.js';
+import { copiesOf } from '../../../host/copies.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
@@ -81,6 +82,7 @@ export async function startRunner(
     services: actionServicesOf(node),
     sinks: nodeSinksOf(node),
     isPlain: durablePublisherOf(node) === undefined,
+    isStrict: copiesOf(node) !== undefined,
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),

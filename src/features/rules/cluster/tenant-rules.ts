@@ -19,7 +19,7 @@ type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly hos
 
 /** What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it. */
 export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
-  const { bus, clock, logger, services, sinks, isPlain = false, host } = deps;
+  const { bus, clock, logger, services, sinks, isPlain = false, isStrict = false, host } = deps;
   return {
     bus: meterDeliveries(toTenantBus(bus, tenant), clock, tenant),
     clock,
@@ -27,6 +27,7 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
     services: toTenantServices(services, tenant, access),
     sinks: sinks && toTenantSinks(sinks, tenant),
     isPlain,
+    isStrict,
     host: { ...host, openMap: async () => refuse('read a shared map') },
   };
 }

@@ -1,7 +1,7 @@
 import type { ZoneOf } from '../../../host/zones.js';
 import type { KeyLimit } from '../../../core/time/rate-limit.js';
 import type { Concerns } from '../../../host/concerns.js';
-import type { Copies } from '../../../host/copies.js';
+import type { CopiesOption } from '../../../host/copies.js';
 import type { DiskHeadroom } from '../../../io/storage/disk-watch.js';
 import type { DegradedNodes } from '../../placement/api/degraded-nodes.js';
 import type { Registry } from '../../registry/api.js';
@@ -30,7 +30,7 @@ export interface CopyParts extends Pick<
   readonly hostOf: (node: string) => string | undefined;
   readonly zoneOf: ZoneOf;
   /** The option `copies` of this node. */
-  readonly ownCopies: Copies | undefined;
+  readonly ownCopies: CopiesOption | undefined;
   /** Looks at the disk of this node. Only a data folder has it. */
   readonly readHeadroom: (() => Promise<DiskHeadroom>) | undefined;
   readonly peer: (node: string) => CopyPeer;
