@@ -139,7 +139,7 @@ export class DevicePublisher {
       const result = await published;
       for (const backup of isAccepted(result) ? backups : []) {
         if (backup === undefined || (await backup)) continue;
-        return (outcome = this.#deps.refuse(session, topic, 'retry', 'no other node has taken its last values'));
+        return (outcome = this.#deps.refuse(session, topic, 'retry', 'no backup has stored its latest values'));
       }
       return (outcome = result);
     } finally {
