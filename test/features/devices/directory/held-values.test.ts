@@ -11,7 +11,14 @@ describe('the backup of last values', () => {
     const saved = { keys: () => [] } as unknown as SavedValues;
     const log = { takeFound: () => [], close: () => Promise.resolve() } as unknown as ValueLog;
     const held = new HeldValues(context, {} as Owners, saved, log);
-    const round = { node: 'b', epoch: 1, news: [], stored: [], round: 1, endsEarlier: false };
+    const round = {
+      node: 'b',
+      epoch: 1,
+      news: { names: [], bytes: new Uint8Array(0) },
+      stored: [],
+      round: 1,
+      endsEarlier: false,
+    };
     await held.hold(round);
     await held.stop([]);
     await assert.rejects(held.hold(round), { code: 'unavailable' });

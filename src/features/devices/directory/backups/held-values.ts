@@ -1,19 +1,21 @@
 import { ClusterError } from '../../../../core/errors.js';
 import { endsInTime, sleep } from '../../../../core/time/waiting.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
+import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate, Owners } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { devicesPerTurn } from '../work-throttle.js';
+import { type EncodedUpdates, HeldUpdates } from './held-updates.js';
 import { type DeviceMarks, judgeOrigin } from './update-origin.js';
 import type { SavedValues } from './saved-values.js';
-import type { Updates, ValueLog } from './value-log.js';
+import type { ValueLog } from './value-log.js';
 
 /** What a node gives to its backup. */
-export interface BackupUpdates {
+export interface BackupUpdates<News = EncodedUpdates> {
   readonly node: string;
   readonly epoch: number;
   /** The updates. Each replaces the earlier one of its device. */
-  readonly news: readonly DirectoryUpdate[];
+  readonly news: News;
   /** The records of these devices have everything. */
   readonly stored: readonly string[];
   /** Rises with each try of the sender. */
@@ -34,7 +36,7 @@ interface Waiting {
 /** What a node holds for another one. */
 interface Held {
   readonly epoch: number;
-  readonly updates: Updates;
+  readonly updates: HeldUpdates;
   readonly rounds: Map<string, number>;
 }
 
@@ -44,6 +46,7 @@ const stopMsMax = 3000;
 
 /** The values that this node has as a backup, or from before its start. It shows them to readers, and stores them if their node is gone. */
 export class HeldValues {
+  readonly wire: DirectoryWire;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #saved: SavedValues;
@@ -51,11 +54,12 @@ export class HeldValues {
   /** By the names of the nodes. A node has no more than its outbox takes. */
   readonly #held = new Map<string, Held>();
   /** Of nodes that are gone, and from before a crash of this one, until the records have it. */
-  readonly #orphans = new Set<Updates>();
+  readonly #orphans = new Set<HeldUpdates>();
   readonly #storing = new Set<Promise<unknown>>();
   #isStopped = false;
 
   constructor(context: DirectoryContext, owners: Owners, saved: SavedValues, log: ValueLog) {
+    this.wire = log.wire;
     this.#context = context;
     this.#owners = owners;
     this.#saved = saved;
@@ -71,18 +75,17 @@ export class HeldValues {
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
     const earlier = this.#held.get(node);
     if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
-    const held: Held = earlier?.epoch === epoch ? earlier : { epoch, updates: new Map(), rounds: new Map() };
+    const held: Held =
+      earlier?.epoch === epoch ? earlier : { epoch, updates: new HeldUpdates(this.wire), rounds: new Map() };
     this.#held.set(node, held);
     const dropped = stored.filter((name) => drop(held, name));
-    for (const one of updates) {
-      held.updates.set(one.name, one);
-      held.rounds.set(one.name, round);
-    }
+    held.updates.setEncoded(updates);
+    for (const name of updates.names) held.rounds.set(name, round);
     if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round && drop(held, name)) dropped.push(name);
     // No later change of the members would tell of a node that has gone already.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
-    if (updates.length + dropped.length === 0) return;
-    const logged = this.#log.add(held.updates, dropped, updates);
+    if (updates.names.length + dropped.length === 0) return;
+    const logged = this.#log.add(held.updates, dropped, updates.bytes);
     if (skipsSync === true) logged.catch((error: unknown) => reportRetry(this.#context, error));
     else await logged;
   }
@@ -121,9 +124,10 @@ export class HeldValues {
     this.#isStopped = true;
     // A node that still counts as a member may have died.
     const held = [...this.#orphans, ...this.#ofOthers];
-    const left = [...held.flatMap((updates) => Array.from(updates.values())), ...own].filter(
-      ({ activity }) => (activity?.values.length ?? 0) > 0,
-    );
+    const left = [
+      ...held.flatMap((updates) => [...updates.keys()].flatMap((name) => updates.get(name) ?? [])),
+      ...own,
+    ].filter(({ activity }) => (activity?.values.length ?? 0) > 0);
     const isSaved = left.length === 0 || (await this.#save(left));
     await this.#log.close(!isSaved);
   }
@@ -143,7 +147,7 @@ export class HeldValues {
   }
 
   /** A node that is its own backup has newer values in its outbox. */
-  get #ofOthers(): readonly Updates[] {
+  get #ofOthers(): readonly HeldUpdates[] {
     return [...this.#held].flatMap(([node, { updates }]) => (node === this.#context.self.name ? [] : [updates]));
   }
 

@@ -7,6 +7,7 @@ import type { Sinks } from '../../../../state/sinks/api.js';
 import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
+import { encodeUpdates } from './held-updates.js';
 import type { BackupUpdates, HeldValues } from './held-values.js';
 import type { DeviceMarks } from './update-origin.js';
 import { devicesPerBatch } from './value-log.js';
@@ -25,7 +26,12 @@ export interface BackupWays {
 
 const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
-  methods: { hold: call<BackupUpdates>(), activity: call<DeviceMarks & { readonly name: string }, Activity>() },
+  methods: {
+    /** Earlier releases know only this form. */
+    hold: call<BackupUpdates<readonly DirectoryUpdate[]>>(),
+    holdEncoded: call<BackupUpdates>(),
+    activity: call<DeviceMarks & { readonly name: string }, Activity>(),
+  },
 });
 
 /** After this time another node is asked. */
@@ -36,6 +42,8 @@ const patienceMs = 10_000;
 const retryMs = 100;
 /** A node that did not answer is not asked for this time, unless no other one is left. */
 const avoidMs = 10_000;
+
+type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'>;
 
 /** How a round asks one node. */
 interface Request {
@@ -87,7 +95,11 @@ export class ValueBackups {
     this.#unstored = unstored;
     rpc.register(
       backupContract,
-      { hold: (given) => held.hold(given), activity: (asked) => held.activityOf(asked.name, asked) },
+      {
+        hold: (given) => held.hold({ ...given, news: encodeUpdates(held.wire, given.news) }),
+        holdEncoded: (given) => held.hold(given),
+        activity: (asked) => held.activityOf(asked.name, asked),
+      },
       { id: 'node' },
     );
   }
@@ -232,15 +244,16 @@ export class ValueBackups {
     return `${node} ${this.#context.members.get(node)}`;
   }
 
-  #call(
-    { node, skipsSync, timeoutMs }: Request,
-    updates: Pick<BackupUpdates, 'news' | 'stored'>,
-    endsEarlier: boolean,
-  ): Promise<void> {
+  #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
     const given = { node: self.name, epoch: self.epoch, ...updates, round: this.#round, endsEarlier, skipsSync };
-    if (node !== self.name) return this.#client.hold(given, { node, timeoutMs });
-    return within(clock, timeoutMs, this.held.hold(given), 'no sync of latest values');
+    const isEarlier = this.#rpc
+      .instances(backupContract)
+      .some((one) => one.node === node && !('holdEncoded' in one.service.methods));
+    if (isEarlier) return this.#client.hold(given, { node, timeoutMs });
+    const encoded = { ...given, news: encodeUpdates(this.held.wire, updates.news) };
+    if (node !== self.name) return this.#client.holdEncoded(encoded, { node, timeoutMs });
+    return within(clock, timeoutMs, this.held.hold(encoded), 'no sync of latest values');
   }
 
   /** With `isWhole`, the names are all that the node must hold. */
@@ -263,7 +276,7 @@ export class ValueBackups {
     }
   }
 
-  #collect(names: readonly string[]): Pick<BackupUpdates, 'news' | 'stored'> {
+  #collect(names: readonly string[]): Changes {
     const updates: DirectoryUpdate[] = [];
     const stored: string[] = [];
     for (const name of names) {

@@ -5,12 +5,10 @@ import { RecordCursor } from '../../../../io/storage/machine/record-cursor.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DirectoryUpdate } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
+import { HeldUpdates } from './held-updates.js';
 
-/** What a backup has of one life of a node, by the names of the devices. */
-export type Updates = Map<string, DirectoryUpdate>;
-
-/** A record: the number of the `Updates` that it changes, the names to delete, and then the updates to set. */
-type Change = readonly [source: number, dropped: readonly string[], updates: readonly DirectoryUpdate[]];
+/** A record: the number of the `HeldUpdates` that it changes, the names to delete, and then the encoded list of updates to set. */
+type Change = readonly [source: number, dropped: readonly string[], updates: Uint8Array];
 
 /** With the largest values, this is 4 MiB. */
 export const devicesPerBatch = 256;
@@ -28,14 +26,14 @@ const readBytes = 0x4_0000;
  */
 export class ValueLog {
   /** Lists all that must stay in the log. */
-  listNeeded: () => readonly Updates[] = () => [];
+  listNeeded: () => readonly HeldUpdates[] = () => [];
+  readonly wire: DirectoryWire;
   readonly #context: DirectoryContext;
   readonly #logs: Logs;
   readonly #log: Log;
-  readonly #wire: DirectoryWire;
   readonly #alarm: Alarm;
-  readonly #found = new Map<number, Updates>();
-  readonly #sources = new WeakMap<Updates, number>();
+  readonly #found = new Map<number, HeldUpdates>();
+  readonly #sources = new WeakMap<HeldUpdates, number>();
   #lastSource = 0;
   #isCompacting = false;
 
@@ -43,7 +41,7 @@ export class ValueLog {
     this.#context = context;
     this.#logs = logs;
     this.#log = log;
-    this.#wire = wire;
+    this.wire = wire;
     this.#alarm = new Alarm(context.clock, () => void this.#compact());
   }
 
@@ -69,14 +67,14 @@ export class ValueLog {
   }
 
   /** What the log had at its opening, the oldest first. A second call gives nothing. */
-  takeFound(): readonly Updates[] {
+  takeFound(): readonly HeldUpdates[] {
     const found = [...this.#found.values()];
     this.#found.clear();
     return found;
   }
 
   /** Resolves when a change of `changed` survives a power cut. All changes of one turn share a sync. Rejects like `Log.append` and `Log.stored`. */
-  async add(changed: Updates, dropped: readonly string[], updates: readonly DirectoryUpdate[]): Promise<void> {
+  async add(changed: HeldUpdates, dropped: readonly string[], updates: Uint8Array): Promise<void> {
     let source = this.#sources.get(changed);
     if (source === undefined) this.#sources.set(changed, (source = this.#lastSource += 1));
     this.#planCompaction();
@@ -95,7 +93,7 @@ export class ValueLog {
   }
 
   #append(change: Change): Promise<void> {
-    this.#log.append({ topic: format, value: this.#wire.encode(change) });
+    this.#log.append({ topic: format, value: this.wire.encode(change) });
     return this.#log.stored();
   }
 
@@ -106,13 +104,15 @@ export class ValueLog {
       if (cursor.topic !== format) {
         throw new ClusterError('incompatible', `the log ${logName} has format ${cursor.topic}: update this node`);
       }
-      const [source, dropped, updates] = this.#wire.decode<Change>(cursor.value);
-      const found: Updates = this.#found.get(source) ?? new Map();
+      const [source, dropped, updates] = this.wire.decode<Change>(cursor.value);
+      const found: HeldUpdates = this.#found.get(source) ?? new HeldUpdates(this.wire);
       this.#found.set(source, found);
       this.#sources.set(found, source);
       this.#lastSource = Math.max(this.#lastSource, source);
       for (const name of dropped) found.delete(name);
-      for (const one of updates) found.set(one.name, { ...one, savedMs: one.savedMs ?? cursor.timeMs });
+      for (const one of this.wire.decode<readonly DirectoryUpdate[]>(updates)) {
+        found.set({ ...one, savedMs: one.savedMs ?? cursor.timeMs });
+      }
     }
   }
 
@@ -127,7 +127,7 @@ export class ValueLog {
       const { next } = this.#log;
       this.#log.endFile?.();
       // The last file of a log is never deleted, so a new one begins also if nothing is needed.
-      await this.#append([0, [], []]);
+      await this.#append([0, [], this.wire.encode([])]);
       for (const needed of this.listNeeded()) await this.#writeAgain(needed);
       this.#log.trim(next);
     } catch (error) {
@@ -137,12 +137,12 @@ export class ValueLog {
     this.#isCompacting = false;
   }
 
-  async #writeAgain(needed: Updates): Promise<void> {
+  async #writeAgain(needed: HeldUpdates): Promise<void> {
     const names = [...needed.keys()];
     for (let at = 0; at < names.length; at += devicesPerBatch) {
       // Each is read only now, or it would replace a newer one in the log.
       const updates = names.slice(at, at + devicesPerBatch).flatMap((name) => needed.get(name) ?? []);
-      await this.add(needed, [], updates);
+      await this.add(needed, [], this.wire.encode(updates));
     }
   }
 }
