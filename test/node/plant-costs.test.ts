@@ -88,7 +88,7 @@ describe('three nodes with copies, brokers, devices, an alarm rule and a stream'
     const [all = NaN, syncs = NaN] = count(cluster).map((now, at) => (now - (before[at] ?? 0)) / rounds / deviceCount);
     // Two writes are the report and its PUBACK.
     const writes = all - 2;
-    // They are 2.19 and 0.62, of which the logs of latest values take 0.21 and 0.30. Storing each report with an alarm adds 0.09 and 0.06,
+    // They are 2.19 and 0.62, of which the logs of latest values take 0.25 and 0.30. Storing each report with an alarm adds 0.09 and 0.06,
     // and writing the records of devices at each tick 0.29 and 0.09.
     assert.ok(writes < 2.26 && syncs < 0.64, `${writes} writes to peers and ${syncs} syncs for a report`);
     const node = cluster.node('a');
