@@ -20,6 +20,8 @@ export interface Clock {
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
   /** Optional. Like `setTimer`, for a timer that serves many: `fire` does not inherit the asynchronous context of the caller, such as its deadline. */
   setSharedTimer?(at: MonotonicMs, fire: () => void): CancelTimer;
+  /** @internal True if a timer that is no longer needed may stay set: it holds no process, and no test controls the timers now. */
+  mayLeaveTimer?(): boolean;
   /**
    * Calls `run` once, after the other events of this turn of the event loop, and never inside this call. Functions of one turn run in
    * the order of the calls. It cannot be cancelled.

@@ -356,6 +356,7 @@ export class NodeRpc implements RpcManager, Startable {
     this.#clients.stop(reason);
     const stopped = new ClusterError('stopped', reason);
     for (const call of this.#calling.active.all()) call.abandon(stopped);
+    this.#calling.deadlines.clear();
     for (const unlisten of this.#unlisten) unlisten();
     this.#unlisten = [];
     this.#directory.stop();

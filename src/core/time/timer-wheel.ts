@@ -1,5 +1,5 @@
 import { assert } from '../assert.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs, setSharedTimer } from '../clock.js';
 import { emptySlots } from '../collections/empty-slots.js';
 
 /**
@@ -27,8 +27,8 @@ export interface TimerWheelOptions {
  * level that reaches its tick. When the time of a higher slot begins, its entries move to lower levels, so an entry moves at most four
  * times. Setting and cancelling a deadline changes a few links of a list and allocates nothing.
  *
- * Entries with the same tick are called in the order in which they were set. The timer is set for the next slot that is not empty,
- * and not at all while the wheel is empty.
+ * Entries with the same tick are called in the order in which they were set. The timer is set for the next slot that is not empty.
+ * An empty wheel leaves its timer set if the clock allows that, because otherwise each lone call would set and clear a timer of Node.js.
  */
 export class TimerWheel {
   readonly #clock: Clock;
@@ -44,8 +44,9 @@ export class TimerWheel {
   #cancelTimer: CancelTimer | undefined;
   #isCalling = false;
   #isDisarmDue = false;
-  /** The last deadline that was set, the current tick then, and the slot that was found: many calls have the same deadline. */
-  #sameAt: MonotonicMs | undefined;
+  /** The wheel is empty, and has not cancelled its timer. */
+  #isTimerLeft = false;
+  /** The tick of the last deadline, the current tick then, and the slot that was found: the deadlines of many calls have the same tick. */
   #sameFrom = -1;
   #sameTick = 0;
   #sameSlot = 0;
@@ -66,8 +67,10 @@ export class TimerWheel {
   set(entry: WheelEntry, at: MonotonicMs): void {
     assert(Number.isFinite(at), 'a finite deadline');
     if (entry.wheelSlot >= 0) this.#unlink(entry);
-    if (at === this.#sameAt && this.#tick === this.#sameFrom && this.#size > 0) {
-      // The timer is already set for that slot or an earlier one, because the wheel was not empty since the slot was found.
+    // A test that has replaced the timers meanwhile could not advance the old one.
+    if (this.#isTimerLeft && this.#clock.mayLeaveTimer?.() !== true) this.#disarm();
+    this.#isTimerLeft = false;
+    if (this.#hasSameSlot(at)) {
       entry.wheelTick = this.#sameTick;
       this.#append(entry, this.#sameSlot);
       return;
@@ -76,7 +79,6 @@ export class TimerWheel {
     entry.wheelTick = Math.max(this.#tick + 1, this.#tickAt(at));
     this.#link(entry);
     if (!this.#isCalling && this.#slotTick(entry.wheelSlot) < this.#armedTick) this.#catchUpAndArm(entry);
-    this.#sameAt = at;
     this.#sameFrom = this.#tick;
     this.#sameTick = entry.wheelTick;
     this.#sameSlot = entry.wheelSlot;
@@ -86,7 +88,9 @@ export class TimerWheel {
   cancel(entry: WheelEntry): void {
     if (entry.wheelSlot < 0) return;
     this.#unlink(entry);
-    if (this.#size === 0) this.#disarmSoon();
+    if (this.#size > 0) return;
+    this.#isTimerLeft = this.#clock.mayLeaveTimer?.() === true;
+    if (!this.#isTimerLeft) this.#disarmSoon();
   }
 
   /** Removes all deadlines. */
@@ -108,6 +112,12 @@ export class TimerWheel {
     this.#disarm();
   }
 
+  /** If so, the timer is already set for that slot or an earlier one, because it has not changed since the slot was found. */
+  #hasSameSlot(at: MonotonicMs): boolean {
+    if (this.#tick !== this.#sameFrom || this.#cancelTimer === undefined) return false;
+    return at <= this.#timeOf(this.#sameTick) && at > this.#timeOf(this.#sameTick - 1);
+  }
+
   /** For an entry in an earlier slot than the timer is set for. The wheel first moves to the present, where a lower level may reach the entry. */
   #catchUpAndArm(entry: WheelEntry): void {
     const nowTick = this.#nowTick();
@@ -126,7 +136,7 @@ export class TimerWheel {
     this.#disarm();
     if (tick === Number.POSITIVE_INFINITY) return;
     this.#armedTick = tick;
-    this.#cancelTimer = this.#clock.setTimer(this.#timeOf(tick), this.#turn);
+    this.#cancelTimer = setSharedTimer(this.#clock, this.#timeOf(tick), this.#turn);
   }
 
   /** Waits for the end of the turn: received answers often empty the wheel, and the next calls fill it again at once. */
@@ -145,6 +155,7 @@ export class TimerWheel {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.#armedTick = Number.POSITIVE_INFINITY;
+    this.#sameFrom = -1;
   }
 
   /** Calls all entries that are due, slot by slot, and sets the timer for the next slot. */

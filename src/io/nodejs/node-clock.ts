@@ -17,6 +17,8 @@ import { runOutside } from './async-context.js';
  * advance a deadline, and `stop()` ends although nobody advances anything.
  */
 let real = { ...timers };
+/** `undefined` if a test had replaced it before this file was loaded. */
+const realSetTimeout = isReal(real.setTimeout) ? real.setTimeout : undefined;
 const realNow: unknown = Reflect.get(ownPerformance, 'now');
 const readRealNow = ownPerformance.now.bind(ownPerformance);
 
@@ -92,6 +94,10 @@ export class NodeClock implements Clock {
     return runOutside(() => this.setTimer(at, fire));
   }
 
+  mayLeaveTimer(): boolean {
+    return setTimeout === realSetTimeout;
+  }
+
   afterTurn(run: () => void): void {
     this.#runs.push(run);
     this.#plan();
@@ -111,7 +117,7 @@ export class NodeClock implements Clock {
   readonly #endTurn = (): void => {
     try {
       this.#runAll();
-      this.#runAll();
+      if (this.#runs.length > 0) this.#runAll();
     } finally {
       this.#isPlanned = false;
       if (this.#runs.length > 0) this.#plan();

@@ -70,6 +70,32 @@ describe('timer wheel', () => {
     assert.deepEqual(ring.rung, []);
   });
 
+  describe('with a clock that lets it leave its timer', () => {
+    it('needs few timers for many lone deadlines, and none once the last one has fired', () => {
+      const { simulator, wheel, ring, liveTimers, allTimers } = make(() => true);
+      const entry = ring('lone');
+      for (let count = 0; count < 1000; count += 1) {
+        wheel.set(entry, after(simulator.now(), 10_000));
+        wheel.cancel(entry);
+        simulator.run(1);
+      }
+      assert.equal(allTimers(), 1);
+      simulator.run(10_000);
+      assert.deepEqual([liveTimers(), allTimers(), ring.rung], [0, 1, []]);
+    });
+
+    it('sets a new timer when a test has taken control of the timers', () => {
+      let mayLeave = true;
+      const { wheel, ring, liveTimers, allTimers } = make(() => mayLeave);
+      const entry = ring('a');
+      wheel.set(entry, toMonotonicMs(1000));
+      wheel.cancel(entry);
+      mayLeave = false;
+      wheel.set(entry, toMonotonicMs(1000));
+      assert.deepEqual([liveTimers(), allTimers()], [1, 2]);
+    });
+  });
+
   it('wakes up rarely for distant deadlines', () => {
     const { simulator, wheel, ring } = make();
     wheel.set(ring('day'), toMonotonicMs(86_400_000));
@@ -139,8 +165,8 @@ describe('timer wheel', () => {
       }),
     );
     fc.assert(
-      fc.property(fc.array(command, { maxLength: 60 }), fc.nat(1000), (commands, startMs) => {
-        const simulator = new Simulator({ seed: 1 });
+      fc.property(fc.array(command, { maxLength: 60 }), fc.nat(1000), fc.boolean(), (commands, startMs, mayLeave) => {
+        const simulator = Object.assign(new Simulator({ seed: 1 }), { mayLeaveTimer: () => mayLeave });
         simulator.run(startMs / 7);
         const model = new Model(simulator);
         const wheel = new TimerWheel(simulator);
@@ -159,7 +185,7 @@ describe('timer wheel', () => {
         model.step('wait', 0, 0);
         assert.deepEqual(ring.rung, model.rung);
       }),
-      { numRuns: 300 },
+      { numRuns: 600 },
     );
   });
 });
@@ -216,16 +242,19 @@ function ringer(clock: Clock) {
   return Object.assign(ring, { rung });
 }
 
-function make() {
+function make(mayLeaveTimer = () => false) {
   const simulator = new Simulator({ seed: 1 });
   let live = 0;
+  let all = 0;
   const clock: Clock = {
+    mayLeaveTimer,
     now: () => simulator.now(),
     wallMs: () => simulator.wallMs(),
     afterTurn: (run) => simulator.afterTurn(run),
     setTimer: (at, fire) => {
       let pending = true;
       live += 1;
+      all += 1;
       const settle = (): void => {
         if (pending) live -= 1;
         pending = false;
@@ -240,5 +269,11 @@ function make() {
       };
     },
   };
-  return { simulator, wheel: new TimerWheel(clock), ring: ringer(simulator), liveTimers: () => live };
+  return {
+    simulator,
+    wheel: new TimerWheel(clock),
+    ring: ringer(simulator),
+    liveTimers: () => live,
+    allTimers: () => all,
+  };
 }

@@ -80,6 +80,13 @@ describe("Node's clock", () => {
       assert.deepEqual([seen, fake.waiting.size], [['turn', 'deadline'], 0]);
     });
 
+    it('lets no unneeded timer stay, nor does a clock that holds the process', () => {
+      const clock = new NodeClock();
+      assert.deepEqual([clock.mayLeaveTimer(), 'mayLeaveTimer' in holdProcess(clock)], [true, false]);
+      fake = new FakeTimers();
+      assert.equal(clock.mayLeaveTimer(), false);
+    });
+
     it('goes on in real time when nobody advances them, and can still be advanced', async () => {
       const clock = holdProcess(new NodeClock());
       const beforeMs = clock.now();
