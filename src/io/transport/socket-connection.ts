@@ -100,10 +100,6 @@ export class SocketConnection implements Connection {
     if (this.#state !== 'open' || bytes.length === 0) return;
     const taken = bytes.length <= this.#atOnceBytesMax ? writeAtOnce(this.#socket, bytes) : 0;
     if (taken < bytes.length) this.#writeRest(bytes, taken);
-    if (this.#socket.writableLength > 0) {
-      this.#isDrainOwed = true;
-      this.#countUnread();
-    }
     this.#awake?.onSent();
   }
 
@@ -114,6 +110,9 @@ export class SocketConnection implements Connection {
     const reader = isShared ? this.#findReader() : undefined;
     if (reader === undefined) this.#socket.write(rest, this.#onWritten);
     else this.#writeShared(reader, bytes, rest);
+    if (this.#socket.writableLength === 0) return;
+    this.#isDrainOwed = true;
+    this.#countUnread();
   }
 
   #writeShared(reader: SlowReader, bytes: Uint8Array, rest: Uint8Array): void {

@@ -356,8 +356,12 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, QueuedC
 
   #leaveTarget(peerFailed: boolean): void {
     const target = this.#target;
+    if (target === undefined) return;
     this.#target = undefined;
-    target?.end(this.#method.shared.turn.now(), this.#past?.retriedAt ?? this.#begunAt, peerFailed);
+    const { clock, turn } = this.#method.shared;
+    // A cached reading costs a promise, which pays only if other answers share it.
+    const now = target.pending > 1 ? turn.now() : clock.now();
+    target.end(now, this.#past?.retriedAt ?? this.#begunAt, peerFailed);
   }
 
   #settle(): void {
