@@ -266,9 +266,15 @@ function scanCaptures({ segments, captures }: TopicPattern, topic: string): Reco
 /** -1 if the topic has another segment there, or none. */
 function findSegmentEnd(topic: string, start: number, segment: string): number {
   if (start > topic.length) return -1;
-  const slashAt = topic.indexOf('/', start);
-  const end = slashAt < 0 ? topic.length : slashAt;
-  return segment === '*' || topic.slice(start, end) === segment ? end : -1;
+  const isAny = segment === '*';
+  let end = start;
+  // Segments are short, so this loop is faster than `indexOf` and `slice`.
+  for (; end < topic.length; end += 1) {
+    const code = topic.charCodeAt(end);
+    if (code === slash) break;
+    if (!isAny && code !== segment.charCodeAt(end - start)) return -1;
+  }
+  return isAny || end - start === segment.length ? end : -1;
 }
 
 function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {

@@ -107,6 +107,22 @@ describe('core/topic', () => {
     assert.deepEqual(readCaptures(patterns[1] ?? assert.fail(), '/device/7/offline'), { id: '7' });
   });
 
+  it('reads no captures if a literal segment differs, is longer or is shorter', () => {
+    const pattern = parsePattern('/room/{id}/ab')[0] ?? assert.fail();
+    assert.deepEqual(readCaptures(pattern, '/room/12/ab'), { id: '12' });
+    for (const topic of [
+      '/roam/1/ab',
+      '/rooms/1/ab',
+      '/roo/1/ab',
+      '/room/1/a',
+      '/room/1/abc',
+      '/room/1',
+      '/room/1/ab/c',
+    ]) {
+      assert.deepEqual(readCaptures(pattern, topic), {}, topic);
+    }
+  });
+
   it('reads captures behind a **', () => {
     const pattern = parsePattern('/a/**/{last}/x')[0] ?? assert.fail();
     assert.deepEqual(readCaptures(pattern, '/a/1/2/3/x'), { last: '3' });
