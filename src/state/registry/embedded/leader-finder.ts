@@ -86,7 +86,7 @@ export class LeaderFinder {
 
   /** No leader is to be expected soon. */
   get isOutage(): boolean {
-    return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.#hearsMajority());
+    return this.isOverdue && (this.#troubleMs >= slowElectionMsMax || !this.hearsMajority);
   }
 
   get #troubleMs(): number {
@@ -94,7 +94,7 @@ export class LeaderFinder {
   }
 
   /** Counts ids, because a voter may have several addresses. */
-  #hearsMajority(): boolean {
+  get hearsMajority(): boolean {
     const heard = new Set<string>();
     for (const contact of this.#contacts.values()) {
       const { status } = contact;

@@ -132,7 +132,7 @@ export class VoterCalls {
         call.readAt = readable;
       } else if (addresses.length === 0) this.#fail(call, noRegistryError());
       else if (isOutage || call.deadline <= dueAt) {
-        this.#fail(call, outageError(this.#finder, addresses, isWrite(request) && call.sent > 0));
+        this.#fail(call, outageError(this.#finder, isWrite(request) && call.sent > 0));
       }
     }
   }
@@ -194,10 +194,19 @@ function isWrite(request: Command | Query): boolean {
   return !('subject' in request) || request.type === 'add' || request.type === 'remove';
 }
 
-function outageError({ index, faults }: LeaderFinder, addresses: readonly string[], mayHaveRun: boolean): ClusterError {
+function describeOutage({ index, faults, hearsMajority, addresses }: LeaderFinder): string {
+  const asked = `(asked: ${addresses.join(', ')})`;
+  if (hearsMajority) {
+    const todo = 'check their CPU load, their disks and the network between them';
+    return [`a majority of the voters answers, but no leader does ${asked}`, ...faults, todo].join('; ');
+  }
   const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
   const todo = faults.length > 0 ? faults.join('; ') : `${guess}. ${slowVotersHint}`;
-  const text = `no majority of the voters answers (asked: ${addresses.join(', ')}); ${todo}`;
+  return `no majority of the voters answers ${asked}; ${todo}`;
+}
+
+function outageError(finder: LeaderFinder, mayHaveRun: boolean): ClusterError {
+  const text = describeOutage(finder);
   if (mayHaveRun) return new ClusterError('link-lost', `the result of the write is unknown: ${text}`);
   return new ClusterError('quorum-lost', text);
 }

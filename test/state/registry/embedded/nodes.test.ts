@@ -157,7 +157,8 @@ describe('registry/embedded: whole nodes', function nodes() {
     await cluster.settle(registry.put('/k', ''));
     const measureFailure = async (): Promise<number> => {
       const startMs = cluster.simulator.now();
-      await assert.rejects(cluster.settle(registry.put('/k', '')), { code: 'quorum-lost' });
+      const message = /\] a majority of the voters answers, but no leader does.*network between them$/;
+      await assert.rejects(cluster.settle(registry.put('/k', '')), { code: 'quorum-lost', message });
       return Math.round((cluster.simulator.now() - startMs) / 1000);
     };
     for (const from of names) for (const to of names) if (from !== to) cluster.network.faults.cut(from, to);
