@@ -2,10 +2,10 @@ import { type IncomingStream, type Link, type Links, streamErrorCodes, type Stre
 import { ignoringSink } from '../cluster/link/machine/ignoring-sink.js';
 import { findAddress } from '../core/address.js';
 import { emptyBytes } from '../core/bytes.js';
-import { after, type Clock, type WallMs } from '../core/clock.js';
+import { after, type Clock } from '../core/clock.js';
 import { bytesToText, textToBytes } from '../core/text.js';
 import { Alarm } from '../core/time/alarm.js';
-import { clockChecks } from '../core/time/cautious-time.js';
+import { clockChecks, majorityMs, readMachineMs } from '../core/time/cautious-time.js';
 import { ClockCheck, type ClockFault, farMs, lagMsMax, probationMs } from '../core/time/clock-check.js';
 import { nextOnGrid } from '../core/time/grid.js';
 import { clockMetrics } from './clock-metrics.js';
@@ -45,7 +45,7 @@ export class ClockWatch {
     this.#host = host;
     this.#parts = parts;
     this.#clock = clock.background ?? clock;
-    const machine = { now: () => clock.now(), wallMs: () => this.#readMachine() };
+    const machine = { now: () => clock.now(), wallMs: () => readMachineMs(clock) };
     this.#alarm = new Alarm(this.#clock, () => this.#round());
     this.#check = new ClockCheck(machine, isTimeFake, () => this.#alarm.set(clock.now()));
     const stored = bytesToTimes(host.storage?.state.table(clockTable).get('times'));
@@ -70,11 +70,6 @@ export class ClockWatch {
     if (!this.#isStopped && this.#cluster !== undefined) this.#store(true);
     this.#isStopped = true;
     this.#alarm.stop();
-  }
-
-  #readMachine(): WallMs {
-    const { clock } = this.#parts;
-    return clock.machineMs?.() ?? clock.wallMs();
   }
 
   #round(): void {
@@ -110,7 +105,8 @@ export class ClockWatch {
   }
 
   #answer({ stream, interaction }: IncomingStream): StreamSink {
-    if (interaction === 'response') stream.nextAndComplete(emptyBytes, timesToBytes([this.#readMachine()]));
+    if (interaction === 'response')
+      stream.nextAndComplete(emptyBytes, timesToBytes([readMachineMs(this.#parts.clock)]));
     else stream.fail(streamErrorCodes.rejected, emptyBytes);
     return ignoringSink;
   }
@@ -143,8 +139,7 @@ export class ClockWatch {
   #findConcerns(): readonly Concern[] {
     const fault = this.#findFault();
     if (fault === undefined) return [];
-    const effects = describeEffects(fault, this.#check.leadMs(this.#readMachine()) > 0);
-    const message = `${describeFault(fault)}. ${effects}`;
+    const message = `${describeFault(fault)}. ${describeEffects(fault, this.#parts.clock)}`;
     return [{ kind: 'at-risk', subject: `clock of node ${this.#host.name}`, message, remedy }];
   }
 
@@ -169,12 +164,17 @@ function describeFault({ kind, aheadMs }: ClockFault): string {
   return `${distance} ${kind === 'outvoted' ? 'most machines' : 'the last time that the node knew'}`;
 }
 
-function describeEffects({ aheadMs }: ClockFault, followsMajority: boolean): string {
+function describeEffects({ kind, aheadMs }: ClockFault, clock: Clock): string {
+  const wallMs = clock.wallMs();
+  if (readMachineMs(clock) - wallMs > lagMsMax) {
+    const effect = 'The node stamps, plans and deletes by the earlier time';
+    return kind === 'outvoted' ? effect : `${effect} for now. If this clock is right, restart the node`;
+  }
   const deletions = 'Old data is deleted later, and the disk can fill';
   if (aheadMs < 0) return `${deletions}. What the node stamps with its own time can expire too soon`;
   const stamps =
     'What it stamps is dated ahead: such readings are missing from queries up to now, and such tokens, messages and planned work end or run late';
-  return followsMajority
+  return wallMs - majorityMs(clock) > 0
     ? `The node judges age and expiry by their time. ${stamps}`
     : `Tokens, messages and readings can seem expired on this node, but they are kept. ${stamps}. ${deletions}`;
 }

@@ -1,5 +1,6 @@
 import type { ServiceHandlers } from '../cluster/rpc/service-types.js';
 import { ClusterError } from '../core/errors.js';
+import { readMachineMs } from '../core/time/cautious-time.js';
 import { createCommonHandlers, findStarting } from '../features/operations/common-handlers.js';
 import { isNextToStop } from '../features/operations/drain.js';
 import {
@@ -34,6 +35,6 @@ function serve(node: FeatureHost): void {
 
 function readCondition(node: FeatureHost): NodeCondition {
   const unsettled = findStarting(node);
-  const wallMs = node.parts.clock.wallMs();
+  const wallMs = readMachineMs(node.parts.clock);
   return { wallMs, storage: 'none', slots: 0, unsettled, isNextToStop: isNextToStop(node), voters: [] };
 }

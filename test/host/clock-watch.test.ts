@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { cautiousMs } from '../../src/core/time/cautious-time.js';
-import { probationMs } from '../../src/core/time/clock-check.js';
+import { bootMs, probationMs } from '../../src/core/time/clock-check.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
+import { operationsContract } from '../../src/features/operations/operations-contract.js';
 import { concernsOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/index.js';
 import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
@@ -145,27 +146,35 @@ describe('a node with a wrong clock', function wrongClock() {
   }
 
   it('says what a clock that is ahead affects, with and without a majority against it', async () => {
+    const [three, settled] = [await startThree(true), await startAlone()];
+    await settled.pass(bootMs);
     const cases = [
-      [await startThree(true), /ahead of most machines.*judges age and expiry by their time.*stamps/],
-      [await startAlone(), /ahead of the last time.*can seem expired/],
+      [three, hourMs, /ahead of most machines.*judges age and expiry by their time.*stamps/],
+      [three, yearMs, /ahead of most machines. The node stamps, plans and deletes by the earlier time$/],
+      [settled, yearMs, /ahead of the last time.*by the earlier time for now.*restart/],
+      [await startAlone(), yearMs, /ahead of the last time.*can seem expired/],
     ] as const;
-    for (const [cluster, text] of cases) {
-      await jump(cluster, yearMs);
+    for (const [cluster, aheadMs, text] of cases) {
+      await jump(cluster, aheadMs);
       const concerns = concernsOf(cluster.node('a')).examine();
       assert.match(concerns.find(({ subject }) => subject === 'clock of node a')?.message ?? '', text);
     }
   });
 
-  it('stamps by the time of the others if it starts a year behind them', async () => {
-    const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
-    setClock(cluster, 'a', -yearMs);
-    await cluster.startAll(withCopies(names));
-    await append(cluster, 'during');
-    const [timeMs] = await read(cluster, 'timeMs');
-    assert.ok(Math.abs(Number(timeMs) - cluster.simulator.wallMs()) < 60_000);
-    assert.ok(Math.abs(cluster.node('a').parts.clock.wallMs() - cluster.simulator.wallMs()) < 1000);
-    assert.deepEqual(listClocks(cluster), ['clock of node a']);
-  });
+  for (const offsetMs of [yearMs, -yearMs]) {
+    it(`stamps by the time of the others if it starts ${offsetMs} ms from them, and shows its own to doctor`, async () => {
+      const cluster = Object.assign(new SimCluster(1, names), { doubtsJumps: true });
+      setClock(cluster, 'a', offsetMs);
+      await cluster.startAll(withCopies(names));
+      await append(cluster, 'during');
+      const [timeMs] = await read(cluster, 'timeMs');
+      assert.ok(Math.abs(Number(timeMs) - cluster.simulator.wallMs()) < 60_000);
+      assert.ok(Math.abs(cluster.node('a').parts.clock.wallMs() - cluster.simulator.wallMs()) < 1000);
+      assert.deepEqual(listClocks(cluster), ['clock of node a']);
+      const asked = cluster.node('b').rpc.client(operationsContract).condition(undefined, { node: 'a' });
+      assert.ok(Math.abs((await cluster.settle(asked)).wallMs - cluster.simulator.wallMs() - offsetMs) < 1000);
+    });
+  }
 
   it('keeps older records if it believes a clock that is behind, and that clock returns', async () => {
     const cluster = await startAlone(alone, false);

@@ -1,6 +1,6 @@
 import type { Access } from '../../cluster/access/api.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
+import { majorityMs, readMachineMs } from '../../core/time/cautious-time.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { Secrets } from '../../core/secrets.js';
 import { textToBytes } from '../../core/text.js';
@@ -24,6 +24,8 @@ interface OidcParts {
 
 /** Strangers must not make the console ask a provider that is down with each request. */
 const retryMs = 5000;
+/** The client library takes the error of the clock only once, so a larger change needs a new client. */
+const skewChangeMsMax = 15_000;
 
 /** Turns the users of an OpenID Connect provider into callers. */
 export class OidcLogin {
@@ -31,6 +33,7 @@ export class OidcLogin {
   readonly #parts: OidcParts;
   #provider: Promise<OidcProvider> | undefined;
   #retryAt: MonotonicMs | undefined;
+  #skewMs = 0;
 
   /** Throws `invalid-options`. */
   constructor(settings: OidcSettings, parts: OidcParts) {
@@ -48,8 +51,10 @@ export class OidcLogin {
   provider(): Promise<OidcProvider> {
     const { clock } = this.#parts;
     if (this.#retryAt !== undefined && clock.now() >= this.#retryAt) this.#provider = this.#retryAt = undefined;
+    const skewMs = majorityMs(clock) - readMachineMs(clock);
+    if (Math.abs(skewMs - this.#skewMs) > skewChangeMsMax) [this.#provider, this.#skewMs] = [undefined, skewMs];
     this.#provider ??= import('./oidc-provider.js')
-      .then(({ discoverProvider }) => discoverProvider(this.settings))
+      .then(({ discoverProvider }) => discoverProvider(this.settings, this.#skewMs))
       .catch((cause: unknown) => {
         this.#retryAt = after(clock.now(), retryMs);
         throw new ClusterError('unavailable', `the provider ${this.settings.issuer} cannot be used`, { cause });

@@ -29,13 +29,17 @@ export interface OidcProvider {
 const timeoutSeconds = 5;
 const clockToleranceSeconds = 30;
 
-/** Reads the configuration of the provider. Only a console that is asked to use one loads this file. */
-export async function discoverProvider(settings: OidcSettings): Promise<OidcProvider> {
+/**
+ * Reads the configuration of the provider. Only a console that is asked to use one loads this file. `finish` judges ID tokens by the time of the
+ * machine plus `skewMs`.
+ */
+export async function discoverProvider(settings: OidcSettings, skewMs: number): Promise<OidcProvider> {
   const { issuer, clientId, clientSecret, scope } = settings;
   const tls = { ...withoutUndefined({ ca: settings.ca }), ...settings.tls };
   const send = createFetch(toConnectTls({ ...tls, ...(await readCertificates(tls)) }));
   const login = clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret);
-  const config = await client.discovery(new URL(issuer), clientId, undefined, login, {
+  const metadata = { [client.clockSkew]: Math.round(skewMs / 1000) };
+  const config = await client.discovery(new URL(issuer), clientId, metadata, login, {
     timeout: timeoutSeconds,
     execute: [client.enableNonRepudiationChecks],
     [client.customFetch]: send,

@@ -8,10 +8,12 @@ export const probationMs = 3_600_000;
 const disputedProbationMs = 86_400_000;
 /** A longer time between two runs of a node counts as a jump. */
 const downtimeMsMax = 86_400_000;
-/** A clock that is further behind a better time does not give the stamps, and the time of a log goes back only by more than this. */
+/** A clock that is further from a better time does not give the stamps, and the time of a log goes back only by more than this. */
 export const lagMsMax = 86_400_000;
 /** A jump beyond this is hardly a suspend or a downtime. */
 export const farMs: number = 90 * 86_400_000;
+/** Until a node has run for this long, a jump ahead is likely to be NTP that sets the clock of a machine without a battery. */
+export const bootMs = 600_000;
 /** The start of 2025. A clock before it was never set, so it gives no vote, and setting it is no jump. */
 const unsetMs = 1_735_689_600_000;
 
@@ -60,8 +62,11 @@ export class ClockCheck {
   /** A jump whose probation runs. Later jumps ahead wait behind it, so that a machine that often sleeps still gets on. */
   #next: { readonly baseMs: number; readonly since: number } | undefined;
   #hasJumped = false;
+  /** The clock has jumped away from a time that it had kept for `bootMs`, or that another machine had too. */
+  #hasLeftProven = false;
+  readonly #startedAt: number;
   #checkedAt: number;
-  /** The base of stamps. It is the own one, unless that is far behind. */
+  /** The base of stamps. It is the own one, unless that is far from a better one. */
   #stampMs: number;
   #leadMs = 0;
   /** For `toleranceMs` from this time of the machine on, the last check holds, which saves one for each event. */
@@ -72,7 +77,7 @@ export class ClockCheck {
     this.#clock = clock;
     this.#isTimeFake = isTimeFake;
     this.#onJump = onJump;
-    this.#checkedAt = clock.now();
+    this.#startedAt = this.#checkedAt = clock.now();
     this.#ownMs = this.#believedMs = this.#stampMs = clock.wallMs() - this.#checkedAt;
   }
 
@@ -104,14 +109,19 @@ export class ClockCheck {
     return isLater(this.#ownMs, earliestMs) ? this.#ownMs - earliestMs : 0;
   }
 
-  /** The time to stamp with, while the machine shows `machineMs`. It is never earlier. */
+  /** True while the time of `stampMs` may be more than `farMs` ahead of the true time. */
+  isFarAhead(): boolean {
+    return this.aheadMs() - Math.max(0, this.#ownMs - this.#stampMs) > farMs;
+  }
+
+  /** The time to stamp with, while the machine shows `machineMs`. */
   stampMs(machineMs: number): number {
     if (this.#isPlain(machineMs)) return machineMs;
     this.#check();
     return this.#stampMs === this.#ownMs ? machineMs : Math.round(this.#stampMs + this.#checkedAt);
   }
 
-  /** How far the clock, which shows `wallMs`, is ahead of a time on which most machines agree; never negative. */
+  /** How far the time of `stampMs`, which is `wallMs`, is ahead of a time on which most machines agree; never negative. */
   leadMs(wallMs: number): number {
     if (!this.#isPlain(wallMs)) this.#check();
     return this.#leadMs;
@@ -119,7 +129,7 @@ export class ClockCheck {
 
   /** By how much something with the time `sinceMs` may look older than it is, at the time of `stampMs`. */
   doubtMs(sinceMs: number): number {
-    const doubtMs = this.aheadMs() + (this.#stampMs - this.#ownMs);
+    const doubtMs = Math.max(0, this.aheadMs() + (this.#stampMs - this.#ownMs));
     // What got its time after the jump ages by the same clock.
     return isLater(sinceMs, this.#stampMs + this.#checkedAt - doubtMs) ? 0 : doubtMs;
   }
@@ -158,20 +168,37 @@ export class ClockCheck {
     const ownMs = this.#clock.wallMs() - now;
     const hasJumped = differ(ownMs, this.#ownMs);
     this.#hasJumped ||= hasJumped;
+    this.#hasLeftProven ||= hasJumped && this.#isProven(now);
     this.#ownMs = ownMs;
     this.#checkedAt = now;
     if (now >= this.#votesEndAt) this.#count();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const agreedMs = this.#findAgreed();
-    this.#leadMs = this.#findLeadMs(agreedMs);
+    const leadMs = this.#findLeadMs(agreedMs);
     // A clock that was ahead has been corrected.
     if (ownMs < this.#believedMs && agreedMs !== undefined && !differ(ownMs, agreedMs)) this.#believedMs = ownMs;
     this.#believe(now);
-    const betterMs = agreedMs ?? this.#believedMs;
-    const isBehind = betterMs - ownMs > lagMsMax && !this.#isTimeFake();
-    this.#stampMs = isBehind ? betterMs : ownMs;
-    this.#plainFromMs = isBehind ? Infinity : ownMs + now;
+    this.#stampMs = this.#chooseStampMs(agreedMs, leadMs);
+    const isOwn = this.#stampMs === ownMs;
+    this.#leadMs = isOwn ? leadMs : 0;
+    this.#plainFromMs = isOwn ? ownMs + now : Infinity;
     if (hasJumped) this.#onJump();
+  }
+
+  #isProven(now: number): boolean {
+    const own = this.#ownMs;
+    if (differ(own, this.#believedMs)) return false;
+    return now - this.#startedAt >= bootMs || this.#bases.some((baseMs) => !differ(baseMs, own));
+  }
+
+  #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
+    const own = this.#ownMs;
+    // The believed time goes on smoothly, while each new vote has another delay.
+    const isBelieved = agreedMs === undefined || !differ(agreedMs, this.#believedMs);
+    const betterMs = isBelieved ? this.#believedMs : agreedMs;
+    // A stamp that is too early loses data, so setting it back needs more evidence: a suspend or a downtime is not enough.
+    const isAhead = leadMs > lagMsMax || (isBelieved && this.#hasLeftProven && own - betterMs > farMs);
+    return (isAhead || betterMs - own > lagMsMax) && !this.#isTimeFake() ? betterMs : own;
   }
 
   #count(): void {
@@ -218,7 +245,7 @@ export class ClockCheck {
     if (!differ(own, this.#believedMs) || this.#believedMs + now < unsetMs || this.#isTimeFake()) {
       this.#believedMs = own;
       this.#next = undefined;
-      this.#hasJumped = false;
+      this.#hasJumped = this.#hasLeftProven = false;
     } else this.#next ??= { baseMs: own, since: now };
   }
 }

@@ -3,6 +3,7 @@ import { type Address, addressToText, findAddress, isLoopbackHost } from '../../
 import { type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { findIp } from '../../core/ip-range.js';
+import { readMachineMs } from '../../core/time/cautious-time.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { nodeServiceName } from '../../host/node-version.js';
@@ -206,10 +207,10 @@ async function checkKeeping(guest: CheckingGuest): Promise<readonly Finding[]> {
 /** Compares the clock of a node with this one. */
 export async function checkClock(clock: Clock, caller: OperationsCaller, target: OperationsTarget): Promise<Finding> {
   const { node } = target;
-  const before = clock.wallMs();
+  const before = readMachineMs(clock);
   const { wallMs } = await operate(caller, target, 'condition', undefined);
   // Its clock was read at some moment of the call.
-  const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - clock.wallMs()));
+  const apartMs = Math.round(Math.max(0, before - wallMs, wallMs - readMachineMs(clock)));
   const text = apartMs === 0 ? 'agrees with this one' : `differs by at least ${apartMs} ms`;
   return warnUnless(
     apartMs < 500,

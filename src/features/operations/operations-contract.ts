@@ -7,6 +7,7 @@ import type { WeakPoint } from '../../host/concerns.js';
 
 /** What an operator needs to know about a node before a change. */
 export interface NodeCondition {
+  /** What the clock of its machine shows. */
   readonly wallMs: number;
   /** `other`: the option `storage`. */
   readonly storage: 'folder' | 'other' | 'none';

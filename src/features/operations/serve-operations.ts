@@ -1,5 +1,6 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import { readMachineMs } from '../../core/time/cautious-time.js';
 import { BackupSource } from './backup-source.js';
 import { createCommonHandlers, findStarting } from './common-handlers.js';
 import { isNextToStop } from './drain.js';
@@ -60,7 +61,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const { voters } = node.api(registry);
   const concerns = voters.length === 0 ? [] : concernsOf(node).examine();
   return {
-    wallMs: node.parts.clock.wallMs(),
+    wallMs: readMachineMs(node.parts.clock),
     storage: storage === undefined ? 'none' : kind,
     slots,
     unsettled,

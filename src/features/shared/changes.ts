@@ -9,21 +9,18 @@ export interface Outcome {
 }
 
 type Name = Exclude<SharedRequest['operation'], 'follow' | 'await-item' | 'is-partial'>;
-/** Entries expire by `nowMs`, and new ones get the time `stampMs`. */
-type Operation = (collection: Collection, request: Required<SharedRequest>, nowMs: number, stampMs: number) => Outcome;
+type Operation = (collection: Collection, request: Required<SharedRequest>, nowMs: number) => Outcome;
 
 /** The calls that need only their collection. */
 export const operations: Readonly<Record<Name, Operation>> = {
   get: (collection, { key }, nowMs) => ({ answer: collection.read(key, nowMs) }),
   size: ({ entries }) => ({ answer: String(entries.size) }),
-  set: (collection, { key, value, durationMs }, nowMs, stampMs) => {
+  set: (collection, { key, value, durationMs }, nowMs) => {
     const isNew = collection.read(key, nowMs) === '';
-    return { answer: String(isNew), writes: [collection.set(key, value, durationMs, stampMs)] };
+    return { answer: String(isNew), writes: [collection.set(key, value, durationMs, nowMs)] };
   },
-  'set-if-absent': (collection, request, nowMs, stampMs) =>
-    collection.read(request.key, nowMs) === ''
-      ? operations.set(collection, request, nowMs, stampMs)
-      : { answer: 'false' },
+  'set-if-absent': (collection, request, nowMs) =>
+    collection.read(request.key, nowMs) === '' ? operations.set(collection, request, nowMs) : { answer: 'false' },
   delete: (collection, { key }, nowMs) =>
     collection.read(key, nowMs) === '' ? { answer: 'false' } : { answer: 'true', writes: [collection.delete(key)] },
   clear: (collection) => {
@@ -35,7 +32,7 @@ export const operations: Readonly<Record<Name, Operation>> = {
     return entry === undefined ? { answer: '' } : { answer: entry.value, writes: [collection.delete(entry.key)] };
   },
   // Each owner adds to an entry of its own, so the sides of a partition never change the same one.
-  add: (collection, { value }, nowMs, stampMs) => {
+  add: (collection, { value }, nowMs) => {
     const { loadId, entries } = collection;
     const amount = Number(value);
     const total = sumOf(entries) + amount;
@@ -44,7 +41,7 @@ export const operations: Readonly<Record<Name, Operation>> = {
     if (!Number.isSafeInteger(total) || !Number.isSafeInteger(share)) {
       throw new ClusterError('too-large', `the shared ${collection.id} would pass 2^53`);
     }
-    return { answer: String(total), writes: [collection.set(loadId, String(share), 0, stampMs)] };
+    return { answer: String(total), writes: [collection.set(loadId, String(share), 0, nowMs)] };
   },
 };
 

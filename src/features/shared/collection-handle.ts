@@ -7,14 +7,7 @@ import { topicSegment } from '../../core/topic.js';
 import type { SharedWriteOptions } from './api.js';
 import type { Replica, ReplicaChange } from './replica.js';
 import type { SharedClient } from './shared-client.js';
-import {
-  expiryNowMs,
-  type EntryChange,
-  isExpired,
-  keyBytesMax,
-  type SharedRequest,
-  valueBytesMax,
-} from './shared-wire.js';
+import { type EntryChange, isExpired, keyBytesMax, type SharedRequest, valueBytesMax } from './shared-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
 const writeNames = new Set(['ttl', 'ttlMs']);
@@ -63,7 +56,7 @@ export class CollectionHandle {
   async entries(): Promise<readonly EntryChange[]> {
     const client = await this.client();
     const { entries } = await client.load(this.id);
-    const nowMs = expiryNowMs(client.clock);
+    const nowMs = client.clock.wallMs();
     return [...entries.values()].filter((entry) => !isExpired(entry, nowMs));
   }
 

@@ -3,7 +3,7 @@ import { checkInteger } from '../../core/option-checks.js';
 import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.js';
 import { CollectionHandle, valueToText } from './collection-handle.js';
 import type { SharedClient } from './shared-client.js';
-import { type EntryChange, expiryNowMs, isExpired, sumOf } from './shared-wire.js';
+import { type EntryChange, isExpired, sumOf } from './shared-wire.js';
 
 /** The names of changes in sets and queues. */
 const itemTypes = { set: 'add', delete: 'delete' } as const;
@@ -61,7 +61,7 @@ async function loadLocalMap<Value>(
   return {
     get: (key) => {
       const entry = replica.entries.get(key);
-      if (entry === undefined || isExpired(entry, expiryNowMs(clock))) return undefined;
+      if (entry === undefined || isExpired(entry, clock.wallMs())) return undefined;
       if (!parsed.has(entry)) parsed.set(entry, parse(entry.value));
       return parsed.get(entry);
     },

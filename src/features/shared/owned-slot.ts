@@ -7,7 +7,7 @@ import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
 import { deleteSome, operations, type Outcome } from './changes.js';
 import { findRecord, type SharedRecord } from './shared-record.js';
-import { type Cursor, deletesMax, expiryNowMs, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
+import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
 
 /** A collection keeps its log this long after the last call of a follower. */
 const idleMs = 10_000;
@@ -66,8 +66,7 @@ export class OwnedSlot {
     if (operation === 'await-item') return this.#awaitItem(collection, request.durationMs);
     let outcome: Outcome;
     try {
-      const { clock } = this.#deps;
-      outcome = operations[operation](collection, request, expiryNowMs(clock), Math.floor(clock.wallMs()));
+      outcome = operations[operation](collection, request, Math.floor(this.#deps.clock.wallMs()));
     } finally {
       this.#tidy(collection);
     }

@@ -1,8 +1,5 @@
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Clock } from '../../core/clock.js';
-import { majorityMs } from '../../core/time/cautious-time.js';
-import { lagMsMax } from '../../core/time/clock-check.js';
 
 /** The role in placement. */
 export const roleName = '$shared';
@@ -144,10 +141,4 @@ function readCursor(reader: ByteReader): Cursor {
 
 function unreadable(): ClusterError {
   return new ClusterError('incompatible', 'a message about shared data cannot be read: upgrade the older node');
-}
-
-/** The time for `isExpired`. An owner counts a `ttl` from its own clock, so a lead of up to a day does less harm than short entries that last so much longer. */
-export function expiryNowMs(clock: Pick<Clock, 'wallMs'>): number {
-  const [wallMs, nowMs] = [clock.wallMs(), majorityMs(clock)];
-  return wallMs - nowMs > lagMsMax ? nowMs : wallMs;
 }

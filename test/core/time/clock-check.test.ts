@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { toMonotonicMs, toWallMs } from '../../../src/core/clock.js';
-import { ClockCheck, probationMs } from '../../../src/core/time/clock-check.js';
+import { bootMs, ClockCheck, probationMs } from '../../../src/core/time/clock-check.js';
 
 const minuteMs = 60_000;
 const hourMs = 3_600_000;
@@ -167,12 +167,18 @@ describe('the check of a clock', () => {
     assert.equal(far.stampErrorMs, -yearMs);
   });
 
-  it('stamps by other machines only if most clocks agree on a later time', () => {
+  it('stamps by other machines only if most clocks agree on a time that differs by more than a day', () => {
     const cases: readonly (readonly [errorMs: number, ownMs: number, ...othersMs: number[]])[] = [
       [0, -yearMs, 0, 0],
       [0, 0, yearMs],
       [0, 0, 30 * dayMs, yearMs],
-      [0, 0, -yearMs, -yearMs],
+      [0, yearMs, 0, 0],
+      [0, 2 * dayMs, 0, 0],
+      [dayMs, dayMs, 0, 0],
+      [0, 0, -yearMs],
+      [0, 0, -yearMs, -30 * dayMs],
+      [0, 0, 0, -yearMs, -yearMs],
+      [-yearMs, 0, -yearMs, -yearMs],
       [0, 0, 0, yearMs, yearMs],
       [-yearMs, -yearMs, 0],
     ];
@@ -183,9 +189,43 @@ describe('the check of a clock', () => {
     }
   });
 
+  it('stamps by the former time for an hour after a jump far ahead, and for a day beside one earlier machine', () => {
+    for (const [holdsMs, othersMs] of [[hourMs, []] as const, [dayMs, [0]] as const]) {
+      const machine = new Machine();
+      machine.run(othersMs.length === 0 ? bootMs : 0, ...othersMs);
+      machine.offsetMs = yearMs;
+      assert.equal(machine.stampErrorMs, 0);
+      machine.run(holdsMs - 1, ...othersMs);
+      assert.deepEqual([machine.stampErrorMs, machine.check.doubtMs(0), machine.check.isFarAhead()], [0, 0, false]);
+      machine.run(1, ...othersMs);
+      assert.equal(machine.stampErrorMs, yearMs);
+    }
+  });
+
+  it('does not set stamps back after a suspend, a downtime, a restart, or a clock that is set after the boot', () => {
+    const changes: Record<string, (machine: Machine) => unknown> = {
+      suspend: (machine) => (machine.run(bootMs, 0, 0), (machine.trueMs += 30 * dayMs)),
+      downtime: (machine) => (machine.run(bootMs), machine.restart(yearMs)),
+      'a small step after a downtime': (machine) => {
+        machine.restart(yearMs, -hourMs);
+        machine.run(bootMs);
+        machine.offsetMs = 0;
+      },
+      restart: (machine) => (machine.run(bootMs), (machine.trueMs += yearMs), machine.run(0), machine.restart(0)),
+      boot: (machine) => (machine.run(bootMs - 1), (machine.trueMs += yearMs)),
+      'a jump that others confirm': (machine) => (machine.run(bootMs), (machine.trueMs += yearMs), machine.run(0, 0)),
+    };
+    for (const [name, change] of Object.entries(changes)) {
+      const machine = new Machine();
+      change(machine);
+      assert.equal(machine.stampErrorMs, 0, name);
+      assert.ok(machine.check.doubtMs(0) >= 30 * dayMs, name);
+    }
+  });
+
   it('judges by an earlier time only if most clocks agree on it', () => {
     const cases: readonly (readonly [leadMs: number, ownMs: number, ...othersMs: number[]])[] = [
-      [yearMs, yearMs, 0, 0],
+      [0, yearMs, 0, 0],
       [hourMs, hourMs, 0, 0],
       [0, 0, -yearMs],
       [0, 0, -yearMs, 0],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { resolveNodeConfig } from '../../../src/cli/node-config.js';
 import { type ClusterNode, createConsole } from '../../../src/index.js';
 import { Client, Consoles } from '../console/console-fixture.js';
@@ -100,6 +101,16 @@ describe('a console with an OIDC provider', function suite() {
       'no-token',
     ];
     for (const token of wrong) assert.equal(await statusOf(token), 401, token);
+  });
+
+  it('judges the login of a browser by the time of the node, if that is not the time of its machine', async () => {
+    const logIn = async (): Promise<number> => {
+      const browser = new Browser();
+      return (await browser.visit(await opened.begin(browser, 'operators'), '/')).status;
+    };
+    const later = mock.method(node.parts.clock, 'wallMs', () => Date.now() + 2 * 86_400_000);
+    const refused = await logIn().finally(() => later.mock.restore());
+    assert.deepEqual([refused, await logIn()], [403, 303]);
   });
 
   it('refuses a provider without TLS', () => {
