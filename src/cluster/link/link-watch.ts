@@ -74,7 +74,11 @@ export class LinkWatch {
 
   constructor(deps: LinkWatchDeps) {
     this.#deps = deps;
-    this.#linkless = new LinklessWatch({ ...deps, hasUpdates: () => this.#hasUpdates() });
+    this.#linkless = new LinklessWatch({
+      ...deps,
+      hasUpdates: () => this.#hasUpdates(),
+      redial: () => this.#redialSilent(),
+    });
     this.#relay = new Relay(deps.dial, (name) => (this.#isSound(name) ? this.#findMember(name)?.address : undefined));
     if (this.#isOn) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
   }
@@ -221,6 +225,17 @@ export class LinkWatch {
     if (via !== undefined) this.#dial(name, way, via);
   }
 
+  /** TCP backs off, so after a partition an old connection can stay silent for as long again, and miss each good time of a network that flaps. */
+  #redialSilent(): void {
+    for (const [name, way] of this.#ways) {
+      if (way.link !== undefined && this.#isSilent(name, way)) this.#dial(name, way, undefined);
+    }
+  }
+
+  #isSilent(name: string, way: Way): boolean {
+    return way.quietLooks >= silentLooks && !this.#hasUpdate(name, way);
+  }
+
   /** Probes are slow when two members fail together: each is asked to help with the other, and the prober then doubts itself. */
   #reportSilent(peer: LinkPeer, quietLooks: number): void {
     // A member that has objected is accused only once more. One without any link objects the first time, because it drops gossip only from the second datagram on.
@@ -265,8 +280,10 @@ export class LinkWatch {
       if (outcome.kind !== 'welcome') return;
       const { link, peer } = outcome;
       isWelcomed = true;
+      const isOldSilent = this.#isSilent(name, way);
       welcome(link, peer, isUnchanged());
       if (!link.up) return;
+      if (isOldSilent) old?.close('silent');
       this.#setWay(name, way, link, via?.peer.name);
       if (via === undefined || !peer.capabilities.has(relayCapability)) return;
       const notice = { metadata: emptyBytes, data: textToBytes(via.peer.name), credit: 0 };

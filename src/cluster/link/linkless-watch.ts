@@ -18,6 +18,8 @@ export interface LinklessWatchDeps {
   readonly logger: Logger;
   /** Says whether a link has brought a byte since the last look. */
   readonly hasUpdates: () => boolean;
+  /** A new connection has worked, so the links that are still silent can be replaced. */
+  readonly redial: () => void;
 }
 
 /** What one look at all links has shown. */
@@ -108,6 +110,7 @@ export class LinklessWatch {
       if (outcome.kind === 'welcome') {
         outcome.link.close('closed');
         this.end();
+        this.#deps.redial();
       } else if (!absence.isReported) {
         absence.isReported = true;
         logger.warn(linklessText, { node: name, address });

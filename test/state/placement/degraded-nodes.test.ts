@@ -99,3 +99,27 @@ describe('a cluster with slow disks @slow', () => {
     assert.equal(await nodes.call('c', 'last', '', patient), 'kept');
   });
 });
+
+describe('strict keys beside a node that flaps', () => {
+  for (const away of ['a', 'c']) {
+    it(`answer soon after a cut of ${away}, although TCP would retransmit only in the next one`, async () => {
+      const nodes = new PlacedNodes(1, three, { strict: true, slots: 8 });
+      const { cluster } = nodes;
+      await cluster.settle(Promise.all(three.map((name) => cluster.start(name, withCopies(three)))));
+      for (const name of three) {
+        nodes.placements.set(name, await cluster.settle(cluster.node(name).parts.placement()));
+        nodes.join(name);
+      }
+      await cluster.pass(8000);
+      await nodes.calm();
+      let answers = 0;
+      cluster.network.faults.setDark(away, true);
+      const calls = Array.from({ length: 8 }, (_, key) => nodes.send('b', `k${key}`, '', patient));
+      const answered = Promise.all(calls.map((call) => call.then(() => (answers += 1))));
+      await cluster.pass(4500);
+      assert.ok(answers < calls.length);
+      cluster.network.faults.setDark(away, false);
+      await cluster.settle(answered, 1500);
+    });
+  }
+});
