@@ -105,8 +105,8 @@ export class ClockWatch {
   }
 
   #answer({ stream, interaction }: IncomingStream): StreamSink {
-    if (interaction === 'response')
-      stream.nextAndComplete(emptyBytes, timesToBytes([readMachineMs(this.#parts.clock)]));
+    const { clock } = this.#parts;
+    if (interaction === 'response') stream.nextAndComplete(emptyBytes, timesToBytes([readMachineMs(clock)]));
     else stream.fail(streamErrorCodes.rejected, emptyBytes);
     return ignoringSink;
   }
