@@ -5,7 +5,7 @@ import type { Draft } from '../../cluster/bus/hooks.js';
 import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, withoutCode } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { Pending } from '../../core/pending.js';
 import { findBusTenant, findTenant } from '../../core/tenant-names.js';
@@ -38,7 +38,7 @@ import { Beat } from './beat.js';
 import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
 import { OwnSinks } from './own-sinks.js';
-import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
+import { awaitedRoot, type SinkEntry, sinkId } from './sink-entry.js';
 import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
 import { leaseMs, SinkList } from './sink-list.js';
 import { SinkMemory } from './sink-memory.js';
@@ -97,6 +97,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #readAtMs = -Infinity;
   /** Set while the list has been out of date for `outageMs`. */
   #clearConcern: (() => void) | undefined;
+  /** The last refusal of another node. */
+  #busy: { readonly text: string; readonly error: ClusterError } | undefined;
   #isStopped = false;
 
   constructor(host: FeatureHost) {
@@ -156,7 +158,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
     rpc.register(
       sinksContract,
       {
-        take: async ({ taker: sink, event }) => void (await this.#takeSent(sink, event)),
+        take: ({ taker: sink, event, readsBusy }) =>
+          this.#takeSent(sink, event).then(() => undefined, readsBusy && toBusyText),
         refresh: () => this.#list.check(),
       },
       { id: 'node' },
@@ -286,6 +289,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       keeping.onEnd = kept.beat.begin();
       const beat = this.#beat.isOn ? this.#beat : kept.beat;
       later = beat.isOn ? beat.later : undefined;
+      if (later !== undefined) this.#countHeld(draft.topic, sinks.length, later);
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     };
     const { topic, value, options } = kept;
@@ -302,6 +306,12 @@ export class NodeSinks implements Sinks, SinkDirectory {
       (report) => keeping.published(report, options.level === 'handled'),
       (error: unknown) => keeping.thrown(error),
     );
+  }
+
+  /** A beat hands over all that it holds in one turn. So these deliveries hold the senders of their tenant back, like unanswered ones. */
+  #countHeld(topic: string, deliveries: number, later: Beat['later']): void {
+    const tenant = findBusTenant(topic);
+    if (tenant !== undefined) later(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, deliveries));
   }
 
   /** One for each sink; `undefined` if it does not get the event. */
@@ -381,7 +391,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     for (let except: ReadonlySet<string> | undefined; ;) {
       const node = clusterParts.bus.bypass.findMember(group, topic, key, except);
       if (node === undefined || node === self) return undefined;
-      const entry = this.#list.entries.get(entryToPath({ kind: sink.kind, name: sink.name, node }));
+      const entry = this.#list.findEntry(this.#idOf(sink), node);
       if (entry !== undefined && (entry.isPlain !== true || this.#findSwitched(sinkId(sink)).length === 0)) {
         return node;
       }
@@ -401,10 +411,18 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const tenant = findBusTenant(event.topic);
     if (client === undefined) return undefined;
     if (tenant === undefined) return client.take({ taker: id, event }, { node, timeoutMs: takeMs });
-    return this.#awaitTurn(tenant).then(() =>
-      beginOutsideCalls(() => client.take({ taker: id, event }, { node, timeoutMs: takeMs })),
-    );
+    const send = () => client.take({ taker: id, event, readsBusy: true }, { node, timeoutMs: takeMs });
+    return this.#awaitTurn(tenant)
+      .then(() => beginOutsideCalls(send))
+      .then(this.#throwIfBusy);
   }
+
+  /** A tenant without steps refuses thousands of attempts at once. The stacks of a failed call would cost ten times as much as the call. */
+  readonly #throwIfBusy = (text: string | undefined): void => {
+    if (typeof text !== 'string') return;
+    if (this.#busy?.text !== text) this.#busy = { text, error: new ClusterError('overloaded', text) };
+    throw this.#busy.error;
+  };
 
   /** Each attempt uses up the turn of its tenant on both nodes, also if it is a repetition or is refused. */
   #awaitTurn(tenant: string): Promise<void> {
@@ -523,4 +541,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
   #stopped(): ClusterError {
     return new ClusterError('stopped', `node ${this.#host.name} was stopped`);
   }
+}
+
+function toBusyText(error: unknown): string {
+  if (error instanceof ClusterError && error.code === 'overloaded') return withoutCode(error.message);
+  throw error;
 }

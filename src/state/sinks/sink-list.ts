@@ -126,6 +126,12 @@ export class SinkList {
     return this.#bySink.get(id) ?? [];
   }
 
+  /** The entry by which a node runs a bridge or rule. */
+  findEntry(id: string, node: string): SinkEntry | undefined {
+    for (const entry of this.#bySink.get(id)?.values() ?? []) if (entry.node === node) return entry;
+    return undefined;
+  }
+
   /** Throws `invalid-topic`. */
   find(topic: string): TopicSinks {
     const { match } = this.#trie.find(topic);

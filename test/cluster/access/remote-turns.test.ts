@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import { generate } from 'mqtt-packet';
 import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.js';
 import { keptDeliveryWeight, remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
+import { ClusterError } from '../../../src/core/errors.js';
 import { Budget } from '../../../src/expression/budget.js';
 import { hostOf } from '../../../src/host/host-of.js';
+import { sinksContract } from '../../../src/state/sinks/sinks-contract.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { publish, subscribe, TenantSite } from './tenant-site.js';
@@ -38,10 +40,8 @@ describe('the work that a client of a tenant causes for the rules of another nod
     return values;
   }
 
-  function flood(client: RawClient, qos: 0 | 1, from = 0, to = sentCount): void {
-    const packets = numbers(to)
-      .slice(from)
-      .map((n) => ({ ...message('in', String(n), qos), messageId: n + 1 }));
+  function flood(client: RawClient, qos: 0 | 1, count = sentCount): void {
+    const packets = numbers(count).map((n) => ({ ...message('in', String(n), qos), messageId: n + 1 }));
     client.bytes(Buffer.concat(packets.map((packet) => generate(packet, { protocolVersion: 5 }))));
   }
 
@@ -54,11 +54,8 @@ describe('the work that a client of a tenant causes for the rules of another nod
       const [client, other] = [await connect(user, 'one'), await connect('admin@zeta', 'other')];
       await subscribe(other, 'own');
       site.plant.network.machine('a').loop.stall(600, 'timer');
-      // Acknowledged messages count from the beat on which they leave.
-      flood(client, qos, 0, messagesMax);
-      await site.plant.pass(100);
-      flood(client, qos, messagesMax);
-      await site.plant.pass(200);
+      flood(client, qos);
+      await site.plant.pass(300);
       await publish(other, 'own', 'x');
       assert.ok(taken.length <= messagesMax, `${taken.length} messages`);
       assert.equal(other.take().length, 1);
@@ -98,12 +95,65 @@ describe('the work that a client of a tenant causes for the rules of another nod
       const work = countWork();
       // The rules have no steps at first, so events wait in their backlogs, or are refused and repeated.
       Budget.of(site.node.parts.clock, 'acme').take(250_000);
-      flood(client, qos, 0, 60);
+      flood(client, qos, 60);
       await site.plant.pass(5000);
       assert.deepEqual(out, numbers(60).map(String));
       assert.ok(work.sum > 60 * ruleCount && work.turnMax <= (qos === 0 ? 600 : 60), JSON.stringify(work));
     });
   }
+
+  it('is limited in the turn in which a beat hands over the messages that it has collected @slow', async () => {
+    await start({ copies: 3 });
+    const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
+    const { clusterParts, environment } = hostOf(site.plant.node('c'));
+    const { bypass } = clusterParts.bus;
+    const { findMember } = bypass;
+    let [count, turnMax] = [0, 0];
+    const counting: typeof findMember = (...choice) => {
+      if (count === 0) environment.clock.afterTurn(() => (count = 0));
+      turnMax = Math.max(turnMax, (count += 1));
+      return findMember(...choice);
+    };
+    Object.assign(bypass, { findMember: counting });
+    flood(client, 1, 60);
+    await site.plant.pass(5000);
+    assert.deepEqual(out, numbers(60).map(String));
+    assert.ok(turnMax > ruleCount && turnMax <= messagesMax * ruleCount, `${turnMax} deliveries`);
+  });
+
+  it('costs its node no error for each attempt that is refused for lack of steps @slow', async () => {
+    await start({ copies: 3 });
+    const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
+    const errors = new Set<unknown>();
+    let refusedCount = 0;
+    const { from } = ClusterError;
+    // The queue of a sink passes each failure through this function.
+    ClusterError.from = (cause, code) => {
+      if (cause instanceof ClusterError && cause.code === 'overloaded') {
+        errors.add(cause);
+        refusedCount += 1;
+      }
+      return from(cause, code);
+    };
+    try {
+      Budget.of(site.node.parts.clock, 'acme').take(250_000);
+      flood(client, 1, 20);
+      await site.plant.pass(5000);
+    } finally {
+      ClusterError.from = from;
+    }
+    assert.deepEqual(out, numbers(20).map(String));
+    assert.ok(refusedCount >= 20 * ruleCount && errors.size <= 2, `${errors.size} errors for ${refusedCount} refusals`);
+  });
+
+  it('fails the call of an earlier release that is refused, because it takes any answer for a success @slow', async () => {
+    await start({ copies: 3 });
+    const { clusterParts } = hostOf(site.plant.node('c'));
+    const event = { topic: '/$tenant/acme/mqtt/in', value: 1, headers: {}, source: 'c', id: 'one' };
+    Budget.of(site.node.parts.clock, 'acme').take(250_000);
+    const taken = clusterParts.rpc.client(sinksContract).take({ taker: 'rule tenant--acme.r0', event }, { node: 'a' });
+    await site.plant.settle(assert.rejects(taken, { code: 'overloaded' }));
+  });
 
   it('takes one turn for an attempt that has timed out while it waited, and for its repetitions @slow', async () => {
     await start({ copies: 3 });
@@ -117,7 +167,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
       count(tenant, deliveries);
     };
     turns.isFull = () => true;
-    flood(client, 1, 0, 1);
+    flood(client, 1, 1);
     await site.plant.pass(10_500);
     turns.isFull = isFull;
     turns.count('acme', 0);
