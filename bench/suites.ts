@@ -74,7 +74,7 @@ export const suites: readonly Suite[] = [
   suite('interest', [1]),
   suite('processes', [2], runProcessesBench),
   program('console', [1]),
-  program('tenants', [3]),
+  program('tenants', [5]),
   program('stalls', [12]),
   program('devices', [4]),
   program('files', [1]),
