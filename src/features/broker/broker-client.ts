@@ -23,6 +23,7 @@ import { findPacketFiltersMax, SubscriptionRequests } from './subscription-reque
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { DeviceView } from './devices/device-view.js';
+import type { AskingConnection } from './access/asking-connection.js';
 import { denied } from './access/deny-list.js';
 import type { Holding } from '../../cluster/access/usage.js';
 import { type PackedPairs, toWholeWill } from './kept-connect.js';
@@ -31,8 +32,7 @@ import type { TopicMount } from './topic-mount.js';
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
-  /** See `AskingConnection.skipTurns`. */
-  readonly connection: PacketConnection & { skipTurns?(cause: 'takeover' | 'stop'): void };
+  readonly connection: PacketConnection & Partial<Pick<AskingConnection, 'isHolding' | 'skipTurns'>>;
   /** Without user properties. */
   readonly connect: ConnectPacket;
   readonly willPairs: PackedPairs | undefined;
@@ -120,6 +120,11 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   get awaitsAcknowledgement(): boolean {
     return this.#incoming?.hasPending === true;
+  }
+
+  get hasBacklog(): boolean {
+    const { connection, context } = this.#deps;
+    return connection.isHolding === true || (this.#entry !== undefined && context.unfinished.has(this.#entry.session));
   }
 
   isSubscribed(topic: string): boolean {

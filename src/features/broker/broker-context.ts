@@ -34,6 +34,8 @@ export interface BrokerContext {
   readonly mountPoint?: string | undefined;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
+  /** The senders of QoS 0 messages that are taken but not yet passed on, also if they have gone. Each has at most one. */
+  readonly unfinished: Set<Pick<ClientFacts, 'clientId'>>;
   /** A client id for a client without one. */
   readonly drawClientId: () => string;
   /** Gives a client its session, now or later. Returns what MUST be called if the connection closes before that. */
@@ -73,6 +75,8 @@ export interface ConnectedClient extends ClientFacts {
   readonly member: GroupMember | undefined;
   /** It has sent a message at QoS 1 or 2 that is not stored yet. */
   readonly awaitsAcknowledgement: boolean;
+  /** It has sent packets that are read but not carried out, or a QoS 0 message that is not yet passed on. */
+  readonly hasBacklog: boolean;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
   /** Disconnects the client without its will. */

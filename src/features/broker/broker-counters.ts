@@ -42,7 +42,7 @@ export interface BrokerCounters {
   repeated: number;
   /** Messages of clients that were not accepted: no permission, a limit, or a topic that cannot be used. */
   messagesRefused: number;
-  /** Messages that another node did not confirm in time. */
+  /** Messages that another node did not confirm in time, or that were still on their way when the broker stopped. */
   unconfirmed: number;
   /** Messages that a client did not get, because its queue was full. */
   droppedFull: number;

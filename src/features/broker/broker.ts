@@ -199,12 +199,10 @@ export class Broker implements PacketOwner {
 
   /** Hands the sessions over, disconnects every client and stops. Idempotent. */
   stop(): Promise<void> {
-    const { clock, limits } = this.#deps;
     this.#sysTopics.stop();
     this.#endLate?.();
     this.#parts.sessions.endWaits();
-    for (const connection of this.#closed.values()) connection.endWait('stop');
-    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
+    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context));
   }
 
   async #whenReadyOrLate(): Promise<void> {
@@ -249,6 +247,7 @@ export class Broker implements PacketOwner {
       gate: this.#deps.gate,
       users,
       devices: this.#deps.devices,
+      unfinished: new Set(),
       drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),

@@ -6,8 +6,7 @@ import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Admitted, Verdict } from './access/admitted.js';
-import type { AskedRights } from './access/asked-rights.js';
-import { AskingConnection } from './access/asking-connection.js';
+import { AskingConnection, type AskingDeps } from './access/asking-connection.js';
 import { MessageThrottle } from './access/message-throttle.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
@@ -229,11 +228,11 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    this.#closed.get(toClosedKey(connect.user, clientId))?.endWait('takeover');
+    this.#closed.get(toClosedKey(connect.user, clientId))?.endWait();
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
     const throttle = MessageThrottle.find({ context, holding, clientId, tenant });
-    const asking = (asked ?? throttle) && this.#createAsking(asked, throttle, level, holding);
+    const asking = (asked ?? throttle) && this.#createAsking({ asked, throttle, level }, clientId, holding);
     const client = new BrokerClient({
       context,
       connection: asking ?? connection,
@@ -282,14 +281,13 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #createAsking(
-    asked: AskedRights | undefined,
-    throttle: MessageThrottle | undefined,
-    level: MqttLevel,
+    { asked, throttle, level }: Pick<AskingDeps, 'asked' | 'throttle' | 'level'>,
+    clientId: string,
     holding: Holding,
   ): AskingConnection {
     const count = (bytes: number): void => holding.add('connections', 0, bytes);
     asked?.countWith(count);
-    const { limits, clock } = this.#context;
+    const { limits, clock, reports } = this.#context;
     const toRealTopic = (topic: string): string =>
       (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
     const topicAliasMax = level === 5 ? limits.topicAliasMax : 0;
@@ -303,6 +301,7 @@ export class ClientHandshake implements PacketHandlers {
       filtersMax,
       toRealTopic,
       count,
+      onDropped: () => reports.add('messagesRefused', clientId, droppedText),
       mount: this.#mount,
     });
   }
@@ -405,6 +404,9 @@ function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>)
   if (fault === 'version') return codes.versionUnsupported;
   return fault === 'malformed' ? codes.malformed : codes.protocolError;
 }
+
+const droppedText =
+  'its connection ended while the message waited for messagesPerSecondMax, the time slice of its tenant, its rights or an earlier message';
 
 const unavailable: Verdict = { kind: 'refused', reason: 'unavailable' };
 

@@ -345,7 +345,7 @@ export class IncomingMessages {
 
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
-    if (answer.qos === 0) this.#isHeld = true;
+    if (answer.qos === 0) this.#hold(true);
     else if (this.#pending === undefined) this.#pending = [answer];
     else this.#pending.push(answer);
     if (this.#cancelWatch === undefined) this.#watch();
@@ -358,11 +358,18 @@ export class IncomingMessages {
     void outcome.then((code) => this.#onOutcome(answers, code));
   }
 
+  #hold(isHeld: boolean): void {
+    const { context, session } = this.#deps;
+    this.#isHeld = isHeld;
+    if (isHeld) context.unfinished.add(session);
+    else context.unfinished.delete(session);
+  }
+
   #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
     if (this.#awaited?.answers === answers) this.#awaited = undefined;
     for (const answer of answers) {
       answer.code = code;
-      if (answer.qos === 0) this.#isHeld = false;
+      if (answer.qos === 0) this.#hold(false);
       if (answer.isPlain) this.#deps.device?.onPlainMessage(answer, code);
       if (code >= 0x80) this.#report(answer.topic, code);
     }

@@ -21,6 +21,8 @@ export interface AskingDeps {
   readonly toRealTopic: (topic: string) => string;
   /** Counts the bytes of the heap by which it grows or shrinks. */
   readonly count: (bytes: number) => void;
+  /** Called for each message that still waits when the connection is given up. */
+  readonly onDropped: () => void;
   readonly mount?: TopicMount | undefined;
 }
 
@@ -104,7 +106,11 @@ export class AskingConnection implements PacketConnection {
       return 'stop';
     }
     const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
-    if (isNext && this.#count(bytes)) return this.#give(bytes, false);
+    if (isNext && this.#count(bytes)) {
+      const answer = this.#give(bytes, false);
+      // Nobody sends the packets behind a QoS 0 message again, so they must wait here, where they outlast the connection.
+      return answer === 'wait' && ((bytes[0] ?? 0) & 0xf6) === 0x30 ? 'more' : answer;
+    }
     this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
     this.#heldBytes += bytes.length;
     this.#deps.count(heldCost);
@@ -120,14 +126,15 @@ export class AskingConnection implements PacketConnection {
     this.#settle();
   }
 
-  /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit. */
+  /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit, and drops the rest. */
   skipTurns(cause: 'takeover' | 'stop'): void {
     this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
+    if (cause === 'stop' && this.isHolding) this.#giveUp();
   }
 
-  /** Ends a closed connection that still waits for the rate. */
-  endWait(cause: 'takeover' | 'stop'): void {
-    this.skipTurns(cause);
+  /** Ends a closed connection that still waits for the rate, because its client has connected again. */
+  endWait(): void {
+    this.skipTurns('takeover');
     if (this.#state === 'throttled') this.#giveUp();
   }
 
@@ -164,7 +171,8 @@ export class AskingConnection implements PacketConnection {
 
   #stop(): void {
     this.#state = 'over';
-    this.#deps.throttle?.drop(this.#held);
+    this.#deps.throttle?.cancelWait();
+    for (const { bytes } of this.#held) if ((bytes[0] ?? 0) >> 4 === 3) this.#deps.onDropped();
     this.#deps.count(-heldCost * this.#held.length);
     this.#held.length = 0;
     this.#settle();

@@ -87,18 +87,13 @@ export class MessageThrottle {
     this.#pause.pass();
   }
 
-  /** Ends the wait, gives its part of the rate back, and reports the messages that are dropped. */
-  drop(packets: readonly { readonly bytes: Uint8Array }[]): void {
+  /** Ends the wait, and gives its part of the rate back. */
+  cancelWait(): void {
     if (this.#pause === undefined) return;
-    const { context, holding, clientId } = this.#deps;
+    const { holding } = this.#deps;
     this.#pause.cancel();
     this.#pause = undefined;
     holding.usage.spendMessage(holding.payer, -1);
-    const why =
-      'its connection ended while the message waited for messagesPerSecondMax, or for the time slice of its tenant';
-    for (const { bytes } of packets) {
-      if ((bytes[0] ?? 0) >> 4 === 3) context.reports.add('messagesRefused', clientId, why);
-    }
   }
 
   #wait(waitMs: number, onDue: () => void): void {

@@ -102,8 +102,8 @@ describe('messagesPerSecondMax at the broker', () => {
 
   it('publishes no will when the broker stops while a DISCONNECT waits', async () => {
     const { fixture, topics, publishAndClose } = await start();
-    for (const name of 'ab') await publishAndClose(name, name);
+    for (const name of 'abcde') await publishAndClose(name, name);
     await fixture.simulator.settle(fixture.broker.stop(), 5000);
-    assert.deepEqual(topics, ['a']);
+    assert.deepEqual([topics, fixture.broker.counters.messagesRefused], [['a', 'b', 'c'], 2]);
   });
 });
