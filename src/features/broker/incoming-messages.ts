@@ -345,7 +345,7 @@ export class IncomingMessages {
 
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
   #answerLater(answer: AwaitedAnswer, outcome: Promise<number>): void {
-    if (answer.qos === 0) this.#hold(true);
+    if (answer.qos === 0) this.#hold();
     else if (this.#pending === undefined) this.#pending = [answer];
     else this.#pending.push(answer);
     if (this.#cancelWatch === undefined) this.#watch();
@@ -358,18 +358,22 @@ export class IncomingMessages {
     void outcome.then((code) => this.#onOutcome(answers, code));
   }
 
-  #hold(isHeld: boolean): void {
-    const { context, session } = this.#deps;
-    this.#isHeld = isHeld;
-    if (isHeld) context.unfinished.add(session);
-    else context.unfinished.delete(session);
+  #hold(): void {
+    this.#isHeld = true;
+    this.#deps.context.unfinished.add(this.#deps.session);
+  }
+
+  /** Returns false if the broker has stopped, and has reported the message already. */
+  #release(): boolean {
+    this.#isHeld = false;
+    return this.#deps.context.unfinished.delete(this.#deps.session);
   }
 
   #onOutcome(answers: readonly AwaitedAnswer[], code: number): void {
     if (this.#awaited?.answers === answers) this.#awaited = undefined;
     for (const answer of answers) {
       answer.code = code;
-      if (answer.qos === 0) this.#hold(false);
+      if (answer.qos === 0 && !this.#release()) continue;
       if (answer.isPlain) this.#deps.device?.onPlainMessage(answer, code);
       if (code >= 0x80) this.#report(answer.topic, code);
     }

@@ -57,8 +57,8 @@ async function moveClients(
   const untilMs = clock.now() + backlogMs;
   while (staying.size + unfinished.size > 0 && clock.now() < untilMs) await pause(checkMs);
   for (const client of clients) close(client);
-  for (const { clientId } of unfinished)
-    reports.add('unconfirmed', clientId, 'it still waited when the broker stopped');
+  for (const { clientId } of unfinished) reports.add('unconfirmed', clientId, 'it still waited at the shutdown');
+  unfinished.clear();
 }
 
 /** The addresses of one kind of listener. A broker advertises its listeners with spaces between them, and may leave out `mqtt://`. */
