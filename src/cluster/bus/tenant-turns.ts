@@ -6,7 +6,10 @@ import { endTurnWith } from '../../core/time/slices.js';
 /** The deliveries of one tenant in a turn of the event loop. Each takes up to 20 µs, and one commit of the registry waits for several turns. */
 export const turnDeliveriesMax = 250;
 
-/** The same for the waiting messages of clients that connect again. They cannot wait for a later turn, so what is beyond this is dropped. */
+/** Code that runs for the first time takes ten times as long, so this time ends the time slice of a tenant too. */
+export const tenantSliceMs = 10;
+
+/** Like `turnDeliveriesMax`, for the waiting messages of clients that connect again. They cannot wait for a later turn, so what is beyond this is dropped. */
 export const takeoverDeliveriesMax = 4000;
 
 /** The deliveries of one tenant that other nodes have not answered. They must cover a round trip. */
@@ -17,6 +20,12 @@ export const keptDeliveryWeight = 10;
 
 /** A node that answers nothing holds the senders back for this long. Then they get another turn. */
 const remoteWaitMs = 1000;
+
+/** What a tenant has used of the present turn. */
+interface TimeSlice {
+  deliveries: number;
+  readonly sinceMs: number;
+}
 
 /** The deliveries of a tenant that other nodes have not answered. */
 interface RemoteDeliveries {
@@ -34,21 +43,29 @@ interface RemoteDeliveries {
 export class TenantTurns {
   readonly #clock: Clock;
   readonly #remote = new Map<string, RemoteDeliveries>();
-  readonly #counts = new Map<string, number>();
+  readonly #slices = new Map<string, TimeSlice>();
   /** Senders wait only while the turn of their tenant is used up, so a new one cannot overtake them. */
   readonly #waiting = new Map<string, Set<() => void>>();
   /** Work that the node has accepted already. No set is empty. */
   readonly #works = new Map<string, Set<() => void>>();
   /** Works and senders are first in turns, so that neither starves the other. */
   #areWorksFirst = false;
+  #hasSkipped = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   count(tenant: string, deliveries: number): void {
-    if (this.#counts.size === 0) endTurnWith(this.#clock, this.#renew);
-    this.#counts.set(tenant, (this.#counts.get(tenant) ?? 0) + deliveries);
+    if (this.#slices.size === 0) endTurnWith(this.#clock, this.#renew);
+    const slice = this.#slices.get(tenant);
+    if (slice === undefined) this.#slices.set(tenant, { deliveries, sinceMs: this.#clock.now() });
+    else slice.deliveries += deliveries;
+  }
+
+  /** The deliveries of a tenant in this turn. */
+  countOf(tenant: string): number {
+    return this.#slices.get(tenant)?.deliveries ?? 0;
   }
 
   /** Counts deliveries that another node or a sink has to answer. Returns what MUST be called once, when it has answered or never will. */
@@ -64,8 +81,10 @@ export class TenantTurns {
   }
 
   /** This turn has no capacity left. */
-  isFull(tenant: string, deliveriesMax: number = turnDeliveriesMax): boolean {
-    return (this.#counts.get(tenant) ?? 0) >= deliveriesMax;
+  isFull(tenant: string): boolean {
+    const slice = this.#slices.get(tenant);
+    if (slice === undefined) return false;
+    return slice.deliveries >= turnDeliveriesMax || this.#clock.now() - slice.sinceMs >= tenantSliceMs;
   }
 
   /** The senders must wait. */
@@ -110,7 +129,11 @@ export class TenantTurns {
   }
 
   readonly #renew = (): void => {
-    this.#counts.clear();
+    const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
+    // This turn is long enough without a second time slice.
+    this.#hasSkipped = !this.#hasSkipped && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
+    if (this.#hasSkipped) return endTurnWith(this.#clock, this.#renew);
+    this.#slices.clear();
     for (const [tenant, remote] of this.#remote) {
       if (remote.count >= remoteDeliveriesMax && !remote.isOverdue) continue;
       remote.cancelWait?.();

@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
-import { remoteDeliveriesMax, TenantTurns, turnDeliveriesMax } from '../../../src/cluster/bus/tenant-turns.js';
-import { after } from '../../../src/core/clock.js';
+import {
+  remoteDeliveriesMax,
+  tenantSliceMs,
+  TenantTurns,
+  turnDeliveriesMax,
+} from '../../../src/cluster/bus/tenant-turns.js';
+import { after, type Clock } from '../../../src/core/clock.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
 describe('the turns of tenants', () => {
@@ -37,6 +42,33 @@ describe('the turns of tenants', () => {
     for (const name of ['w4', 'w5']) turns.run('acme', fill(name));
     await clock.runAsync(100);
     assert.deepEqual(order, ['w1', 'w2', 's1', 'w3', 's2', 'w4', 'w5']);
+  });
+
+  it('end with their time too, and a long one is not followed by a second one in the same turn', () => {
+    const simulator = new Simulator({ seed: 1 });
+    const runs: (() => void)[] = [];
+    let spentMs = 0;
+    const clock: Clock = {
+      now: () => after(simulator.now(), spentMs),
+      wallMs: () => simulator.wallMs(),
+      setTimer: (at, fire) => simulator.setTimer(at, fire),
+      afterTurn: (run) => void runs.push(run),
+    };
+    const turns = new TenantTurns(clock);
+    let doneCount = 0;
+    const slowWork = (): void => {
+      turns.count('acme', 1);
+      spentMs += 2 * tenantSliceMs;
+      doneCount += 1;
+    };
+    for (let left = 3; left > 0; left -= 1) turns.run('acme', () => slowWork());
+    assert.deepEqual([doneCount, turns.isUsedUp('zeta')], [1, false]);
+    const doneByTurn = Array.from({ length: 4 }, () => {
+      // The clock of Node.js has two rounds in each turn.
+      for (let round = 0; round < 2; round += 1) for (const run of runs.splice(0)) run();
+      return doneCount;
+    });
+    assert.deepEqual(doneByTurn, [1, 2, 2, 3]);
   });
 
   it('give a turn after the wait for a silent node, also if senders that never wait add deliveries just then', async () => {

@@ -82,7 +82,7 @@ export class MessageThrottle {
     const { context, tenant } = this.#deps;
     this.#skippedDeliveriesMax = deliveriesMax;
     if (this.#pause?.pass === undefined || tenant === undefined) return;
-    if (tenantTurnsOf(context.clock).isFull(tenant, deliveriesMax)) return;
+    if (tenantTurnsOf(context.clock).countOf(tenant) >= deliveriesMax) return;
     this.#pause.cancel();
     this.#pause.pass();
   }
@@ -112,7 +112,7 @@ export class MessageThrottle {
     const { context, tenant } = this.#deps;
     if (tenant === undefined) return true;
     const turns = tenantTurnsOf(context.clock);
-    if (!turns.isUsedUp(tenant) || !turns.isFull(tenant, this.#skippedDeliveriesMax)) {
+    if (!turns.isUsedUp(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
       // A message without receivers counts too, or all that have waited would pass in one turn.
       turns.count(tenant, 1);
       return true;
