@@ -107,7 +107,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
     const { clusterParts, environment } = hostOf(site.plant.node('c'));
     const { bypass } = clusterParts.bus;
-    const { findMember } = bypass;
+    const findMember = bypass.findMember.bind(bypass);
     let [count, turnMax] = [0, 0];
     const counting: typeof findMember = (...choice) => {
       if (count === 0) environment.clock.afterTurn(() => (count = 0));
@@ -126,7 +126,7 @@ describe('the work that a client of a tenant causes for the rules of another nod
     const [client, out] = [await connect(user, 'one'), watch('a', '/out')];
     const errors = new Set<unknown>();
     let refusedCount = 0;
-    const { from } = ClusterError;
+    const from = ClusterError.from.bind(ClusterError);
     // The queue of a sink passes each failure through this function.
     ClusterError.from = (cause, code) => {
       if (cause instanceof ClusterError && cause.code === 'overloaded') {

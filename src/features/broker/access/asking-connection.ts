@@ -106,11 +106,7 @@ export class AskingConnection implements PacketConnection {
       return 'stop';
     }
     const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
-    if (isNext && this.#count(bytes)) {
-      const answer = this.#give(bytes, false);
-      // Nobody sends the packets behind a QoS 0 message again, so they must wait here, where they outlast the connection.
-      return answer === 'wait' && ((bytes[0] ?? 0) & 0xf6) === 0x30 ? 'more' : answer;
-    }
+    if (isNext && this.#count(bytes)) return this.#giveAtOnce(bytes);
     this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
     this.#heldBytes += bytes.length;
     this.#deps.count(heldCost);
@@ -192,6 +188,12 @@ export class AskingConnection implements PacketConnection {
     if (answer === 'stop') this.#stop();
     else if (answer === 'wait' && this.#state === 'ready') this.#state = 'waiting';
     return answer;
+  }
+
+  /** Nobody sends the packets behind a QoS 0 message again, so they must wait here, where they outlast the connection. */
+  #giveAtOnce(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
+    const answer = this.#give(bytes, false);
+    return answer === 'wait' && ((bytes[0] ?? 0) & 0xf6) === 0x30 ? 'more' : answer;
   }
 
   /** Drops all packets but a DISCONNECT, which decides about the will. */
