@@ -86,5 +86,9 @@ export const receiverResource = fields({
     cert: lateSecret(),
     /** The private key of `cert`. */
     key: lateSecret(),
+    /** The passphrase of `key`. */
+    passphrase: lateSecret(),
+    /** The list of revoked certificates, as PEM text. */
+    crl: lateSecret(),
   }),
 });

@@ -47,7 +47,7 @@ export function addressOf({ mail, telegram, webhook, slack, teams, dingtalk, wec
 
 function checkSecrets(settings: ReceiverSettings, isOfTenant: boolean): void {
   const { type, mail, webhook, dingtalk, tls } = settings;
-  const others = [mail?.user, mail?.password, dingtalk?.secret, tls?.ca, tls?.cert, tls?.key];
+  const others = [mail?.user, mail?.password, dingtalk?.secret, ...Object.values(tls ?? {})];
   for (const part of [addressOf(settings), ...others, ...Object.values(webhook?.headers ?? {})].flat()) {
     if (typeof part !== 'object') continue;
     if (isOfTenant) refuse(type, 'give the text itself, because a tenant reads no variable or file of a node');

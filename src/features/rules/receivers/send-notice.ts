@@ -6,7 +6,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
 import type { Secrets } from '../../../core/secrets.js';
 import { textToBytes } from '../../../core/text.js';
-import { type ConnectTls, isPem } from '../../../io/tls/tls-options.js';
+import { type ConnectTls, isPem, pemFields } from '../../../io/tls/tls-options.js';
 import type { HttpAnswer, RuleServices } from '../api/rule-services.js';
 import type { Alarm } from '../api/rule-state.js';
 import { toRetryAfter } from '../steps/retry-after.js';
@@ -142,12 +142,14 @@ function signForDingTalk(url: string, secret: string, { secrets, clock }: SendDe
 async function readTls({ tls }: ReceiverSettings, services: RuleServices): Promise<{ tls?: ConnectTls }> {
   if (tls === undefined) return {};
   const read: Record<string, string> = {};
-  for (const name of ['ca', 'cert', 'key'] as const) {
+  for (const name of [...pemFields, 'passphrase'] as const) {
     const given = tls[name];
     if (given === undefined) continue;
     read[name] = await new UsedSecrets(services).resolve(given);
     // Another text would be taken for a path, and a receiver may read only its secrets.
-    if (!isPem(read[name])) throw new ClusterError('invalid-options', `tls.${name} is no PEM text`);
+    if (name !== 'passphrase' && !isPem(read[name])) {
+      throw new ClusterError('invalid-options', `tls.${name} is no PEM text`);
+    }
   }
   return { tls: read };
 }

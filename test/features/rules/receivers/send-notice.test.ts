@@ -116,6 +116,7 @@ describe('the document of a receiver', () => {
     ["mail: { server: 'm.test', from: a@m.test, to: b@m.test }", /smtp:\/\/HOST/],
     ["slack: { url: '${RULE_URL}' }", /a tenant reads no variable/, 'acme'],
     [`{ slack: { ${url} }, tls: { key: { file: k } } }`, /a tenant reads no variable/, 'acme'],
+    [`{ slack: { ${url} }, tls: { passphrase: { file: k } } }`, /a tenant reads no variable/, 'acme'],
     [`webhook: { ${url}, headers: { Host: a } }`, /cannot set host/, 'acme'],
   ] as const) {
     it(`is refused with ${source}`, () => {
