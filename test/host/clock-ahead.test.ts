@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
-import { bootMs } from '../../src/core/time/clock-check.js';
+import { TokenList } from '../../src/console/access/token-list.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { SimFleet } from '../../src/features/devices/sim/sim-fleet.js';
 import { SimRules, textToRules } from '../../src/features/rules/sim/sim-rules.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
+import { tokenFolder } from '../../src/state/resources/api/token-folder.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { connect } from '../features/broker/cluster-fixture.js';
 import { LoneHistory } from '../features/history/embedded/lone-history.js';
@@ -80,6 +81,20 @@ const kinds: Record<string, () => Promise<Planned>> = {
     };
   },
 
+  async 'ends of tokens'() {
+    const { cluster, node } = await startNode(true);
+    const { registry, parts } = node;
+    const tokens = new TokenList({ ...parts, registry, readMarks: async () => () => Promise.resolve(undefined) });
+    const plan = (label: string): Promise<unknown> => {
+      const createdMs = parts.clock.wallMs();
+      const token = { user: 'anna', label, createdMs, expiresMs: createdMs + delayMs, hash: `${'A'.repeat(43)}=` };
+      return cluster.settle(registry.put(`${tokenFolder}/${label}`, JSON.stringify(token)));
+    };
+    const isDue = async (label: string): Promise<boolean> =>
+      (await cluster.settle(tokens.read())).living.every(({ id }) => id !== label);
+    return { cluster, plan, isDue };
+  },
+
   async 'delayed MQTT messages'() {
     const { brokers, cluster, isDue } = await startBroker();
     const client = await connect(brokers, 'a', { clientId: 'sender' });
@@ -146,20 +161,15 @@ const kinds: Record<string, () => Promise<Planned>> = {
   },
 };
 
-/** What lets node a know better than its clock. */
-const witnesses: Record<string, (cluster: SimCluster, options?: NodeOptions) => Promise<unknown>> = {
-  'two other machines': (cluster, options) =>
-    cluster.settle(Promise.all(['b', 'c'].map((name) => cluster.start(name, { ...options, seeds: ['a:7700'] })))),
-  'its own former time @slow': (cluster) => cluster.pass(bootMs),
-};
+const witnesses = { 'two other machines': ['b', 'c'], 'the only other machine @slow': ['b'] };
 
-for (const [witness, prepare] of Object.entries(witnesses)) {
+for (const [witness, others] of Object.entries(witnesses)) {
   describe(`a node whose clock is a year ahead of ${witness}`, function clockAhead() {
     this.timeout(120_000);
 
     async function doubt(cluster: SimCluster, options?: NodeOptions): Promise<(offsetMs: number) => void> {
       cluster.doubtsJumps = true;
-      await prepare(cluster, options);
+      await cluster.settle(Promise.all(others.map((name) => cluster.start(name, { ...options, seeds: ['a:7700'] }))));
       await cluster.pass(1000);
       return (offsetMs) => cluster.network.machine('a').loop.setWallClock(offsetMs);
     }

@@ -180,7 +180,7 @@ describe('a jump of the clock by a year', function clockJumps() {
           loop.setWallClock(nextMs);
         }
         await cluster.pass(70_000);
-        // A node that is alone and has just started stamps by a clock that jumps ahead.
+        // A node that is alone stamps by a clock that jumps ahead.
         const isPostponed = name === 'delayed messages' && jumpMs > 0;
         assert.deepEqual((await use.list()).map(String).toSorted(), isPostponed ? ['before'] : ['before', 'during']);
       });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { cautiousMs } from '../../src/core/time/cautious-time.js';
-import { bootMs, probationMs } from '../../src/core/time/clock-check.js';
+import { probationMs } from '../../src/core/time/clock-check.js';
 import { SimBrokers } from '../../src/features/broker/sim/sim-brokers.js';
 import { operationsContract } from '../../src/features/operations/operations-contract.js';
 import { concernsOf } from '../../src/host/concerns.js';
@@ -146,12 +146,13 @@ describe('a node with a wrong clock', function wrongClock() {
   }
 
   it('says what a clock that is ahead affects, with and without a majority against it', async () => {
-    const [three, settled] = [await startThree(true), await startAlone()];
-    await settled.pass(bootMs);
+    const [three, two] = [await startThree(true), Object.assign(new SimCluster(1, ['a', 'b']), { doubtsJumps: true })];
+    await two.startAll(alone);
+    await two.pass(10_000);
     const cases = [
       [three, hourMs, /ahead of most machines.*judges age and expiry by their time.*stamps/],
       [three, yearMs, /ahead of most machines. The node stamps, plans and deletes by the earlier time$/],
-      [settled, yearMs, /ahead of the last time.*by the earlier time for now.*restart/],
+      [two, yearMs, /ahead of the last time.*by the earlier time for now.*restart/],
       [await startAlone(), yearMs, /ahead of the last time.*can seem expired/],
     ] as const;
     for (const [cluster, aheadMs, text] of cases) {

@@ -2,6 +2,8 @@ import type { Clock } from '../clock.js';
 
 /** Clocks that are closer than this agree, and a smaller step is no jump. */
 const toleranceMs = 60_000;
+/** By this much the delay of an answer can falsify a vote on a healthy network. */
+const voteDelayMs = 1000;
 /** A clock that has jumped is believed when it has stayed for this long. The time of another machine counts as long after it was read. */
 export const probationMs = 3_600_000;
 /** The same while half of all clocks have not followed the jump: nobody knows which half is right, so the operator gets time. */
@@ -12,8 +14,6 @@ const downtimeMsMax = 86_400_000;
 export const lagMsMax = 86_400_000;
 /** A jump beyond this is hardly a suspend or a downtime. */
 export const farMs: number = 90 * 86_400_000;
-/** Until a node has run for this long, a jump ahead is likely to be NTP that sets the clock of a machine without a battery. */
-export const bootMs = 600_000;
 /** The start of 2025. A clock before it was never set, so it gives no vote, and setting it is no jump. */
 const unsetMs = 1_735_689_600_000;
 
@@ -62,9 +62,10 @@ export class ClockCheck {
   /** A jump whose probation runs. Later jumps ahead wait behind it, so that a machine that often sleeps still gets on. */
   #next: { readonly baseMs: number; readonly since: number } | undefined;
   #hasJumped = false;
-  /** The clock has jumped away from a time that it had kept for `bootMs`, or that another machine had too. */
-  #hasLeftProven = false;
-  readonly #startedAt: number;
+  /** The clock has jumped away from a time that another machine had too. */
+  #hasLeftShared = false;
+  /** The last wall time that a majority has confirmed, or else the end of the last run. A majority that is far before it has gone back. */
+  #reachedMs = -Infinity;
   #checkedAt: number;
   /** The base of stamps. It is the own one, unless that is far from a better one. */
   #stampMs: number;
@@ -77,7 +78,7 @@ export class ClockCheck {
     this.#clock = clock;
     this.#isTimeFake = isTimeFake;
     this.#onJump = onJump;
-    this.#startedAt = this.#checkedAt = clock.now();
+    this.#checkedAt = clock.now();
     this.#ownMs = this.#believedMs = this.#stampMs = clock.wallMs() - this.#checkedAt;
   }
 
@@ -141,6 +142,7 @@ export class ClockCheck {
     // The downtime is unknown after a jump, so the old times go on from where they were.
     const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
     this.#believedMs = believedMs + shiftMs;
+    this.#reachedMs = believedMs;
     this.#plainFromMs = Infinity;
     if (!differ(wallMs, believedMs)) return;
     // Downtime counts, or a program that runs for seconds would never get on. But one start alone ends no probation.
@@ -168,15 +170,18 @@ export class ClockCheck {
     const ownMs = this.#clock.wallMs() - now;
     const hasJumped = differ(ownMs, this.#ownMs);
     this.#hasJumped ||= hasJumped;
-    this.#hasLeftProven ||= hasJumped && this.#isProven(now);
+    this.#hasLeftShared ||= hasJumped && this.#isShared();
     this.#ownMs = ownMs;
     this.#checkedAt = now;
     if (now >= this.#votesEndAt) this.#count();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const agreedMs = this.#findAgreed();
     const leadMs = this.#findLeadMs(agreedMs);
-    // A clock that was ahead has been corrected.
-    if (ownMs < this.#believedMs && agreedMs !== undefined && !differ(ownMs, agreedMs)) this.#believedMs = ownMs;
+    if (agreedMs !== undefined && !differ(ownMs, agreedMs)) {
+      this.#reachedMs = ownMs + now;
+      // A clock that was ahead has been corrected.
+      this.#believedMs = Math.min(this.#believedMs, ownMs);
+    }
     this.#believe(now);
     this.#stampMs = this.#chooseStampMs(agreedMs, leadMs);
     const isOwn = this.#stampMs === ownMs;
@@ -185,19 +190,20 @@ export class ClockCheck {
     if (hasJumped) this.#onJump();
   }
 
-  #isProven(now: number): boolean {
+  #isShared(): boolean {
     const own = this.#ownMs;
-    if (differ(own, this.#believedMs)) return false;
-    return now - this.#startedAt >= bootMs || this.#bases.some((baseMs) => !differ(baseMs, own));
+    return !differ(own, this.#believedMs) && this.#bases.some((baseMs) => !differ(baseMs, own));
   }
 
   #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
     const own = this.#ownMs;
-    // The believed time goes on smoothly, while each new vote has another delay.
     const isBelieved = agreedMs === undefined || !differ(agreedMs, this.#believedMs);
-    const betterMs = isBelieved ? this.#believedMs : agreedMs;
-    // A stamp that is too early loses data, so setting it back needs more evidence: a suspend or a downtime is not enough.
-    const isAhead = leadMs > lagMsMax || (isBelieved && this.#hasLeftProven && own - betterMs > farMs);
+    // The believed time goes on smoothly, while each new vote has another delay. But after a restart it can lack the downtime.
+    const isClose = agreedMs === undefined || Math.abs(agreedMs - this.#believedMs) <= voteDelayMs;
+    const betterMs = isClose ? this.#believedMs : agreedMs;
+    // A stamp that is too early loses data, so setting it back needs other machines, and none that have lost their time in a reboot.
+    const isOutvoted = leadMs > lagMsMax && this.#reachedMs - (betterMs + this.#checkedAt) <= lagMsMax;
+    const isAhead = isOutvoted || (isBelieved && this.#hasLeftShared && own - betterMs > farMs);
     return (isAhead || betterMs - own > lagMsMax) && !this.#isTimeFake() ? betterMs : own;
   }
 
@@ -245,7 +251,7 @@ export class ClockCheck {
     if (!differ(own, this.#believedMs) || this.#believedMs + now < unsetMs || this.#isTimeFake()) {
       this.#believedMs = own;
       this.#next = undefined;
-      this.#hasJumped = this.#hasLeftProven = false;
+      this.#hasJumped = this.#hasLeftShared = false;
     } else this.#next ??= { baseMs: own, since: now };
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { toMonotonicMs, toWallMs } from '../../../src/core/clock.js';
-import { bootMs, ClockCheck, probationMs } from '../../../src/core/time/clock-check.js';
+import { ClockCheck, probationMs } from '../../../src/core/time/clock-check.js';
 
 const minuteMs = 60_000;
 const hourMs = 3_600_000;
@@ -189,31 +189,50 @@ describe('the check of a clock', () => {
     }
   });
 
-  it('stamps by the former time for an hour after a jump far ahead, and for a day beside one earlier machine', () => {
-    for (const [holdsMs, othersMs] of [[hourMs, []] as const, [dayMs, [0]] as const]) {
-      const machine = new Machine();
-      machine.run(othersMs.length === 0 ? bootMs : 0, ...othersMs);
-      machine.offsetMs = yearMs;
-      assert.equal(machine.stampErrorMs, 0);
-      machine.run(holdsMs - 1, ...othersMs);
-      assert.deepEqual([machine.stampErrorMs, machine.check.doubtMs(0), machine.check.isFarAhead()], [0, 0, false]);
-      machine.run(1, ...othersMs);
-      assert.equal(machine.stampErrorMs, yearMs);
+  it('stamps by the former time for a day after a jump far ahead that the only other machine has not made', () => {
+    const machine = new Machine();
+    machine.run(0, 0);
+    machine.offsetMs = yearMs;
+    assert.equal(machine.stampErrorMs, 0);
+    machine.run(dayMs - 1, 0);
+    assert.deepEqual([machine.stampErrorMs, machine.check.doubtMs(0), machine.check.isFarAhead()], [0, 0, false]);
+    machine.run(1, 0);
+    assert.equal(machine.stampErrorMs, yearMs);
+  });
+
+  it('keeps its stamps if most machines come back from a power cut with the date of their image', () => {
+    const [running, restarted] = [new Machine(), new Machine()];
+    running.run(hourMs, 0, 0);
+    restarted.restart(minuteMs);
+    for (const machine of [running, restarted]) {
+      machine.run(2 * dayMs, -yearMs, -yearMs);
+      assert.deepEqual([machine.stampErrorMs, machine.check.fault?.kind], [0, 'outvoted']);
     }
   });
 
-  it('does not set stamps back after a suspend, a downtime, a restart, or a clock that is set after the boot', () => {
+  it('stamps by most machines if it has jumped ahead of them, also while it was off', () => {
+    const [running, restarted] = [new Machine(), new Machine()];
+    for (const machine of [running, restarted]) machine.run(hourMs, 0, 0);
+    running.offsetMs = 30 * dayMs;
+    restarted.restart(minuteMs, yearMs);
+    for (const machine of [running, restarted]) {
+      machine.run(2 * dayMs, 0, 0);
+      assert.equal(machine.stampErrorMs, 0);
+    }
+  });
+
+  it('does not set stamps back after a suspend, a downtime, a restart, or a clock that NTP sets late', () => {
     const changes: Record<string, (machine: Machine) => unknown> = {
-      suspend: (machine) => (machine.run(bootMs, 0, 0), (machine.trueMs += 30 * dayMs)),
-      downtime: (machine) => (machine.run(bootMs), machine.restart(yearMs)),
+      suspend: (machine) => (machine.run(hourMs, 0, 0), (machine.trueMs += 30 * dayMs)),
+      downtime: (machine) => (machine.run(hourMs), machine.restart(yearMs)),
       'a small step after a downtime': (machine) => {
         machine.restart(yearMs, -hourMs);
-        machine.run(bootMs);
+        machine.run(0, -hourMs);
         machine.offsetMs = 0;
       },
-      restart: (machine) => (machine.run(bootMs), (machine.trueMs += yearMs), machine.run(0), machine.restart(0)),
-      boot: (machine) => (machine.run(bootMs - 1), (machine.trueMs += yearMs)),
-      'a jump that others confirm': (machine) => (machine.run(bootMs), (machine.trueMs += yearMs), machine.run(0, 0)),
+      restart: (machine) => (machine.run(hourMs, 0), (machine.trueMs += yearMs), machine.run(0), machine.restart(0)),
+      'a jump of a node that is alone': (machine) => (machine.run(dayMs), (machine.trueMs += yearMs)),
+      'a jump that others confirm': (machine) => (machine.run(0, 0), (machine.trueMs += yearMs), machine.run(0, 0)),
     };
     for (const [name, change] of Object.entries(changes)) {
       const machine = new Machine();
