@@ -167,12 +167,18 @@ describe('the check of a clock', () => {
     assert.equal(far.stampErrorMs, -yearMs);
   });
 
-  it('stamps by other machines only if most clocks agree on a later time', () => {
+  it('stamps by other machines only if most clocks agree on a time that differs by more than a day', () => {
     const cases: readonly (readonly [errorMs: number, ownMs: number, ...othersMs: number[]])[] = [
       [0, -yearMs, 0, 0],
       [0, 0, yearMs],
       [0, 0, 30 * dayMs, yearMs],
-      [0, 0, -yearMs, -yearMs],
+      [0, yearMs, 0, 0],
+      [0, 2 * dayMs, 0, 0],
+      [dayMs, dayMs, 0, 0],
+      [0, 0, -yearMs],
+      [0, 0, -yearMs, -30 * dayMs],
+      [0, 0, 0, -yearMs, -yearMs],
+      [-yearMs, 0, -yearMs, -yearMs],
       [0, 0, 0, yearMs, yearMs],
       [-yearMs, -yearMs, 0],
     ];
@@ -183,9 +189,62 @@ describe('the check of a clock', () => {
     }
   });
 
+  it('stamps by the former time for a day after a jump far ahead that the only other machine has not made', () => {
+    const machine = new Machine();
+    machine.run(0, 0);
+    machine.offsetMs = yearMs;
+    assert.equal(machine.stampErrorMs, 0);
+    machine.run(dayMs - 1, 0);
+    assert.deepEqual([machine.stampErrorMs, machine.check.doubtMs(0), machine.check.isFarAhead()], [0, 0, false]);
+    machine.run(1, 0);
+    assert.equal(machine.stampErrorMs, yearMs);
+  });
+
+  it('keeps its stamps if most machines come back from a power cut with the date of their image', () => {
+    const [running, restarted] = [new Machine(), new Machine()];
+    running.run(hourMs, 0, 0);
+    restarted.restart(minuteMs);
+    for (const machine of [running, restarted]) {
+      machine.run(2 * dayMs, -yearMs, -yearMs);
+      assert.deepEqual([machine.stampErrorMs, machine.check.fault?.kind], [0, 'outvoted']);
+    }
+  });
+
+  it('stamps by most machines if it has jumped ahead of them, also while it was off', () => {
+    const [running, restarted] = [new Machine(), new Machine()];
+    for (const machine of [running, restarted]) machine.run(hourMs, 0, 0);
+    running.offsetMs = 30 * dayMs;
+    restarted.restart(minuteMs, yearMs);
+    for (const machine of [running, restarted]) {
+      machine.run(2 * dayMs, 0, 0);
+      assert.equal(machine.stampErrorMs, 0);
+    }
+  });
+
+  it('does not set stamps back after a suspend, a downtime, a restart, or a clock that NTP sets late', () => {
+    const changes: Record<string, (machine: Machine) => unknown> = {
+      suspend: (machine) => (machine.run(hourMs, 0, 0), (machine.trueMs += 30 * dayMs)),
+      downtime: (machine) => (machine.run(hourMs), machine.restart(yearMs)),
+      'a small step after a downtime': (machine) => {
+        machine.restart(yearMs, -hourMs);
+        machine.run(0, -hourMs);
+        machine.offsetMs = 0;
+      },
+      restart: (machine) => (machine.run(hourMs, 0), (machine.trueMs += yearMs), machine.run(0), machine.restart(0)),
+      'a jump of a node that is alone': (machine) => (machine.run(dayMs), (machine.trueMs += yearMs)),
+      'a jump that others confirm': (machine) => (machine.run(0, 0), (machine.trueMs += yearMs), machine.run(0, 0)),
+    };
+    for (const [name, change] of Object.entries(changes)) {
+      const machine = new Machine();
+      change(machine);
+      assert.equal(machine.stampErrorMs, 0, name);
+      assert.ok(machine.check.doubtMs(0) >= 30 * dayMs, name);
+    }
+  });
+
   it('judges by an earlier time only if most clocks agree on it', () => {
     const cases: readonly (readonly [leadMs: number, ownMs: number, ...othersMs: number[]])[] = [
-      [yearMs, yearMs, 0, 0],
+      [0, yearMs, 0, 0],
       [hourMs, hourMs, 0, 0],
       [0, 0, -yearMs],
       [0, 0, -yearMs, 0],
