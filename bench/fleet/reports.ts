@@ -14,8 +14,9 @@ const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')
 /** Each device reports once in a round. */
 const roundSeconds = process.argv.includes('--smoke') ? 6 : 90;
 const rate = count / roundSeconds;
-/** A tenth of the open files of a process stays free for its data and its peers. */
-const socketsMax = 0.9 * Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
+const filesMax = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]);
+/** A node refuses clients that would take its last 1,024 files, or its last quarter, and its data and peers need some more. */
+const socketsMax = filesMax - Math.min(2000, filesMax / 3);
 const shardCount = Math.ceil(count / socketsMax);
 /** The others must have capacity for the devices of the killed node. */
 const nodeCount = Math.max(3, shardCount + 1);
@@ -38,15 +39,19 @@ async function measure(nodes: Nodes) {
   const startMs = performance.now();
   const shards = await connect(nodes);
   const connectS = Math.round((performance.now() - startMs) / 1000);
-  await runRound(shards, 0);
+  showProgress(`${count} devices are connected to ${nodeCount} nodes`, nodes);
+  showProgress(`the first round has a p99 of ${(await runRound(shards, 0)).p99Ms} ms`, nodes);
   const readEach = (): number[] => nodes.pids().map((pid) => readCpuUs([pid]));
   const before = readEach();
   const calm = await runRound(shards, 0);
   const usedUs = readEach().map((after, index) => after - (before[index] ?? 0));
   const [totalUs, memoryMiB] = [usedUs.reduce((sum, one) => sum + one), Math.round(readMemoryMiB(nodes.pids()))];
+  showProgress(`the second round has a p99 of ${calm.p99Ms} ms, ${Math.round(totalUs / count)} us a report`, nodes);
   const wiping = pause(roundSeconds * 200).then(() => nodes.wipeLeader(roundSeconds * 200));
   const [killed] = await Promise.all([runRound(shards, 1), wiping]);
+  showProgress(`the round with the kill has a p99 of ${killed.p99Ms} ms`, nodes);
   await nodes.untilSettled();
+  showProgress('all slots have their replicas', nodes);
   const sent: Sent = { count: 3 * count, devices: count, firstHot: 1 };
   await nodes.keepers[0].ask('check', sent, 600_000);
   const ends = await Promise.all(shards.map((shard) => shard.ask<Progress>('finish', undefined, 120_000)));
@@ -63,6 +68,12 @@ async function measure(nodes: Nodes) {
     killMaxMs: killed.maxMs,
     brokenConnections: ends.reduce((sum, { broken }) => sum + broken, 0),
   };
+}
+
+/** A run takes many minutes, and one that fails late should still leave its figures. */
+function showProgress(text: string, { pids }: Nodes): void {
+  const used = `${Math.round(readCpuUs(pids()) / 1e6)} s of CPU time, ${Math.round(readMemoryMiB(pids()))} MiB`;
+  console.error(`${Math.round(process.uptime())} s: ${text}; the running nodes: ${used}`);
 }
 
 /** One process after the other, so that the nodes see no more connects at once than in the other benches. */

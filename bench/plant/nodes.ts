@@ -22,6 +22,8 @@ export interface Nodes {
 
 /** Each look makes a node write out all its metrics, which would slow down its start. */
 const settlePollMs = 250;
+/** A wiped node gets the records of a large fleet while its devices reconnect, and all nodes share the machine. */
+const patienceMs = 600_000;
 
 /** The crew ends them. */
 export async function startNodes(
@@ -33,13 +35,15 @@ export async function startNodes(
     const name = `n${index}`;
     const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name), hasHistory };
     const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
-    return (await crew.add(spec)).agent;
+    const agent = crew.prepare(name, spec.nodeFlags);
+    await crew.create(agent, spec, patienceMs);
+    return agent;
   };
   const keepers = (await Promise.all(ports.map((_, index) => add(index)))) as [Agent, ...Agent[]];
   await keepers[0].ask('apply');
   const isSettled = async (): Promise<boolean> =>
     (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
-  const untilSettled = (): Promise<void> => until('the copies', isSettled, 120_000, settlePollMs);
+  const untilSettled = (): Promise<void> => until('the copies', isSettled, patienceMs, settlePollMs);
   await untilSettled();
   const findLeader = async (): Promise<number> => {
     const leader = await keepers[0].ask<string>('home');

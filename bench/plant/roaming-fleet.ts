@@ -92,6 +92,11 @@ export const roles: Roles = {
   },
 };
 
+/** Linux gives one address 28,000 connections to a port, and from half of that on it searches through 14,000 used ports for each further one. */
+function toOwnAddress(index: number): { readonly localAddress: string } {
+  return { localAddress: `127.${1 + (index >> 16)}.${(index >> 8) & 255}.${index & 255}` };
+}
+
 class Device {
   /** See `toPayload`. */
   firstHot = 0;
@@ -130,9 +135,9 @@ class Device {
   roam(step: number): void {
     this.#socket?.destroy();
     this.#isConnected = false;
-    const { ports } = this.#setup;
+    const { ports, shard } = this.#setup;
     const port = ports[(this.#index + step) % ports.length] ?? 0;
-    const socket = connect({ host: '127.0.0.1', port, noDelay: true });
+    const socket = connect({ host: '127.0.0.1', port, noDelay: true, ...(shard && toOwnAddress(this.#index)) });
     this.#socket = socket;
     const packets = parser().on('packet', (packet: Packet) => this.#take(packet));
     socket.on('data', (bytes: Buffer) => packets.parse(bytes));
