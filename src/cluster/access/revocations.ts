@@ -53,7 +53,10 @@ export interface RevokedSignal extends CancelToken {
 }
 
 /** The signal of a principal that only ends with its connection or request. */
-export const neverRevoked: RevokedSignal = { cancelled: false, reason: undefined, listen: () => () => undefined };
+export const neverRevoked: RevokedSignal = { cancelled: false, reason: undefined, listen: () => ignore };
+
+/** One function for all listeners, because each connection keeps what it gets. */
+function ignore(): void {}
 
 /** A signal that ends with the first of two. */
 export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedSignal {

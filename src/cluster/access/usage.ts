@@ -92,6 +92,8 @@ export class Usage {
   readonly #tallies = new Map<string, Tally>();
   readonly #meters = new Map<string, UsageMeter>();
   readonly #held = { all: 0, stored: 0, left: 0 };
+  /** All holdings outside of tenants share these. */
+  readonly #places: Readonly<Record<'memory' | 'stored', HoldingPlace>>;
   readonly #requests = new OpenRequests();
   #heap: HeapReading | undefined;
   #pressure: QueuePressure | undefined;
@@ -115,6 +117,8 @@ export class Usage {
     };
     const findStoredBytes = (): number => this.#held.stored;
     this.#backstop = watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, weigh, findStoredBytes });
+    const memory = { held: this.#held, isStored: false, part: undefined, backstop: this.#backstop, meter: undefined };
+    this.#places = { memory, stored: { ...memory, isStored: true } };
   }
 
   #readShares(): HeapShares {
@@ -138,9 +142,9 @@ export class Usage {
     const tally = this.#tallyOf(payer.owner);
     tally.holdings += 1;
     const part = payer.part && this.open(payer.part, place);
-    const isStored = place === 'stored';
     const meter = this.#findMeter(payer);
-    return new Holding(this, payer, tally, { held: this.#held, isStored, part, backstop: this.#backstop, meter });
+    const usual = this.#places[place];
+    return new Holding(this, payer, tally, (part ?? meter) === undefined ? usual : { ...usual, part, meter });
   }
 
   /** By tenant. */

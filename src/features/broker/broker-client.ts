@@ -18,7 +18,7 @@ import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
 import { dropLostWill } from './client-offer.js';
 import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js';
-import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
+import { type ClientPartDeps, IncomingMessages, type PartOwner } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
@@ -49,7 +49,7 @@ export interface BrokerClientDeps {
 const lastPacketMs = 50;
 
 /** One connected client: carries out its packets, and sends it what its session has for it. */
-export class BrokerClient implements PacketHandlers, SessionLink, SessionClient, ConnectedClient {
+export class BrokerClient implements PacketHandlers, SessionLink, SessionClient, ConnectedClient, PartOwner {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote: string;
@@ -114,6 +114,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#deps.terms.receiveMax - (this.#entry?.session.sentCount ?? 0);
   }
 
+  get isOpen(): boolean {
+    return !this.#isOver;
+  }
+
   get isFull(): boolean {
     return this.#deps.connection.isFull;
   }
@@ -156,7 +160,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     reports.add('throttled', this.clientId, 'it sends more than packetsPerSecondMax, bytesPerSecondMax or a quota');
     this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {
       this.#cancelPause = undefined;
-      this.#proceed();
+      this.proceed();
     });
     return 'wait';
   }
@@ -188,11 +192,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
           ? undefined
           : (topic, publisher) => this.mayRead(topic, publisher),
       device: this.#device,
-      proceed: () => this.#proceed(),
-      isOpen: () => !this.#isOver,
-      close: (code: number, why: string) => this.close(code, why),
-      send: (packet: Uint8Array) => this.#send(packet),
-      violate: (code: number, why: string) => this.#violate(code, why),
+      client: this,
     };
   }
 
@@ -204,7 +204,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return (this.#requests ??= new SubscriptionRequests((this.#partDeps ??= this.#createPartDeps())));
   }
 
-  #proceed(): void {
+  proceed(): void {
     if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true) {
       this.#deps.connection.proceed();
     }
@@ -226,12 +226,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const packet = mount === undefined || typeof read === 'string' ? read : mount.mount(read);
     if (typeof packet === 'string') {
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;
-      return this.#violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);
+      return this.violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);
     }
     if (packet.kind === 'publish') return this.#openIncoming().onPublish(packet);
     if (packet.kind === 'subscribe') return this.#openRequests().subscribe(packet);
     if (packet.kind === 'unsubscribe') return this.#openRequests().unsubscribe(packet);
-    if (packet.kind === 'pingreq') return this.#send(pingresp);
+    if (packet.kind === 'pingreq') return this.send(pingresp);
     if ('packetId' in packet) return this.#onAcknowledgement(packet);
     return this.#onReason(packet);
   }
@@ -242,7 +242,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   onFault(fault: 'malformed' | 'too-large'): void {
     const code = fault === 'malformed' ? codes.malformed : codes.tooLarge;
-    this.#violate(code, fault === 'malformed' ? 'its bytes are not MQTT' : 'a packet is too large');
+    this.violate(code, fault === 'malformed' ? 'its bytes are not MQTT' : 'a packet is too large');
   }
 
   onSilence(): void {
@@ -332,13 +332,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #sendIfItFits(first: Uint8Array, rest?: Uint8Array): boolean {
     if (first.length + (rest?.length ?? 0) > this.#deps.terms.packetBytesMax) return false;
-    this.#send(first);
-    if (rest !== undefined) this.#send(rest);
+    this.send(first);
+    if (rest !== undefined) this.send(rest);
     return true;
   }
 
   release(packetId: number): void {
-    this.#send(writeAcknowledgement('pubrel', packetId));
+    this.send(writeAcknowledgement('pubrel', packetId));
   }
 
   /** The properties that only this client gets; `undefined` if there are none, so that its packet can be shared. */
@@ -370,13 +370,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       if (this.#device?.proceed() === true) this.onDrain();
       else this.#requests?.proceed();
     } else if (this.#entry?.session.hasSent(packetId) === true) {
-      return this.#violate(
+      return this.violate(
         codes.protocolError,
         `${kind.toUpperCase()} does not fit the message with its packet identifier`,
       );
     } else if (kind === 'pubrec' && code < 0x80) {
       // The client must forget a message that this session does not know (4.3.3).
-      this.#send(writeAcknowledgement('pubrel', packetId, this.level === 5 ? codes.packetIdUnknown : 0));
+      this.send(writeAcknowledgement('pubrel', packetId, this.level === 5 ? codes.packetIdUnknown : 0));
     }
     return 'more';
   }
@@ -401,20 +401,20 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (this.#exchange?.onAuth(packet) === true) return 'more';
     const isNew = packet.code === codes.authenticateAgain && this.#exchange?.isOver !== false;
     if (!isNew || method === undefined || packet.properties.authMethod !== method) {
-      return this.#violate(codes.protocolError, 'an AUTH packet that nobody waits for');
+      return this.violate(codes.protocolError, 'an AUTH packet that nobody waits for');
     }
     const { remote, certificate } = connection;
     const { user, password } = connect;
     const ask = context.gate.beginExchange(method, { clientId, user, password, remote, certificate });
-    if (ask === undefined) return this.#violate(codes.authMethod, 'its authentication method is not known any more');
+    if (ask === undefined) return this.violate(codes.authMethod, 'its authentication method is not known any more');
     this.#exchange = new AuthExchange({
       method,
       ask,
-      send: (answer) => this.#send(answer),
+      send: (answer) => this.send(answer),
       onEnd: (outcome) => {
         const data = outcome.data === undefined ? {} : { authData: outcome.data };
         if (outcome.kind === 'admitted' && (outcome.user ?? user) === user) {
-          this.#send(writeReason('auth', 0, { authMethod: method, ...data }));
+          this.send(writeReason('auth', 0, { authMethod: method, ...data }));
           this.#expireAt(outcome.untilMs);
         } else if (outcome.kind === 'refused' && outcome.reason === 'unavailable') {
           this.close(codes.busy, 'its login cannot be checked now');
@@ -430,7 +430,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const session = this.#entry?.session;
     if (properties.sessionExpiry !== undefined && session !== undefined) {
       if (terms.expiryMs === 0 && properties.sessionExpiry > 0) {
-        return this.#violate(codes.protocolError, 'DISCONNECT prolongs a session that ends with its connection');
+        return this.violate(codes.protocolError, 'DISCONNECT prolongs a session that ends with its connection');
       }
       session.expiryMs = Math.min(context.limits.sessionExpiryMaxMs, expiryToMs(properties.sessionExpiry));
     }
@@ -438,7 +438,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'stop';
   }
 
-  #send(packet: Uint8Array): 'more' {
+  send(packet: Uint8Array): 'more' {
     const { connection, terms, context } = this.#deps;
     context.traffic.bytesOut += packet.length;
     // Nothing above the client's limit may be sent (3.1.2.11.4), and without the answer it would wait for ever.
@@ -447,7 +447,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'more';
   }
 
-  #violate(code: number, why: string): 'stop' {
+  violate(code: number, why: string): 'stop' {
     const { context } = this.#deps;
     if (this.#isOver) return 'stop';
     context.reports.add('violations', this.clientId, `${why} (from ${this.remote})`);

@@ -1,3 +1,4 @@
+import type { SmallMap } from '../../core/collections/small-map.js';
 import type { Clock } from '../../core/clock.js';
 import type { LimitedLog } from '../../core/limited-log.js';
 import type { Latency } from '../../io/metrics/latency.js';
@@ -59,7 +60,7 @@ export interface ClientFacts {
 export interface GroupMember {
   readonly principal: Principal;
   /** Empty when its connection has ended. */
-  readonly subscriptions: ReadonlyMap<string, Pick<Subscription, 'text' | 'filter' | 'group'>>;
+  readonly subscriptions: Pick<SmallMap<string, Pick<Subscription, 'text' | 'filter' | 'group'>>, 'size' | 'values'>;
   readonly unsubscribe: SessionEntry['unsubscribe'];
 }
 

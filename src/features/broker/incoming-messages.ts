@@ -35,13 +35,18 @@ export interface ClientPartDeps {
   /** `undefined` if the client gets every message of its subscriptions. */
   readonly mayRead: Subscription['mayRead'];
   readonly device: DeviceView | undefined;
+  readonly client: PartOwner;
+}
+
+/** What the parts of a client ask of it. */
+export interface PartOwner {
+  readonly isOpen: boolean;
   /** Reads on after `wait`, unless there is another reason to wait. */
-  readonly proceed: () => void;
-  readonly isOpen: () => boolean;
-  readonly close: (code: number, why: string) => void;
-  readonly send: (packet: Uint8Array) => void;
+  proceed(): void;
+  close(code: number, why: string): void;
+  send(packet: Uint8Array): void;
   /** Disconnects the client, because it broke a rule. */
-  readonly violate: (code: number, why: string) => 'stop';
+  violate(code: number, why: string): 'stop';
 }
 
 /**
@@ -89,18 +94,18 @@ export class IncomingMessages {
   }
 
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
-    const { context, session, terms, violate } = this.#deps;
+    const { context, session, terms, client } = this.#deps;
     const { qos, packetId } = packet;
     if (qos > 0) this.#timing = context.acknowledgements?.begin(context.clock);
     const topic = this.#findTopic(packet);
     if (topic === undefined) return 'stop';
     const fault = topic === this.#validTopic ? undefined : findTopicFault(topic);
-    if (fault === 'violation') return violate(codes.topicInvalid, 'the topic of a message has a wildcard');
+    if (fault === 'violation') return client.violate(codes.topicInvalid, 'the topic of a message has a wildcard');
     const unoffered = findOfferFault(packet, context.limits);
-    if (unoffered !== undefined) return violate(unoffered.code, unoffered.why);
+    if (unoffered !== undefined) return client.violate(unoffered.code, unoffered.why);
     if (qos === 2 && session.hasIncoming(packetId)) return this.#answer(qos, packetId, 0);
     if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
-      return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
+      return client.violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
     }
     if (qos === 2 && !this.#openIncoming(packetId)) return 'stop';
     this.#count(packet.payload.length);
@@ -134,8 +139,8 @@ export class IncomingMessages {
   }
 
   #closeForHeap(): void {
-    const { holding, close } = this.#deps;
-    close(codes.quota, holding.usage.refuseByHeap(holding.payer).why);
+    const { holding, client } = this.#deps;
+    client.close(codes.quota, holding.usage.refuseByHeap(holding.payer).why);
   }
 
   #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
@@ -210,11 +215,11 @@ export class IncomingMessages {
   }
 
   onPubrel(packetId: number): void {
-    const { session, entry, send, terms, close } = this.#deps;
+    const { session, entry, terms, client } = this.#deps;
     if (session.hasIncoming(packetId)) this.#close();
     const complete = (code: number): void => {
-      if (code === codes.busy) close(code, 'its session could not be stored');
-      else send(writeAcknowledgement('pubcomp', packetId, terms.level < 5 ? 0 : code));
+      if (code === codes.busy) client.close(code, 'its session could not be stored');
+      else client.send(writeAcknowledgement('pubcomp', packetId, terms.level < 5 ? 0 : code));
     };
     const outcome = entry.release(packetId);
     if (typeof outcome === 'number') complete(outcome);
@@ -223,9 +228,9 @@ export class IncomingMessages {
 
   /** A packet above the size limit has passed. Only clients that do not know the limit get here. */
   onLarge(start: Uint8Array): 'more' | 'stop' {
-    const { violate, session, context } = this.#deps;
+    const { session, context, client } = this.#deps;
     const publish = readPublishStart(start);
-    if (publish === undefined) return violate(codes.tooLarge, 'a packet is too large');
+    if (publish === undefined) return client.violate(codes.tooLarge, 'a packet is too large');
     const { topic, qos, packetId } = publish;
     context.counters.messagesIn += 1;
     if (qos === 2 && !session.hasIncoming(packetId) && !this.#openIncoming(packetId)) return 'stop';
@@ -236,10 +241,10 @@ export class IncomingMessages {
 
   /** The topic of a message. Returns `undefined` if the client was disconnected for it. */
   #findTopic(packet: PublishPacket): string | undefined {
-    const { violate } = this.#deps;
+    const { client } = this.#deps;
     const resolved = this.#aliases.resolve(packet);
-    if (resolved === 'alias') violate(codes.topicAlias, 'a topic alias is not allowed');
-    else if (resolved === 'unknown') violate(codes.protocolError, 'a message has no topic and no known alias');
+    if (resolved === 'alias') client.violate(codes.topicAlias, 'a topic alias is not allowed');
+    else if (resolved === 'unknown') client.violate(codes.protocolError, 'a message has no topic and no known alias');
     else if (resolved === 'full') this.#closeForHeap();
     // The text of the last message has its hash already, and the new one can be collected young.
     else return resolved.topic === this.#validTopic ? this.#validTopic : resolved.topic;
@@ -334,12 +339,13 @@ export class IncomingMessages {
 
   /** Each step of a message has its own deadline, but some steps follow each other, and some wait for earlier messages. */
   #watch(): void {
-    const { context, close } = this.#deps;
+    const { context, client } = this.#deps;
     const cameAt = this.#pending?.[0]?.cameAt;
     this.#cancelWatch = undefined;
     if (cameAt === undefined) return;
     const dueAt = after(cameAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
-    if (context.clock.now() >= dueAt) close(codes.busy, 'its message was not stored in time; it must send it again');
+    if (context.clock.now() >= dueAt)
+      client.close(codes.busy, 'its message was not stored in time; it must send it again');
     else this.#cancelWatch = context.clock.setTimer(dueAt, () => this.#watch());
   }
 
@@ -373,7 +379,7 @@ export class IncomingMessages {
     }
     // A list that lives until the next message of its client would reach the old heap.
     if (pending.length === 0) this.#pending = undefined;
-    this.#deps.proceed();
+    this.#deps.client.proceed();
   }
 
   #answer(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
@@ -385,10 +391,10 @@ export class IncomingMessages {
   }
 
   #acknowledge(qos: Qos, packetId: number, code: number, timing: Timing | undefined): void {
-    const { terms, session, send, close } = this.#deps;
+    const { terms, session, client } = this.#deps;
     if (code === codes.busy) {
       // Without an acknowledgement the client sends the message again.
-      close(code, 'its message could not be stored; it must send it again');
+      client.close(code, 'its message could not be stored; it must send it again');
       return;
     }
     timing?.end();
@@ -400,7 +406,9 @@ export class IncomingMessages {
     // After a refusal the client sends no PUBREL (4.3.3).
     if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#close();
     const kind = qos === 1 ? 'puback' : 'pubrec';
-    send(known < 0x80 ? writeAcknowledgement(kind, packetId, known) : writeRefusal(terms, kind, packetId, known));
+    client.send(
+      known < 0x80 ? writeAcknowledgement(kind, packetId, known) : writeRefusal(terms, kind, packetId, known),
+    );
   }
 
   /** Messages of an earlier connection were not counted here. */

@@ -79,22 +79,22 @@ export class SubscriptionRequests {
       await Promise.all(waits);
       await awaitPiece(clock);
       if (entry.unannouncedCount > unannouncedMax) entry.announce(pieceFiltersMax);
-      waits = this.#deps.isOpen() ? this.#takePiece(request) : 'stop';
+      waits = this.#deps.client.isOpen ? this.#takePiece(request) : 'stop';
       if (waits === 'stop') return;
     }
     await Promise.all(waits);
-    if (this.#deps.isOpen()) this.#answer(request);
-    while (entry.unannouncedCount > 0 && this.#deps.isOpen()) {
+    if (this.#deps.client.isOpen) this.#answer(request);
+    while (entry.unannouncedCount > 0 && this.#deps.client.isOpen) {
       await awaitPiece(clock);
       entry.announce(pieceFiltersMax);
     }
     this.isWaiting = false;
-    if (this.#deps.isOpen()) this.#deps.proceed();
+    if (this.#deps.client.isOpen) this.#deps.client.proceed();
   }
 
   /** Carries out the next filters. Returns what must end before the answer. */
   #takePiece({ packet: { filters, properties }, granted, added }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
-    const { violate, entry, context, session, device } = this.#deps;
+    const { entry, context, session, device, client } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
@@ -107,7 +107,7 @@ export class SubscriptionRequests {
           ? this.#toSubscription(wanted, properties.subscriptionIds?.[0], uncounted)
           : codes.quota;
       if (subscription === 'protocol-error') {
-        return violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
+        return client.violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
       if (typeof subscription === 'number') {
         context.reports.add('filtersRefused', session.clientId, findRefusalText(subscription), wanted.filter);
@@ -129,17 +129,17 @@ export class SubscriptionRequests {
   }
 
   #answer({ packet: { packetId }, granted, added }: OpenRequest): void {
-    const { terms, send, entry } = this.#deps;
-    send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
+    const { terms, entry, client } = this.#deps;
+    client.send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
     for (const one of added) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
     entry.announce(pieceFiltersMax);
   }
 
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
-    const { send, terms } = this.#deps;
+    const { terms, client } = this.#deps;
     const isLong = filters.length > pieceFiltersMax;
     const answers = isLong ? [] : this.#findEndCodes(filters);
-    const answer = (): void => send(writeUnsuback(terms.level, packetId, answers));
+    const answer = (): void => client.send(writeUnsuback(terms.level, packetId, answers));
     return this.#finish(isLong ? [this.#endInPieces(filters, answers)] : this.#endFilters(filters), answer);
   }
 
@@ -150,14 +150,14 @@ export class SubscriptionRequests {
 
   /** All answers are found first, because a packet can have a filter twice. Reading the packet was long, so a pause comes before them. */
   async #endInPieces(filters: readonly string[], answers: number[]): Promise<void> {
-    const { context, isOpen } = this.#deps;
-    while (answers.length < filters.length && isOpen()) {
+    const { context, client } = this.#deps;
+    while (answers.length < filters.length && client.isOpen) {
       await awaitPiece(context.clock);
       answers.push(...this.#findEndCodes(filters.slice(answers.length, answers.length + pieceLookupsMax)));
     }
-    for (let start = 0; start < filters.length && isOpen(); start += pieceFiltersMax) {
+    for (let start = 0; start < filters.length && client.isOpen; start += pieceFiltersMax) {
       await awaitPiece(context.clock);
-      if (isOpen()) await Promise.all(this.#endFilters(filters.slice(start, start + pieceFiltersMax)));
+      if (client.isOpen) await Promise.all(this.#endFilters(filters.slice(start, start + pieceFiltersMax)));
     }
   }
 
@@ -192,9 +192,9 @@ export class SubscriptionRequests {
     this.isWaiting = true;
     await Promise.all(waits);
     this.isWaiting = false;
-    if (!this.#deps.isOpen()) return;
+    if (!this.#deps.client.isOpen) return;
     answer();
-    this.#deps.proceed();
+    this.#deps.client.proceed();
   }
 
   /** A subscription, or the reason code of a refusal. */

@@ -1,3 +1,4 @@
+import { SmallMap } from '../../../core/collections/small-map.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import { headersBytesMax, headersMax } from '../../../core/limits.js';
 import { Delivery } from '../machine/delivery.js';
@@ -84,7 +85,7 @@ export class DeviceView implements DeviceClient {
   readonly #devices: BrokerDevices;
   readonly #reports: ClientReports;
   #handlers: DeviceClientHandlers | undefined;
-  #filters: Map<string, CommandFilter> | undefined;
+  #filters: SmallMap<string, CommandFilter> | undefined;
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
   readonly #isEnrolling: boolean;
@@ -278,7 +279,7 @@ export class DeviceView implements DeviceClient {
     if (!this.#principal.allows('mqtt-subscribe', wish)) return;
     const mayOnlyWatch = commands !== undefined;
     if (this.#open()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
-    (this.#filters ??= new Map()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
+    (this.#filters ??= new SmallMap()).set(filter, { filter, isShared: false, qos, mayOnlyWatch });
   }
 
   /** The members of a group must not take a device from each other. So only a filter for the commands of many devices counts. */
@@ -286,7 +287,7 @@ export class DeviceView implements DeviceClient {
     const wish = parseFilter(text);
     if (wish?.group === undefined || !this.#principal.allows('mqtt-subscribe', wish)) return;
     if (this.#open()?.onSharedSubscribe?.(wish.filter) !== 'granted') return;
-    (this.#filters ??= new Map()).set(text, { filter: wish.filter, isShared: true, qos, mayOnlyWatch: true });
+    (this.#filters ??= new SmallMap()).set(text, { filter: wish.filter, isShared: true, qos, mayOnlyWatch: true });
   }
 
   #findFilters(topic: string): readonly CommandFilter[] {

@@ -1,3 +1,4 @@
+import { SmallMap } from '../../../core/collections/small-map.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { Delivery } from './delivery.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
@@ -16,7 +17,7 @@ export interface RemoteSessionEffects {
 /** A stored session as the node of its connection sees it. The slot decides what is sent at QoS 1 and 2; this side passes it on once. */
 export class RemoteSession implements ClientSession {
   readonly clientId: string;
-  readonly subscriptions: Map<string, Subscription> = new Map();
+  readonly subscriptions: SmallMap<string, Subscription> = new SmallMap();
   expiryMs = 0;
   /** Messages on their way from this node to the queue in the slot. */
   givenCount = 0;

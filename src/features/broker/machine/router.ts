@@ -1,5 +1,6 @@
 import { must } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
+import { SmallMap } from '../../../core/collections/small-map.js';
 import { Delivery, type DeliveryWishes } from './delivery.js';
 import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
@@ -9,7 +10,7 @@ import type { ClientSession, Subscription } from './session.js';
 /** A session with its subscriptions. */
 interface Client {
   readonly session: ClientSession;
-  readonly subscribers: Map<string, Subscriber>;
+  readonly subscribers: SmallMap<string, Subscriber>;
   isRetired: boolean;
   /** The last search that has found it, and its place in the result. A `Map` of thousands of clients would take longer than the search. */
   search: number;
@@ -68,11 +69,12 @@ export class Router {
     if (client !== undefined) client.isRetired = true;
     this.#clients.delete(session);
     this.forget();
-    return this.#remove(client?.subscribers ?? []);
+    return this.#remove(client?.subscribers.values() ?? []);
   }
 
-  *#remove(subscribers: Iterable<readonly [string, Subscriber]>): Generator<string> {
-    for (const [filter, subscriber] of subscribers) {
+  *#remove(subscribers: Iterable<Subscriber>): Generator<string> {
+    for (const subscriber of subscribers) {
+      const { filter } = subscriber.subscription;
       this.#tree.delete(filter, subscriber);
       yield filter;
     }
@@ -137,7 +139,7 @@ const knownTopicsMax = 10_000;
 const plainWishes: DeliveryWishes = { retain: false, subscriptionIds: undefined, shared: undefined };
 
 function createClient(session: ClientSession): Client {
-  return { session, subscribers: new Map(), isRetired: false, search: 0, place: 0 };
+  return { session, subscribers: new SmallMap(), isRetired: false, search: 0, place: 0 };
 }
 
 function toTarget(session: ClientSession, subscriptions: readonly Subscription[]): Target {

@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../../core/clock.js';
+import { SmallMap } from '../../../core/collections/small-map.js';
 import type { Delivery } from './delivery.js';
 import { HeldChanges } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
@@ -102,12 +103,12 @@ export class Session {
   readonly clientId: string;
   /** How long the session is kept without a connection; `Infinity` for ever. */
   expiryMs = 0;
-  readonly subscriptions: Map<string, Subscription> = new Map();
+  readonly subscriptions: SmallMap<string, Subscription> = new SmallMap();
   readonly #observer: SessionObserver;
   readonly #limits: SessionLimits;
   readonly #holding: Holding | undefined;
   /** Sent and not yet acknowledged, in the order in which they were sent. */
-  readonly #sent = new Map<number, Delivery>();
+  readonly #sent = new SmallMap<number, Delivery>();
   /** Not yet sent. */
   #queue: Delivery[] = [];
   #queueAt = 0;

@@ -7,7 +7,7 @@ import { withoutUndefined } from '../../../core/option-checks.js';
 import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
 import { createOrder, type ReportOrder } from '../../../core/report-order.js';
-import type { AttachedDevice, DeviceLogEntry, DevicePort } from '../api.js';
+import type { AttachedDevice, DeviceLogEntry, DevicePort, KeptReport } from '../api.js';
 import { ClockLag } from './clock-lag.js';
 import { nameToRef, refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
@@ -113,17 +113,7 @@ export class HeldDevices {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
       this.#assert(held);
     }
-    return {
-      heard: () => this.onHeard(held),
-      nextOrder: (ownMs) => this.nextOrder(held, ownMs),
-      keep: (report) => this.outbox.keep(name, report),
-      offer: (report) => this.outbox.offer(name, report),
-      backUp: () => (held.state === 'ended' ? this.outbox.backups?.cover(name) : this.outbox.backUp(name, slot)),
-      close: (reason) => {
-        held.isConnected = false;
-        if (held.onlineForMs === undefined || reason === 'reported') this.end(held, reason);
-      },
-    };
+    return new DeviceHandle(this, held, slot);
   }
 
   /** The order of a report that arrives now. Without `held` its connection is unknown. */
@@ -440,6 +430,47 @@ export class HeldDevices {
       if (held === undefined) this.release(name, { state: 'offline', reason: 'lost' });
       else this.#assert(held);
     }
+  }
+}
+
+/** A class, because closures would take 400 bytes more for each device. */
+class DeviceHandle implements AttachedDevice {
+  readonly #devices: HeldDevices;
+  readonly #held: HeldDevice;
+  readonly #slot: number;
+
+  constructor(devices: HeldDevices, held: HeldDevice, slot: number) {
+    this.#devices = devices;
+    this.#held = held;
+    this.#slot = slot;
+  }
+
+  heard(): void {
+    this.#devices.onHeard(this.#held);
+  }
+
+  nextOrder(ownMs: number | undefined): ReportOrder {
+    return this.#devices.nextOrder(this.#held, ownMs);
+  }
+
+  keep(report: KeptReport): void {
+    this.#devices.outbox.keep(this.#held.name, report);
+  }
+
+  offer(report: KeptReport): (isAccepted: boolean) => void {
+    return this.#devices.outbox.offer(this.#held.name, report);
+  }
+
+  backUp(): Promise<boolean> | undefined {
+    const { outbox } = this.#devices;
+    const { state, name } = this.#held;
+    return state === 'ended' ? outbox.backups?.cover(name) : outbox.backUp(name, this.#slot);
+  }
+
+  close(reason: string): void {
+    const held = this.#held;
+    held.isConnected = false;
+    if (held.onlineForMs === undefined || reason === 'reported') this.#devices.end(held, reason);
   }
 }
 

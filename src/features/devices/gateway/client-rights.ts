@@ -1,4 +1,3 @@
-import { deviceGrants } from '../../../cluster/access/grants.js';
 import { Principal } from '../../../cluster/access/principal.js';
 import { neverRevoked, type Revocations } from '../../../cluster/access/revocations.js';
 import type { Unlisten } from '../../../core/listeners.js';
@@ -44,7 +43,7 @@ export class ClientRights {
     const revoked = name.includes('/') ? this.#revocations.signalOf(name, since, secretSinceMs) : neverRevoked;
     this.#unlisten?.();
     this.#unlisten = this.#hasEnded ? undefined : revoked.listen(() => this.#revoke(name));
-    const grants = deviceGrants((device) => client.allows(device), undefined);
+    const grants = { speak: (device: DeviceRef) => client.allows(device) };
     const { tenant } = client;
     return new Principal({
       name,

@@ -1,4 +1,5 @@
 import { hashText } from '../../../core/hash.js';
+import { SmallMap } from '../../../core/collections/small-map.js';
 import { SplitMap } from '../../../core/collections/split-map.js';
 import { Listeners, type Unlisten } from '../../../core/listeners.js';
 import type { DeviceClient, DeviceRef, DeviceSession, SessionEvent, Sessions } from '../api/device.js';
@@ -16,7 +17,7 @@ export class SessionTable implements Sessions {
   readonly #sessionsMax: number;
   readonly #perClientMax: number;
   readonly #byDevice = new SplitMap<string, DeviceSession>(hashText);
-  readonly #byClient = new SplitMap<DeviceClient, Set<DeviceSession>>(({ clientId }) => hashText(clientId));
+  readonly #byClient = new SplitMap<DeviceClient, SmallMap<DeviceSession, true>>(({ clientId }) => hashText(clientId));
   readonly #listeners = new Listeners<SessionEvent>();
   #lastEpoch = 0;
   /** One message asks for its device several times, and each key is a new text. */
@@ -42,8 +43,8 @@ export class SessionTable implements Sessions {
     const session: DeviceSession = { device, client, epoch: this.#lastEpoch };
     if (previous !== undefined) this.#detach(previous);
     this.#byDevice.set(key, session);
-    if (carried === undefined) this.#byClient.set(client, new Set([session]));
-    else carried.add(session);
+    if (carried === undefined) this.#byClient.set(client, new SmallMap<DeviceSession, true>().set(session, true));
+    else carried.set(session, true);
     this.#listeners.tell(
       previous === undefined ? { kind: 'opened', session } : { kind: 'replaced', session, previous },
     );
@@ -72,7 +73,7 @@ export class SessionTable implements Sessions {
   }
 
   of(client: DeviceClient): readonly DeviceSession[] {
-    return [...(this.#byClient.get(client) ?? [])];
+    return [...(this.#byClient.get(client)?.keys() ?? [])];
   }
 
   all(): readonly DeviceSession[] {

@@ -1,10 +1,14 @@
+import { SmallMap } from '../../../core/collections/small-map.js';
+
+type Value = object | string | number;
+
 /** A node of the tree. Most have no children, or one. */
-class TreeNode<T> {
-  children: Map<string, TreeNode<T>> | undefined;
+class TreeNode<T extends Value> {
+  children: SmallMap<string, TreeNode<T>> | undefined;
   /** The values of filters that end here. */
-  values: Set<T> | undefined;
+  values: SmallMap<T, true> | undefined;
   /** The values of filters that end here with `/#`. */
-  restValues: Set<T> | undefined;
+  restValues: SmallMap<T, true> | undefined;
 
   get isEmpty(): boolean {
     return this.children === undefined && this.values === undefined && this.restValues === undefined;
@@ -12,7 +16,7 @@ class TreeNode<T> {
 }
 
 /** Topic filters with their values. Finding the values for a topic takes time for its levels and their wildcards, not for all filters. */
-export class FilterTree<T> {
+export class FilterTree<T extends Value> {
   readonly #root = new TreeNode<T>();
 
   /** Adds a value to a valid filter. */
@@ -20,7 +24,7 @@ export class FilterTree<T> {
     const { levels, isRest } = splitFilter(filter);
     let node = this.#root;
     for (const level of levels) {
-      const children = (node.children ??= new Map<string, TreeNode<T>>());
+      const children = (node.children ??= new SmallMap<string, TreeNode<T>>());
       let child = children.get(level);
       if (child === undefined) {
         child = new TreeNode<T>();
@@ -28,8 +32,8 @@ export class FilterTree<T> {
       }
       node = child;
     }
-    if (isRest) (node.restValues ??= new Set()).add(value);
-    else (node.values ??= new Set()).add(value);
+    if (isRest) (node.restValues ??= new SmallMap()).set(value, true);
+    else (node.values ??= new SmallMap()).set(value, true);
   }
 
   delete(filter: string, value: T): void {
@@ -52,7 +56,7 @@ export class FilterTree<T> {
   }
 
   /** Calls `found` for the values of each filter that the topic matches. */
-  match(topic: string, found: (values: ReadonlySet<T>) => void): void {
+  match(topic: string, found: (values: Iterable<T>) => void): void {
     walk(this.#root, topic.split('/'), 0, found);
   }
 }
@@ -63,18 +67,18 @@ function splitFilter(filter: string): { readonly levels: readonly string[]; read
   return { levels: isRest ? levels.slice(0, -1) : levels, isRest };
 }
 
-function walk<T>(
+function walk<T extends Value>(
   node: TreeNode<T>,
   topic: readonly string[],
   at: number,
-  found: (values: ReadonlySet<T>) => void,
+  found: (values: Iterable<T>) => void,
 ): void {
   // A wildcard at the beginning does not match `$SYS` and the like (4.7.2).
   const isHidden = at === 0 && topic[0]?.startsWith('$') === true;
-  if (node.restValues !== undefined && !isHidden) found(node.restValues);
+  if (node.restValues !== undefined && !isHidden) found(node.restValues.keys());
   const level = topic[at];
   if (level === undefined) {
-    if (node.values !== undefined) found(node.values);
+    if (node.values !== undefined) found(node.values.keys());
     return;
   }
   const { children } = node;
@@ -85,7 +89,7 @@ function walk<T>(
   if (any !== undefined) walk(any, topic, at + 1, found);
 }
 
-function prune<T>(path: readonly TreeNode<T>[], levels: readonly string[]): void {
+function prune<T extends Value>(path: readonly TreeNode<T>[], levels: readonly string[]): void {
   for (let index = levels.length; index > 0 && path[index]?.isEmpty === true; index -= 1) {
     const parent = path[index - 1];
     parent?.children?.delete(levels[index - 1] ?? '');

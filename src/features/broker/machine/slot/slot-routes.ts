@@ -95,7 +95,7 @@ export class SlotRoutes {
   }
 }
 
-function collect<T>(tree: FilterTree<T>, topic: string): T[] {
+function collect<T extends object | number>(tree: FilterTree<T>, topic: string): T[] {
   const found: T[] = [];
   tree.match(topic, (values) => {
     for (const value of values) found.push(value);
