@@ -36,6 +36,7 @@ try {
 
 /** In the first round the devices become known, the second is measured, and in the third other devices become hot while a node dies. */
 async function measure(nodes: Nodes) {
+  showProgress('the plant is ready', nodes);
   const startMs = performance.now();
   const shards = await connect(nodes);
   const connectS = Math.round((performance.now() - startMs) / 1000);
@@ -92,7 +93,7 @@ async function connect({ ports }: Nodes): Promise<readonly Agent[]> {
 /** Rejects unless each report is acknowledged. */
 async function runRound(shards: readonly Agent[], firstHot: number): Promise<{ p99Ms: number; maxMs: number }> {
   const load: Load = { rate, seconds: roundSeconds, firstHot };
-  const waits = await Promise.all(shards.map((shard) => shard.ask<number[]>('report', load, 300_000)));
+  const waits = await Promise.all(shards.map((shard) => shard.ask<number[]>('report', load, 600_000)));
   const sorted = Float64Array.from(waits.flat()).toSorted();
   if (sorted.length !== count) throw new Error(`${sorted.length} of ${count} reports are acknowledged`);
   return { p99Ms: Math.round(sorted[Math.floor(count * 0.99)] ?? 0), maxMs: Math.round(sorted.at(-1) ?? 0) };

@@ -40,10 +40,12 @@ export async function startNodes(
     return agent;
   };
   const keepers = (await Promise.all(ports.map((_, index) => add(index)))) as [Agent, ...Agent[]];
-  await keepers[0].ask('apply');
   const isSettled = async (): Promise<boolean> =>
     (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
   const untilSettled = (): Promise<void> => until('the copies', isSettled, patienceMs, settlePollMs);
+  // Many nodes on one machine take so long to share their slots that a rule would count as failed meanwhile.
+  await untilSettled();
+  await keepers[0].ask('apply', undefined, patienceMs);
   await untilSettled();
   const findLeader = async (): Promise<number> => {
     const leader = await keepers[0].ask<string>('home');

@@ -79,8 +79,15 @@ function liveBytes(): number {
 
 async function apply({ resources }: Scalebus.ClusterNode): Promise<void> {
   const { revision } = await resources.apply([{ file: 'plant.yaml', text: plant }]);
-  const late = (await resources.wait(revision, 50_000)).filter(({ state }) => state !== 'ready');
-  if (late.length > 0) throw new Error(`the plant is not ready: ${JSON.stringify(late)}`);
+  let late: readonly unknown[] = [];
+  // A rule that needs more than 10 s to start counts as failed until it has started.
+  const isReady = async (): Promise<boolean> => {
+    late = (await resources.wait(revision, 50_000)).filter(({ state }) => state !== 'ready');
+    return late.length === 0;
+  };
+  await until('the plant', isReady, 120_000, 1000).catch((cause: unknown) => {
+    throw new Error(`the plant is not ready: ${JSON.stringify(late)}`, { cause });
+  });
 }
 
 async function readNumbers({ streams }: Scalebus.ClusterNode): Promise<readonly number[]> {
@@ -97,7 +104,7 @@ async function readHistory({ history }: Scalebus.ClusterNode): Promise<readonly 
   const all = { product: 'boiler', properties: ['n'], from: '1d', to: nowMs + 60_000 };
   const isComplete = async (): Promise<boolean> =>
     (await history.points({ ...all, limit: 1 })).completeUntilMs >= nowMs;
-  await until('the history', isComplete, 120_000, 250);
+  await until('the history', isComplete, 300_000, 250);
   const numbers: number[] = [];
   for await (const { properties } of history.read(all)) numbers.push(Number(properties['n']));
   return numbers;

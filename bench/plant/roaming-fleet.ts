@@ -61,7 +61,7 @@ export const roles: Roles = {
     };
     const finish = async (): Promise<Progress> => {
       end.abort();
-      await until('the acknowledgements', isSettled, 90_000, pollMs);
+      await until('the acknowledgements', isSettled, shard.count > 1 ? 300_000 : 90_000, pollMs);
       return progress;
     };
     /** Makes no more reports, and does not wait for those that are open. */
