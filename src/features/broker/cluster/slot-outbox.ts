@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { type Answer, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
@@ -26,6 +27,8 @@ interface Posted extends NumberedCommand {
 interface SlotQueue {
   readonly slot: number;
   readonly posted: Posted[];
+  /** The first commands need no look at their deadlines any more. Late ones stay, so each tick would walk the whole backlog of an overload. */
+  lookedAt: number;
   owner: string | undefined;
   isSending: boolean;
   /** It has a command that must not wait for others. */
@@ -128,7 +131,8 @@ export class SlotOutbox {
     const now = this.#deps.clock.now();
     for (const queue of this.#queues.values()) {
       this.#plan(queue);
-      for (const posted of queue.posted) {
+      for (; queue.lookedAt < queue.posted.length; queue.lookedAt += 1) {
+        const posted = must(queue.posted[queue.lookedAt], 'a posted command');
         if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
         if (posted.deadlineAt > now) break;
         this.#deps.counters.slotTimeouts += 1;
@@ -147,7 +151,8 @@ export class SlotOutbox {
   #queueOf(slot: number): SlotQueue {
     let queue = this.#queues.get(slot);
     if (queue === undefined) {
-      this.#queues.set(slot, (queue = { slot, posted: [], owner: undefined, isSending: false, isUrgent: false }));
+      queue = { slot, posted: [], lookedAt: 0, owner: undefined, isSending: false, isUrgent: false };
+      this.#queues.set(slot, queue);
     }
     return queue;
   }
@@ -201,7 +206,7 @@ export class SlotOutbox {
         queue.owner = undefined;
         continue;
       }
-      removeUpTo(queue.posted, last);
+      queue.lookedAt = Math.max(0, queue.lookedAt - removeUpTo(queue.posted, last));
       this.#planRest(queue);
     }
     let index = 0;
@@ -217,8 +222,8 @@ export class SlotOutbox {
   }
 }
 
-/** The slot has confirmed the commands up to this number. */
-function removeUpTo(all: Posted[], last: number): void {
+/** The slot has confirmed the commands up to this number. Returns how many they are. */
+function removeUpTo(all: Posted[], last: number): number {
   let count = 0;
   for (const posted of all) {
     if (posted.number > last) break;
@@ -227,6 +232,7 @@ function removeUpTo(all: Posted[], last: number): void {
   }
   if (count === all.length) all.length = 0;
   else all.splice(0, count);
+  return count;
 }
 
 /** The oldest commands of these slots that fit into one request. */

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { Pending } from '../../../src/core/pending.js';
+import type { BrokerPeers } from '../../../src/features/broker/cluster/broker-peers.js';
+import { SlotOutbox } from '../../../src/features/broker/cluster/slot-outbox.js';
+import { done, type PeerReply } from '../../../src/features/broker/machine/slot/commands.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+describe('the outbox of a broker', () => {
+  it('gives up each late command once, also after a slot has confirmed some of them', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const replies: Pending<PeerReply>[] = [];
+    const ask = (): Promise<PeerReply> => {
+      const reply = new Pending<PeerReply>();
+      replies.push(reply);
+      return reply.promise;
+    };
+    const counters = { slotRetries: 0, slotTimeouts: 0, messagesRefused: 0 };
+    const peers = { ask } as unknown as BrokerPeers;
+    const outbox = new SlotOutbox({ clock, peers, source: 's', findOwner: () => 'b', counters });
+    const answered: string[] = [];
+    const post = (filter: string): void => outbox.post([0, 1], { kind: 'probe', filter }, () => answered.push(filter));
+    const tickAfter = async (ms: number): Promise<string> => {
+      await clock.runAsync(ms);
+      outbox.tick();
+      return answered.join('');
+    };
+    post('a');
+    post('b');
+    assert.equal(await tickAfter(30_000), '');
+    post('c');
+    assert.equal(await tickAfter(31_000), 'ab');
+    replies[0]?.resolve({ confirmed: [0, 1], answers: [done(0), done(0)] });
+    assert.equal(await tickAfter(1000), 'ab');
+    assert.deepEqual([await tickAfter(30_000), counters.slotTimeouts], ['abc', 3]);
+  });
+});
