@@ -114,10 +114,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#deps.terms.receiveMax - (this.#entry?.session.sentCount ?? 0);
   }
 
-  get isOpen(): boolean {
-    return !this.#isOver;
-  }
-
   get isFull(): boolean {
     return this.#deps.connection.isFull;
   }
@@ -129,6 +125,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   get hasBacklog(): boolean {
     const { connection, context } = this.#deps;
     return connection.isHolding === true || (this.#entry !== undefined && context.unfinished.has(this.#entry.session));
+  }
+
+  isOpen(): boolean {
+    return !this.#isOver;
   }
 
   isSubscribed(topic: string): boolean {

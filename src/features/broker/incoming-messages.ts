@@ -40,7 +40,7 @@ export interface ClientPartDeps {
 
 /** What the parts of a client ask of it. */
 export interface PartOwner {
-  readonly isOpen: boolean;
+  isOpen(): boolean;
   /** Reads on after `wait`, unless there is another reason to wait. */
   proceed(): void;
   close(code: number, why: string): void;

@@ -79,17 +79,17 @@ export class SubscriptionRequests {
       await Promise.all(waits);
       await awaitPiece(clock);
       if (entry.unannouncedCount > unannouncedMax) entry.announce(pieceFiltersMax);
-      waits = this.#deps.client.isOpen ? this.#takePiece(request) : 'stop';
+      waits = this.#deps.client.isOpen() ? this.#takePiece(request) : 'stop';
       if (waits === 'stop') return;
     }
     await Promise.all(waits);
-    if (this.#deps.client.isOpen) this.#answer(request);
-    while (entry.unannouncedCount > 0 && this.#deps.client.isOpen) {
+    if (this.#deps.client.isOpen()) this.#answer(request);
+    while (entry.unannouncedCount > 0 && this.#deps.client.isOpen()) {
       await awaitPiece(clock);
       entry.announce(pieceFiltersMax);
     }
     this.isWaiting = false;
-    if (this.#deps.client.isOpen) this.#deps.client.proceed();
+    if (this.#deps.client.isOpen()) this.#deps.client.proceed();
   }
 
   /** Carries out the next filters. Returns what must end before the answer. */
@@ -151,13 +151,13 @@ export class SubscriptionRequests {
   /** All answers are found first, because a packet can have a filter twice. Reading the packet was long, so a pause comes before them. */
   async #endInPieces(filters: readonly string[], answers: number[]): Promise<void> {
     const { context, client } = this.#deps;
-    while (answers.length < filters.length && client.isOpen) {
+    while (answers.length < filters.length && client.isOpen()) {
       await awaitPiece(context.clock);
       answers.push(...this.#findEndCodes(filters.slice(answers.length, answers.length + pieceLookupsMax)));
     }
-    for (let start = 0; start < filters.length && client.isOpen; start += pieceFiltersMax) {
+    for (let start = 0; start < filters.length && client.isOpen(); start += pieceFiltersMax) {
       await awaitPiece(context.clock);
-      if (client.isOpen) await Promise.all(this.#endFilters(filters.slice(start, start + pieceFiltersMax)));
+      if (client.isOpen()) await Promise.all(this.#endFilters(filters.slice(start, start + pieceFiltersMax)));
     }
   }
 
@@ -192,7 +192,7 @@ export class SubscriptionRequests {
     this.isWaiting = true;
     await Promise.all(waits);
     this.isWaiting = false;
-    if (!this.#deps.client.isOpen) return;
+    if (!this.#deps.client.isOpen()) return;
     answer();
     this.#deps.client.proceed();
   }

@@ -34,7 +34,7 @@ describe('a long UNSUBSCRIBE', () => {
       session: { subscriptions: { has } },
       entry: { unsubscribe: (text: string) => void known.delete(text) },
       terms: { level: 5 },
-      client: { send: (bytes: Uint8Array) => sent.push(bytes), isOpen: true, proceed: () => undefined },
+      client: { send: (bytes: Uint8Array) => sent.push(bytes), isOpen: () => true, proceed: () => undefined },
     } as unknown as ConstructorParameters<typeof SubscriptionRequests>[0]);
     const filters = [...Array.from({ length: 11_000 }, () => 'a'), 'unknown'];
     requests.unsubscribe({ packetId: 1, filters } as unknown as Parameters<typeof requests.unsubscribe>[0]);
