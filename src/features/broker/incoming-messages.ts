@@ -344,9 +344,9 @@ export class IncomingMessages {
     this.#cancelWatch = undefined;
     if (cameAt === undefined) return;
     const dueAt = after(cameAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
-    if (context.clock.now() >= dueAt)
+    if (context.clock.now() >= dueAt) {
       client.close(codes.busy, 'its message was not stored in time; it must send it again');
-    else this.#cancelWatch = context.clock.setTimer(dueAt, () => this.#watch());
+    } else this.#cancelWatch = context.clock.setTimer(dueAt, () => this.#watch());
   }
 
   /** The messages of a burst usually have one outcome. Only the first of them waits for it. */
