@@ -1,7 +1,7 @@
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
 
-/** Decides which changes of an owned slot are confirmed, and calls those who wait for them. */
+/** Decides which changes of an owned slot are confirmed, and calls those who wait for them. No answer may show any other change, because a failover can take it back. */
 export function confirmChanges(context: RoleContext, ownership: Ownership): void {
   const { strict } = ownership;
   const isSingle = isAlone(context, ownership);
@@ -98,6 +98,7 @@ function heldByCopies(context: RoleContext, { followers }: Ownership): number {
   return context.settings.copies === 3 && coming >= 2 ? Math.min(apart, second) : apart;
 }
 
+/** A strict change needs each replica that the registry may list, because any of them can take over. Without one, nothing is confirmed. */
 function heldByAll({ ledger, trailing }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
   const { entry, listed, proposed } = strict;
   if (listed.length === 0 || ledger?.session !== entry.session) return -1;

@@ -4,7 +4,7 @@ import { SlotContents } from './slot-contents.js';
 import type { Following, Incoming, SlotState } from './slot-state.js';
 import { compareTerms, type Term } from './term.js';
 
-/** What a node does as the copy of another one. It keeps what it has until it has all of the new records. */
+/** What a node does as the copy of another one. It keeps what it has until it has all of the new records, because the owner can die during the transfer. */
 export class Followings {
   readonly #context: RoleContext;
 

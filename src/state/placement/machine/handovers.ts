@@ -93,6 +93,7 @@ export class Handovers {
       .find(({ name, isCopyOnly }) => isCopyOnly !== true && (stays || followers.get(name)?.isSilent !== true));
     // Without a lease it would not ask for the slot, and nobody would serve meanwhile.
     if (target === undefined || (settings.lease && view.mayLackLease(target.name, now))) return undefined;
+    // Calls are held back from here on, and must not wait for a transfer.
     return hasAll(ownership, followers.get(target.name)) ? target.name : undefined;
   }
 

@@ -1,3 +1,4 @@
+import { assert } from '../../../core/assert.js';
 import { hasAll, isApart, isComing, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
@@ -29,6 +30,11 @@ export function listReplicas(
     copies.length === 0
       ? { ...entry, isLeased: false }
       : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
+  // Any listed replica can take over, also if the answer of the registry is lost.
+  assert(
+    copies.every((one) => hasAll(ownership, one)),
+    'that a listed replica has every confirmed change',
+  );
   strict.proposed = copies;
   context.ledger?.write(slot.index, claim, entry.revision, (next, now) => {
     if (slot.ownership !== ownership) return;

@@ -1,3 +1,4 @@
+import { assert } from '../../../core/assert.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { findAwaitedReplicas } from './awaited-replicas.js';
 import { addPiece } from './following.js';
@@ -194,6 +195,8 @@ export class Takeovers {
   #promise(slot: SlotState, from: string, term: Term): void {
     const { effects, now, limits } = this.#context;
     const { following, index } = slot;
+    // The node that asks starts with this promise, so both would serve.
+    assert(slot.ownership === undefined, 'no promise of an owner');
     this.stop(slot);
     slot.promised = term;
     slot.givenTo = from;
@@ -212,6 +215,7 @@ export class Takeovers {
     slot.askAt = this.#context.now + this.#context.limits.askAgainMs;
   }
 
+  /** A removed node may still answer with a lease of this one, so this one neither promises nor starts before that is over. */
   #hasOpenLease(): boolean {
     return this.#context.settings.lease && this.#context.view.hasOpenLease(this.#context.now);
   }
@@ -348,6 +352,10 @@ export class Takeovers {
 
   #start(slot: SlotState, question: Question, entry: LedgerEntry | undefined): void {
     const { term: asked, promises, collection } = question;
+    // A later question or promise has ended this term, and another node may own the slot by now.
+    assert(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
+    // One of the nodes that promised may be the only replica with a confirmed change.
+    assert((collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
     const { effects, settings, memory, now } = this.#context;
     const { records, history, bytes } = slot.contents;
     const histories = [history, ...promises.values()];

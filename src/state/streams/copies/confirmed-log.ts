@@ -6,7 +6,7 @@ import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import type { Repairs } from './repairs.js';
 
-/** The log of a leader with a copy. A record counts as stored, and readers see it, only when it is confirmed. */
+/** The log of a leader with a copy. A record counts as stored, and readers see it, only when it is confirmed: a failover may take any other one back. */
 export class ConfirmedLog extends OwnLog {
   /** The disk has refused a write with an error, so a copy should take over. */
   hasFailed = false;

@@ -492,11 +492,15 @@ export class CopySet {
       revision = Math.min(revision, sender.revision);
       count += 1;
     }
+    // Without a follower `next` has no bound, and would confirm all later records.
+    assert(count > 1, 'that the agreed followers are among the copies');
     this.#confirmUpTo(next, revision, count);
   }
 
   #confirmUpTo(next: number, revision: number, copies: number): void {
-    const { held, confirmations } = this.#leader;
+    const { held, confirmations, strict } = this.#leader;
+    // Only a listed follower can tell a successor of this receipt.
+    assert(copies > 1 || strict === undefined, 'two disks for a receipt of a strict stream');
     held.keepFrom(Math.max(next, confirmations.next));
     confirmations.confirm(next, revision, copies);
   }

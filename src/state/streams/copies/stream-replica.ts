@@ -190,6 +190,7 @@ export class StreamReplica {
   update(update: CopyUpdate): Promise<void> {
     return this.#step(async () => {
       const session = this.#session;
+      // A deposed leader has an earlier session, and must not get a confirmation.
       if (session?.id !== update.session || this.#held.lacksFiles) throw this.#refusal();
       await this.#held.apply(update, session.isNew);
       if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);

@@ -38,6 +38,7 @@ interface Handover {
 export async function giveUpTail(held: HeldStream, handover: Handover, parts: CopyParts): Promise<boolean> {
   const { home: leader, status, fork, own, strict } = handover;
   const tail = judgeTail(held.row, own, status, fork);
+  // Without `strict` both sides of a partition give receipts, so the leader must have such a tail before it is cut.
   if (tail !== 'unconfirmed') await handIn(held, handover, parts);
   // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
   if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
