@@ -552,6 +552,7 @@ export type {
   RunningResource,
 } from './host/resource-kind.js';
 export type { Concern, RaisedConcern, WeakPoint } from './host/concerns.js';
+export type { Lag } from './host/lag.js';
 export { type Readiness, readinessOf } from './host/readiness.js';
 export type { Startup, StartupPart } from './host/startup.js';
 export type { ClusterConfig, ConfigSchema } from './state/resources/node-resources.js';

@@ -38,6 +38,8 @@ export interface QueueLeader {
   readonly canMerge: boolean;
   /** Reads in chunks. `next` waits for records, and resolves with `undefined` after `close`. */
   read(from: number): { next(): Promise<readonly (StreamEvent | StreamGap)[] | undefined>; close(): void };
+  /** The age of the first record from a sequence on. */
+  findAgeMs(from: number): number | Promise<number>;
   loadProgress(): Uint8Array | undefined;
   /** Resolves when every copy of the queue has it. */
   saveProgress(bytes: Uint8Array): Promise<void>;

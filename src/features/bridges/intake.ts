@@ -64,7 +64,9 @@ export class Intake {
     });
     const take = (event: KeptEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
-    this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take });
+    // A history answers and removes by the position of its queue, and would not see a backlog before that.
+    const takesBacklog = file.endState === undefined || undefined;
+    this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });

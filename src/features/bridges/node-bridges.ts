@@ -15,6 +15,7 @@ import type { NodeStreams } from '../../state/streams/api/engine.js';
 import { durablePublisherOf, nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
+import { lagsOf } from '../../host/lags.js';
 import { checkRunning, checkUsable } from '../../host/running-node.js';
 import { bridgeEnds } from './bridge-ends.js';
 import { showBridge } from './bridge-metrics.js';
@@ -144,7 +145,9 @@ export class NodeBridges {
     const bridge = new RunningBridge(file, this.#shared);
     const withdraw = this.peers.offer(bridge);
     const hide = parts.metrics === noMetrics ? undefined : showBridge(parts, () => bridge.report());
+    const hideLags = lagsOf(this.#deps.node).add(() => Array.from(bridge.runners.values(), (runner) => runner.lag()));
     const stop = async (): Promise<void> => {
+      hideLags();
       await bridge.stop();
       hide?.();
       withdraw();

@@ -14,6 +14,7 @@ import { DeadLetters } from './dead-letters.js';
 import type { EndStateOwner } from './end-state.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
+import type { FoundLag } from '../../host/lags.js';
 import { findRetainedOfOthers } from './retained-of-others.js';
 import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
@@ -119,6 +120,13 @@ export class PartRunner {
         ...health?.[index],
       })),
     };
+  }
+
+  lag(): FoundLag {
+    const { window } = this.#sender;
+    const { waiting, inFlight } = window.counters(this.leader.log.end);
+    const findOldestMs = (): number | Promise<number> => this.leader.findAgeMs(window.findOldest(new Set()));
+    return { kind: 'bridge', name: this.file.name, waiting: waiting + inFlight, findOldestMs };
   }
 
   /** Why it cannot write, if that has lasted longer than a failover. */

@@ -4,6 +4,7 @@ import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
   batchesToPieces,
   EventReader,
+  findLogLag,
   type HostedStream,
   LogSource,
   type NewRecord,
@@ -69,6 +70,7 @@ function createLeader(hosted: HostedStream, { parts, readingCapacity }: NodeStre
     log,
     isStrict,
     canMerge: copies > 1 && !isStrict,
+    findAgeMs: (from) => findLogLag(log, from, parts.clock).findOldestMs(),
     loadProgress: () => hosted.loadOwnerState(),
     saveProgress: (bytes) => hosted.saveOwnerState(bytes),
     read: (sequence) => {

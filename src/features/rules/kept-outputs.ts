@@ -16,6 +16,17 @@ export interface KeptOutputsDeps {
   readonly cancel: CancelToken;
   /** Gets an output that can never be stored. */
   readonly refused: (error: ClusterError) => void;
+  /** Has each step while its target lacks the output, the oldest first. */
+  readonly openSteps?: Set<OpenStep> | undefined;
+}
+
+/** A step `stream` or `bridge` that has not ended. */
+export interface OpenStep {
+  readonly target: StepTarget;
+  /** On the monotonic clock. */
+  readonly sinceMs: number;
+  /** Its target is full, and has refused the last attempt. */
+  isFull: boolean;
 }
 
 /** The sink is away or full. */
@@ -86,13 +97,21 @@ export class KeptOutputs {
   }
 
   async #repeat(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
-    const { clock, cancel } = this.#deps;
-    for (let running = first; ; running = attempt()) {
-      const [result] = await Promise.allSettled([running]);
-      if (result.status === 'fulfilled') return true;
-      if (!this.#passes(target, ClusterError.from(result.reason, 'internal'))) return true;
-      if (!cancel.cancelled) await sleep(clock, retryMs);
-      if (cancel.cancelled) return false;
+    const { clock, cancel, openSteps } = this.#deps;
+    const step = { target, sinceMs: clock.now(), isFull: false };
+    openSteps?.add(step);
+    try {
+      for (let running = first; ; running = attempt()) {
+        const [result] = await Promise.allSettled([running]);
+        if (result.status === 'fulfilled') return true;
+        const error = ClusterError.from(result.reason, 'internal');
+        if (!this.#passes(target, error)) return true;
+        step.isFull = error.code === 'disk-full';
+        if (!cancel.cancelled) await sleep(clock, retryMs);
+        if (cancel.cancelled) return false;
+      }
+    } finally {
+      openSteps?.delete(step);
     }
   }
 

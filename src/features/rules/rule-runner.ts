@@ -4,6 +4,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Startable } from '../../core/life-cycle.js';
 import { findTenant } from '../../core/tenant-names.js';
+import type { FoundLag } from '../../host/lags.js';
 import type { RuleKeyInfo, RuleTrace } from './api/rule-state.js';
 import type { CompiledRule } from './rule-reader.js';
 import { type RuleRunnerDeps, type RuleRunnerOptions, type RuleStats, runnerFields } from './runner-options.js';
@@ -52,6 +53,11 @@ export class RuleRunner implements Startable {
   /** The state of each rule at this node. */
   stats(): readonly RuleStats[] {
     return this.#rules.map((rule) => rule.stats());
+  }
+
+  /** The outputs that wait at this node. */
+  lags(): readonly FoundLag[] {
+    return this.#rules.flatMap((rule) => rule.lags());
   }
 
   /** See `RuleMonitor.findTenantTrouble`. A resource has one rule. */

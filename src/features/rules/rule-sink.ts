@@ -28,13 +28,27 @@ export class RuleSink {
   readonly #take: TakeEvent;
   /** Each with the end of its outputs. A rule with state keeps its ids with that state. */
   readonly #taken: TakenIds;
+  /** The times of the events of a backlog that the rule is taking, by their ids. */
+  readonly #timesMs = new Map<string, number>();
+  readonly #id: string;
   #claim: Claim | undefined;
 
   constructor(sinks: RuleSinks, name: string, take: TakeEvent, taken: TakenIds = new BoundedMap(idsMax)) {
     this.#taken = taken;
     this.#sinks = sinks;
     this.#name = name;
+    this.#id = `rule ${name}`;
     this.#take = take;
+  }
+
+  /** See `Sinks.hasBacklog`. */
+  get hasBacklog(): boolean | undefined {
+    return this.#sinks.hasBacklog(this.#id);
+  }
+
+  /** When an event that the rule is taking entered its backlog; `undefined` if it did not. */
+  findTimeMs(id: string): number | undefined {
+    return this.#timesMs.size === 0 ? undefined : this.#timesMs.get(id);
   }
 
   /** Resolves when no node acknowledges without this version of the rule. */
@@ -48,11 +62,13 @@ export class RuleSink {
       const { headers, source } = kept;
       const shared = new SharedEvent(kept.topic, kept.value, { headers, source, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;
-      return role === undefined ? this.#takeOnce(event, kept.id) : (this.#take(event, kept.id, isOwn) ?? undefined);
+      if (role === undefined) return this.#takeOnce(event, kept.id);
+      if (kept.timeMs !== undefined) return this.#takeAt(event, kept.id, kept.timeMs);
+      return this.#take(event, kept.id, isOwn) ?? undefined;
     };
     // With state, the owner of the key decides, so the way over another member would only be longer.
     const isLocalFirst = role !== undefined;
-    const sink = { kind: 'rule', name, patterns: from, group: groupOf(name) } as const;
+    const sink = { kind: 'rule', name, patterns: from, group: groupOf(name), takesBacklog: true } as const;
     this.#claim = this.#sinks.claim({ ...sink, roles: roles.length > 0 ? roles : undefined, isLocalFirst, take });
     await this.#claim.known();
   }
@@ -66,6 +82,15 @@ export class RuleSink {
     else if (reason === 'ended') await claim.withdraw();
     else if (reason === 'removed') claim.handOver();
     else claim.release();
+  }
+
+  async #takeAt(event: BusEvent, id: string, timeMs: number): Promise<void> {
+    this.#timesMs.set(id, timeMs);
+    try {
+      await this.#take(event, id);
+    } finally {
+      this.#timesMs.delete(id);
+    }
   }
 
   #takeOnce(event: BusEvent, id: string): Promise<void> | undefined {

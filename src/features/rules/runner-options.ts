@@ -10,7 +10,7 @@ import type { RuleFailure } from './rule-monitor.js';
 import type { RuleHost } from './state/rule-host.js';
 
 /** The part of the sinks that rules use. */
-export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'>;
+export type RuleSinks = Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog'>;
 
 /** What running rules needs. */
 export interface RuleRunnerDeps {

@@ -5,12 +5,13 @@ import { ClusterError } from '../../core/errors.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { findOrder } from '../../core/report-order.js';
+import type { FoundLag } from '../../host/lags.js';
 import type { RuleMessage } from './api.js';
 import { createJudge, findKey, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
 import { findTopicDevice } from './facts/fact-names.js';
 import { RuleFacts } from './facts/rule-facts.js';
 import type { RunActions } from './flow/flow-runner.js';
-import { KeptOutputs } from './kept-outputs.js';
+import { KeptOutputs, type OpenStep } from './kept-outputs.js';
 import { EventGate, type EventGateDeps } from './scheduling/event-gate.js';
 import { RuleMessages } from './receivers/rule-messages.js';
 import { findFillMax } from './rule-hops.js';
@@ -44,6 +45,9 @@ type TakenEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | und
 
 type Take = EventGateDeps['take'];
 
+/** A step that has waited this long does not wait for a failover. */
+const stepStuckMs = 10_000;
+
 /** One rule at this node, through all its versions. */
 export class RunningRule {
   readonly monitor: RuleMonitor;
@@ -59,7 +63,9 @@ export class RunningRule {
   readonly #subscriptions = new Map<string, Pick<BusSubscription, 'stop'>>();
   readonly #sink: RuleSink | undefined;
   /** Only with replication. */
-  readonly #createOutputs: (() => KeptOutputs) | undefined;
+  readonly #createOutputs: ((openSteps?: Set<OpenStep>) => KeptOutputs) | undefined;
+  /** Those for which acknowledgements wait. */
+  readonly #openSteps = new Set<OpenStep>();
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
   readonly #quota: TenantQuota | undefined;
   readonly #backlog: Backlog<BusEvent> | undefined;
@@ -107,7 +113,7 @@ export class RunningRule {
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     this.#sink = new RuleSink(sinks, rule.name, this.#admit, this.#quota?.idTables.create(clock));
     if (deps.isPlain === true) return;
-    this.#createOutputs = () => new KeptOutputs({ sinks, clock, cancel: this.#cancel, refused });
+    this.#createOutputs = (openSteps) => new KeptOutputs({ sinks, clock, cancel: this.#cancel, refused, openSteps });
   }
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
@@ -224,6 +230,14 @@ export class RunningRule {
     return missingField === undefined ? stats : { ...stats, missingField };
   }
 
+  lags(): readonly FoundLag[] {
+    return [this.keyed, this.#waiting?.keyed].flatMap((keyed): FoundLag[] => {
+      const waiting = keyed?.state.outbox.size ?? 0;
+      if (keyed === undefined || waiting === 0) return [];
+      return [{ kind: 'rule', name: this.rule.name, waiting, findOldestMs: () => keyed.state.findOldestMs() }];
+    });
+  }
+
   #host(): RuleHost {
     return must(this.#deps.host, 'a host for a rule with state');
   }
@@ -272,6 +286,9 @@ export class RunningRule {
       joins,
       ...finders,
       holdsTaken,
+      // A rule that is not strict goes on without the registry.
+      hasBacklog: () => this.#sink !== undefined && (this.#sink.hasBacklog ?? (strict && this.rule.from.length > 0)),
+      findTimeMs: (id: string) => this.#sink?.findTimeMs(id),
       outputScheduler: this.#gate?.outputScheduler,
     };
     const readReports = this.#host().readReports && ((topic: string) => this.#readReports(topic));
@@ -446,9 +463,15 @@ export class RunningRule {
   /** The bus does not limit events with an id, so their sender waits while the rule is busy. */
   #checkCapacity({ headers }: RuleEvent): void {
     const { concurrencyMax, queueMax } = this.#options;
-    if (this.#running.size >= concurrencyMax || this.#keepingCount >= queueMax * findFillMax(headers)) {
-      throw new ClusterError('overloaded', 'too many events wait for the actions of the rule');
+    const oldest = this.#openSteps.size === 0 ? undefined : this.#openSteps.values().next().value;
+    if (oldest?.isFull === false && this.#deps.clock.now() - oldest.sinceMs >= stepStuckMs) {
+      throw new ClusterError('overloaded', `its step waits for ${oldest.target.kind} ${oldest.target.name}`);
     }
+    const isBusy = this.#running.size >= concurrencyMax;
+    if (!isBusy && this.#keepingCount < queueMax * findFillMax(headers)) return;
+    // A queue that refuses must hold the devices back, and no backlog may hide that.
+    const details = { isBackpressure: !isBusy || oldest?.isFull === true };
+    throw new ClusterError('overloaded', 'too many events wait for the actions of the rule', { details });
   }
 
   /** For a rule whose actions send all at once. The acknowledgement waits until that is kept. */
@@ -541,7 +564,7 @@ export class RunningRule {
     if (id !== undefined && this.#keepsEvents(this.rule)) return this.#waiting?.add(event, `${this.rule.name}/${id}`);
     if (id !== undefined) this.#checkCapacity(event);
     this.monitor.counters.matched += 1;
-    const outputs = id === undefined ? undefined : this.#createOutputs?.();
+    const outputs = id === undefined ? undefined : this.#createOutputs?.(this.#openSteps);
     if (outputs !== undefined) return this.#runKept({ ...event, id: `${this.rule.name}/${id}` }, outputs);
     const wait = this.#run(event);
     const tracked = wait === undefined ? undefined : this.#track(wait);

@@ -2,6 +2,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
 import type { StartupPart } from '../../host/startup.js';
 import type { RaisedConcern, WeakPoint } from '../../host/concerns.js';
+import type { Lag } from '../../host/lag.js';
 
 /** YAML with one or more documents. */
 export interface ResourceSource {
@@ -90,6 +91,8 @@ export interface NodeReport {
   readonly concerns?: readonly RaisedConcern[];
   /** What one failure can lose, as this node is set up. Absent if there is nothing, and in the answer to a wait for a commit. */
   readonly weakPoints?: readonly WeakPoint[];
+  /** What waits at this node, for its 100 longest queues. Absent in the same cases. */
+  readonly lags?: readonly Lag[];
 }
 
 /**

@@ -7,6 +7,7 @@ import type { HostNode } from '../../host/host-node.js';
 import { resourceContract } from './operations.js';
 import { concernsOf } from '../../host/concerns.js';
 import { concernsWire } from '../../host/concerns-wire.js';
+import { lagsOf } from '../../host/lags.js';
 import { coreTag } from '../../host/node-version.js';
 import { ask } from '../../host/operations/ask-nodes.js';
 import type { ReportQuery } from './commands/show-commit.js';
@@ -37,7 +38,7 @@ export async function reportHere(sources: ReportSources, { revision, waitMs = 0 
   const report = readReport(sources, revision);
   return {
     // No commit has the revision 0. The console asks for it to get a short report.
-    ...(revision === 0 ? withFindings(node, report) : report),
+    ...(revision === 0 ? await withFindings(node, report) : report),
     resources: report.resources.filter(({ state, reason }) =>
       state === 'ready' ? reason !== undefined : state !== 'unused',
     ),
@@ -45,9 +46,15 @@ export async function reportHere(sources: ReportSources, { revision, waitMs = 0 
 }
 
 /** A wait for a commit leaves these out: what it has just created is still being copied. */
-function withFindings(node: HostNode, report: NodeReport): NodeReport {
+async function withFindings(node: HostNode, report: NodeReport): Promise<NodeReport> {
+  const lags = await lagsOf(node).list();
   const [concerns, weakPoints] = [concernsOf(node).examine(), concernsOf(node).weakPoints()];
-  return { ...report, ...(concerns.length > 0 && { concerns }), ...(weakPoints.length > 0 && { weakPoints }) };
+  return {
+    ...report,
+    ...(concerns.length > 0 && { concerns }),
+    ...(weakPoints.length > 0 && { weakPoints }),
+    ...(lags.length > 0 && { lags }),
+  };
 }
 
 function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: number): NodeReport {

@@ -46,6 +46,8 @@ export interface Sinks extends DurablePublisher {
   setForgotten(kind: SinkKind, name: string, isForgotten: boolean): void;
   /** False if it is certain that there is no such sink. */
   mayBeListed(kind: SinkKind, name: string): boolean;
+  /** True while acknowledged events wait in the backlog of the sink with this id. `undefined` while a node with replication cannot tell. */
+  hasBacklog(id: string): boolean | undefined;
   /** Runs a function when the reports that wait now go to their sinks, so that what it sends shares their writes. That is within one beat. */
   withReports(run: () => void): void;
   /** Says how this node reaches any stream. */
@@ -62,6 +64,37 @@ export interface ServedStreams {
   replicasOf(stream: string): readonly string[];
   /** True if this node knows that the stream with this id was removed, and knows no other one of that name. */
   isRemoved(stream: string, id: string): boolean;
+  readonly backlogs: BacklogStreams;
+}
+
+/** The streams that keep the events of stuck rules and bridges. */
+export interface BacklogStreams {
+  has(stream: string): boolean;
+  define(stream: string): Promise<void>;
+  remove(stream: string): Promise<void>;
+  append(stream: string, event: KeptEvent, isOnBeat: boolean, key: string | undefined): Promise<unknown>;
+  /** The methods below work only if this is true. */
+  isLeader(stream: string): boolean;
+  /** Those with events whose leader is this node. */
+  listWaiting(): readonly string[];
+  isFull(stream: string): boolean;
+  /** The first events that are not acknowledged. */
+  read(stream: string): Promise<BacklogBatch>;
+  acknowledge(stream: string, upTo: number): Promise<void>;
+}
+
+/** Events of a backlog, in their order. */
+export interface BacklogBatch {
+  readonly events: readonly BacklogEvent[];
+  /** The sequence to acknowledge; `undefined` if nothing was read. */
+  readonly last: number | undefined;
+  /** The stream had no further event. */
+  readonly isLast: boolean;
+}
+
+/** An event of a backlog. Its key chooses the node of the sink. */
+export interface BacklogEvent extends KeptEvent {
+  readonly key: string | undefined;
 }
 
 /** What became of an output. */
@@ -85,6 +118,8 @@ export interface Sink {
   readonly group?: string;
   /** Where a rule keeps its state. If it runs on few nodes, the others keep copies of these. */
   readonly roles?: readonly SinkRole[] | undefined;
+  /** While it is stuck, its events may be acknowledged from a backlog. */
+  readonly takesBacklog?: true | undefined;
 }
 
 /** A role of placement. */
@@ -112,6 +147,7 @@ export interface SinkClaim extends Sink {
   readonly isLocalFirst?: boolean;
   /**
    * Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none.
+   * `overloaded` can begin a backlog, unless its details have `isBackpressure`: the event waits for a full queue that refuses.
    * `isOwn`: this node has made the id and has sent it nowhere before, so the event never comes again after a success.
    */
   readonly take?: (event: KeptEvent, isOwn?: boolean) => Promise<unknown> | undefined;
@@ -121,6 +157,8 @@ export interface SinkClaim extends Sink {
 export interface KeptEvent extends Omit<BusEvent, 'captures'> {
   /** The same in each repetition, and unique in all clusters. */
   readonly id: string;
+  /** For an event of a backlog: when it was stored there, by the wall clock. */
+  readonly timeMs?: number;
 }
 
 /** See `Sinks.claim`. Its methods do nothing after a later claim of the same sink. */

@@ -5,6 +5,7 @@ import type { Draft } from '../../cluster/bus/hooks.js';
 import { keptDeliveryWeight, tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { Pending } from '../../core/pending.js';
@@ -20,6 +21,7 @@ import type { Registry } from '../registry/api.js';
 import { watchLostNodes } from '../registry/api/lost-nodes.js';
 import { registry } from '../registry/feature.js';
 import type {
+  BacklogEvent,
   Claim,
   KeepOptions,
   KeepOutcome,
@@ -34,6 +36,8 @@ import type {
   Sinks,
 } from './api.js';
 import { explainSilence, findAwaitedConcern } from './awaited-concern.js';
+import { BacklogBatches } from './backlog-batches.js';
+import { Backlogs } from './backlogs.js';
 import { Beat } from './beat.js';
 import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
@@ -42,7 +46,7 @@ import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.j
 import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
 import { leaseMs, SinkList } from './sink-list.js';
 import { SinkMemory } from './sink-memory.js';
-import { sinksContract } from './sinks-contract.js';
+import { backlogsTag, sinksContract } from './sinks-contract.js';
 import { createUnknownSinksError, UncheckedEvents } from './unchecked-events.js';
 
 const tickMs = 250;
@@ -78,6 +82,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
   readonly #ids = new WeakMap<SinkEntry, string>();
   /** The attempts of other nodes that wait for the turn of their tenant, by sink and event. */
   readonly #attempts = new Map<string, Promise<unknown>>();
+  readonly #batches: BacklogBatches;
+  /** From the start of the streams on. */
+  #backlogs: Backlogs | undefined;
   readonly #beat: Beat;
   /** On the beat of reports, the output of a lone report would hold back the next report of its sender. */
   readonly #outputBeat: Beat;
@@ -119,6 +126,14 @@ export class NodeSinks implements Sinks, SinkDirectory {
       announce: () => this.#announce(),
       isRemoved: (stream, id) => this.#streams?.isRemoved(stream, id) === true,
     });
+    this.#batches = new BacklogBatches({
+      clock,
+      logger,
+      findNode: (id, event) => this.#findNode(id, event),
+      sendTo: (node, taker, events) =>
+        must(this.#client, 'sinks that have started').takeBatch({ taker, events }, { node, timeoutMs: takeMs }),
+      takeHere: (id, event) => this.#takeHere(id, event),
+    });
   }
 
   /** See `OwnSinks.unlisted`. */
@@ -157,9 +172,10 @@ export class NodeSinks implements Sinks, SinkDirectory {
       sinksContract,
       {
         take: async ({ taker: sink, event }) => void (await this.#takeSent(sink, event)),
+        takeBatch: ({ taker: sink, events }) => this.#batches.take(sink, events),
         refresh: () => this.#list.check(),
       },
-      { id: 'node' },
+      { id: 'node', tags: { [backlogsTag]: '1' } },
     );
     this.#remember();
     if (!this.#isPlain) this.#ends.push(addReadinessCheck(this.#host.startup, () => this.#findOutage()));
@@ -186,6 +202,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     for (const queue of this.#queues.values()) queue.end(this.#stopped());
     this.#queues.clear();
     this.#unchecked.settle(Infinity);
+    this.#backlogs?.stop();
     this.#memory?.stop();
     this.#own.stop();
     this.#list.stop();
@@ -245,8 +262,11 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return this.#own.claim(sink);
   }
 
-  remove(kind: SinkKind, name: string): Promise<void> {
-    return this.#own.end(sinkId({ kind, name }), true);
+  async remove(kind: SinkKind, name: string): Promise<void> {
+    const id = sinkId({ kind, name });
+    await this.#own.end(id, true);
+    // A rule loses its state, and a bridge keeps its queue.
+    if (kind === 'rule') await this.#backlogs?.remove(id);
   }
 
   async removeListed(kind: SinkKind, name: string): Promise<void> {
@@ -264,8 +284,29 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return !this.#list.isFresh || this.#list.newest.has(sinkId({ kind, name }));
   }
 
+  hasBacklog(id: string): boolean | undefined {
+    return this.#list.backlogs.has(id) || (this.#isPlain || this.#list.isFresh ? false : undefined);
+  }
+
   serveStreams(streams: ServedStreams): void {
+    const host = this.#host;
+    const { clock, logger } = host.environment;
     this.#streams = streams;
+    this.#backlogs = new Backlogs({
+      registry: () => host.api(registry),
+      list: this.#list,
+      streams: streams.backlogs,
+      clock,
+      logger,
+      concerns: concernsOf(host),
+      announce: () => this.#announce(),
+      isKnownToAll: () => host.clusterParts.rpc.instances(sinksContract).every(({ tags }) => backlogsTag in tags),
+      deliver: (id, events) => this.#batches.deliver(id, events),
+      explain: (id) => {
+        const sink = this.#list.newest.get(id);
+        return sink && this.#explain(sink);
+      },
+    });
   }
 
   /** The bus comes first, so that the outputs of a rule do not overtake their event. */
@@ -342,6 +383,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       hasWindow: sink.kind === 'rule' && findTenant(sink.name) !== undefined,
       explain: () => this.#explain(this.#list.newest.get(id) ?? sink),
       send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
+      onStuck: () => this.#backlogs?.open(id),
     });
     this.#queues.set(id, queue);
     return queue;
@@ -357,11 +399,13 @@ export class NodeSinks implements Sinks, SinkDirectory {
     return explainSilence(sink, nodes.toSorted(), isMember);
   }
 
-  #send(id: string, { event, key, hasWaited }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
+  #send(id: string, delivery: Delivery, isFirst: boolean): Promise<unknown> | undefined {
+    const { event, key, hasWaited } = delivery;
     const sink = this.#list.newest.get(id);
     if (sink === undefined) return Promise.resolve();
     const isOnBeat = hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
     if (sink.group === undefined) return this.#streams?.append(sink.name, event, isOnBeat);
+    if (this.#list.backlogs.has(id)) return this.#backlogs?.send(id, delivery, isOnBeat);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, sink.group, event.topic, key);
     if (node === undefined && own === undefined) return undefined;
@@ -373,6 +417,14 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const tenant = isFirst ? findBusTenant(event.topic) : undefined;
     if (tenant === undefined) return taken;
     return taken?.finally(tenantTurnsOf(this.#host.environment.clock).countRemote(tenant, 1));
+  }
+
+  /** The node that `#send` would choose, so that an event of a backlog follows the earlier ones there. */
+  #findNode(id: string, { topic, key }: BacklogEvent): string | undefined {
+    const [sink, own] = [this.#list.newest.get(id), this.#own.find(id)];
+    if (sink?.group === undefined) return undefined;
+    const other = own?.isLocalFirst === true ? undefined : this.#findOther(sink, sink.group, topic, key);
+    return other ?? (own && this.#host.name);
   }
 
   /** The node that the group chooses, if it is another one. A member without replication keeps less, so it is chosen only if the sink has no other. */
@@ -459,6 +511,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#memory?.saveSoon();
     this.#showAwaited();
     for (const [id, queue] of this.#queues) {
+      if (this.#list.backlogs.get(id) === 'opening') queue.resend();
       if (this.#list.newest.has(id)) continue;
       this.#queues.delete(id);
       queue.end();
@@ -483,8 +536,9 @@ export class NodeSinks implements Sinks, SinkDirectory {
     if (!this.#isPlain) this.#showUnknown();
     const { clock } = this.#host.environment;
     this.#unchecked.settle(this.#clearConcern === undefined ? clock.now() : Infinity);
-    if (list.isFresh && clock.now() < this.#checkAtMs) return;
     const isRead = clock.now() >= this.#readAtMs;
+    this.#backlogs?.tick(isRead);
+    if (list.isFresh && clock.now() < this.#checkAtMs) return;
     // The questions of all nodes come together, so that one round of the voters confirms them.
     this.#checkAtMs = nextOnGrid(clock, checkMs);
     if (isRead) this.#readAtMs = nextOnGrid(clock, readMs);

@@ -12,6 +12,27 @@ export const awaitedRoot = `${sinksRoot}/awaited`;
 /** Below this key, each earlier registry whose sinks were carried over has its salt as a name, and the revision of these sinks as the value. */
 export const earlierRoot = `${sinksRoot}/earlier`;
 
+/** Below this key, each sink that has a backlog has the state of that. */
+const backlogsRoot = `${sinksRoot}/backlogs/`;
+
+/** See `Backlogs`. `full` is `open` at its limit. */
+export type BacklogState = 'opening' | 'open' | 'full' | 'closing';
+
+/** The key of the backlog of a sink. Its name has no character that a path must escape. */
+export function backlogPath(id: string): string {
+  return backlogsRoot + id.replace(' ', '/');
+}
+
+/** The id of the sink, if this is the key of a backlog. */
+export function findBacklogId(path: string): string | undefined {
+  return path.startsWith(backlogsRoot) ? path.slice(backlogsRoot.length).replace('/', ' ') : undefined;
+}
+
+/** An unknown value counts as `opening`, from which the leader of the backlog goes on. */
+export function textToBacklogState(text: string): BacklogState {
+  return text === 'open' || text === 'full' || text === 'closing' ? text : 'opening';
+}
+
 /** A key of the registry. A stream has one. A bridge or rule has one for each node that runs it. */
 export interface SinkEntry extends Sink {
   readonly node?: string;
@@ -45,8 +66,8 @@ export function entryToPath({ kind, name, node, isAwaited }: Omit<SinkEntry, 'pa
 
 /** Equal entries have equal texts. */
 export function entryToText(entry: SinkEntry): string {
-  const { kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited } = entry;
-  return JSON.stringify({ kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited });
+  const { kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited, takesBacklog } = entry;
+  return JSON.stringify({ kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited, takesBacklog });
 }
 
 /** Throws for a value that this release did not write. */

@@ -8,7 +8,17 @@ import { waitFor } from '../../core/time/waiting.js';
 import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
-import { isEntryPath, type SinkEntry, sinkId, sinksRoot, textToEntry, toAwaited } from './sink-entry.js';
+import {
+  type BacklogState,
+  findBacklogId,
+  isEntryPath,
+  type SinkEntry,
+  sinkId,
+  sinksRoot,
+  textToBacklogState,
+  textToEntry,
+  toAwaited,
+} from './sink-entry.js';
 
 /** A node acknowledges for this long after it has asked the registry. So a new sink waits at most this long for a node that is partitioned. */
 export const leaseMs = 5000;
@@ -48,6 +58,7 @@ export class SinkList {
   readonly #deps: SinkListDeps;
   readonly #entries = new Map<string, SinkEntry>();
   readonly #newest = new Map<string, SinkEntry>();
+  readonly #backlogs = new Map<string, BacklogState>();
   /** The entries of each sink by their keys, the newest last. */
   readonly #bySink = new Map<string, Map<string, SinkEntry>>();
   /** Of all keys, also of the root and of those that name no sink. */
@@ -74,6 +85,11 @@ export class SinkList {
   /** The newest entry of each sink, by its id. A node that is away may have left older patterns. */
   get newest(): ReadonlyMap<string, SinkEntry> {
     return this.#newest;
+  }
+
+  /** The sinks that have a backlog, by their ids. */
+  get backlogs(): ReadonlyMap<string, BacklogState> {
+    return this.#backlogs;
   }
 
   get isLoaded(): boolean {
@@ -211,7 +227,10 @@ export class SinkList {
       const value = change.type === 'put' ? change.value : undefined;
       if (change.type === 'put') this.#revisions.set(path, change.revision);
       else this.#revisions.delete(path);
+      const backlog = findBacklogId(path);
       if (path === sinksRoot) this.salt = value;
+      else if (backlog !== undefined && value === undefined) this.#backlogs.delete(backlog);
+      else if (backlog !== undefined) this.#backlogs.set(backlog, textToBacklogState(value ?? ''));
       else if (isEntryPath(path)) this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
     }
     this.#revision = revision;

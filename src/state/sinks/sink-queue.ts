@@ -1,6 +1,6 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
 import { type Live, LiveList } from '../../core/collections/live-list.js';
-import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
+import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent } from './api.js';
@@ -48,6 +48,8 @@ export interface SinkQueueDeps {
   readonly hasWindow?: boolean;
   /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined;
+  /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
+  readonly onStuck?: () => void;
 }
 
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['invalid-value', 'invalid-topic', 'too-large']);
@@ -63,6 +65,8 @@ const stuckPerMs = 5;
 const pauseMaxMs = 5000;
 /** See `hasWindow`. */
 const windowMin = 4;
+/** Longer than a burst or the takeover from a dead process, and so short that the events which wait can still be acknowledged. */
+const stuckAfterMs = 5000;
 /** Longer than a takeover. */
 const concernAfterMs = 10_000;
 /** Devices may have moved to other nodes, and then no success on this one shows that a running sink works again. */
@@ -84,6 +88,11 @@ export class SinkQueue {
   /** When a tick last saw an event that waits. */
   #waitedAtMs = 0;
   #resendAtMs = 0;
+  /** An event that shows how long all of them wait. A sink that is only too slow has successes, so `#stuckSinceMs` says nothing about it. */
+  #sample: Delivery | undefined;
+  #sampleSinceMs: number | undefined;
+  /** The last attempt that failed found no node, or no capacity. */
+  #isRefusing = false;
   /** The last repetitions, less the failures since. */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
@@ -107,6 +116,12 @@ export class SinkQueue {
     else later(this.#sendHeld);
   }
 
+  /** Sends all events again, also those whose attempt has no answer yet. */
+  resend(): void {
+    for (const delivery of this.#open.all()) this.#unsent.add(delivery);
+    this.#resendAtMs = 0;
+  }
+
   /** Ends all deliveries. Without an error, the sink was removed. */
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
@@ -128,7 +143,7 @@ export class SinkQueue {
         () => this.#succeed(delivery),
         (error: unknown) => this.#fail(delivery, error),
       );
-      if (sent === undefined) this.#lastError = undefined;
+      if (sent === undefined) [this.#lastError, this.#isRefusing] = [undefined, true];
       return sent !== undefined;
     } catch (error) {
       return this.#fail(delivery, error);
@@ -137,6 +152,8 @@ export class SinkQueue {
 
   #succeed(delivery: Delivery): void {
     this.#endTrouble();
+    if (delivery === this.#sample)
+      [this.#sample, this.#sampleSinceMs, this.#isRefusing] = [undefined, undefined, false];
     this.#finish(delivery, undefined);
   }
 
@@ -156,6 +173,7 @@ export class SinkQueue {
       return true;
     }
     this.#lastError = error;
+    this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     this.#acceptedCount -= 1;
     if (delivery.isLive) this.#unsent.add(delivery);
     return false;
@@ -196,11 +214,14 @@ export class SinkQueue {
     if (this.#open.size === 0) return this.#tickIdle(nowMs);
     this.#waitedAtMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
+    const open = this.#open.all();
+    if (this.#sample?.isLive !== true) this.#sample = open.at(-1);
+    if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isRefusing) this.#deps.onStuck?.();
     let late: ClusterError | undefined;
     let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;
     const sentMax = this.#deps.hasWindow === true ? Math.max(windowMin, 2 * this.#acceptedCount) : Infinity;
-    for (const delivery of this.#open.all()) {
+    for (const delivery of open) {
       if (nowMs >= delivery.untilMs) {
         late ??= new ClusterError(
           'deadline-exceeded',

@@ -1,12 +1,23 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { KeptEvent } from './api.js';
 
+/** The events of a batch that a sink has not taken. */
+export interface LeftEvents {
+  readonly indexes: readonly number[];
+  readonly cause: string | undefined;
+}
+
+/** The nodes that know backlogs give their service this tag. */
+export const backlogsTag = 'backlogs';
+
 /** The internal service of nodes that follow the sinks. On the wire a sink is a `taker`. */
 export const sinksContract = defineService('scalebus.takers', {
   version: '1.0.0',
   methods: {
     /** Gives an event to a bridge or rule of this node. */
     take: call<{ readonly taker: string; readonly event: KeptEvent }>(),
+    /** The same for the events of a backlog. */
+    takeBatch: call<{ readonly taker: string; readonly events: readonly KeptEvent[] }, LeftEvents>(),
     /** Answers when this node knows all sinks that were listed before the call. */
     refresh: call({ idempotent: true }),
   },

@@ -11,6 +11,7 @@ import { AloneTurns } from './consumers/alone-turns.js';
 import { isDiskError } from './copies/disk-trouble.js';
 import type { Sinks } from '../sinks/api.js';
 import { checkAppendOptions } from './append-options.js';
+import { createBacklogStreams } from './backlog-streams.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
 import { createKeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
@@ -115,8 +116,10 @@ export class NodeStreams implements Streams {
       leaderOf: (stream) => parts.directory.find(stream)?.home,
       isSilent: parts.isSilent,
     };
+    const append = createKeptAppends(this.#streamParts);
     parts.sinks?.serveStreams({
-      append: createKeptAppends(this.#streamParts),
+      append,
+      backlogs: createBacklogStreams(this, append),
       replicasOf: (stream) => {
         // While a leader is away, the directory may not know its last copies.
         const own = parts.local?.holdsCopy(stream) === true ? [parts.self] : [];

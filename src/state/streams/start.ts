@@ -2,6 +2,7 @@ import { assert } from '../../core/assert.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { lagsOf } from '../../host/lags.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { countNamedNodes } from '../../host/named-nodes.js';
 import type { LaneCodec } from '../../io/codec/api.js';
@@ -30,6 +31,7 @@ import { startCopies } from './start-copies.js';
 import { streamContract } from './stream-contract.js';
 import { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
+import { findStreamLags } from './stream-lags.js';
 import { streamHandlers } from './stream-service.js';
 
 /** The options of the node that streams read. */
@@ -85,7 +87,9 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   extension.start(codec);
   const sinks = durablePublisherOf(host);
   const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
+  const hideLags = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
+    hideLags?.();
     foreignSinks?.stop();
     scheduler?.stop();
     extension.stop();

@@ -71,8 +71,8 @@ describe('state/sinks', () => {
     );
   });
 
-  it('gives a report up after 20 s without its rule @slow', async () => {
-    await cluster.settle(startRule('a', passOn));
+  it('gives a report up after 20 s without its sink @slow', async () => {
+    await claimWithoutBacklog('a');
     cluster.kill('a', 'reset');
     const startMs = cluster.simulator.now();
     assert.equal(await keep('b', 1), 'retry');
@@ -80,7 +80,7 @@ describe('state/sinks', () => {
   });
 
   it('waits for the rule of a dead node and names it, until that node has run for a minute without it @slow', async () => {
-    await cluster.settle(startRule('a', passOn));
+    await claimWithoutBacklog('a');
     cluster.kill('a', 'reset');
     assert.equal(await keep('b', 1), 'retry');
     const concerns = (): unknown[] =>
@@ -186,6 +186,14 @@ describe('state/sinks', () => {
     const node = cluster.node(name);
     const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
     return startRunner(node, textToRules(text, node.parts.clock), {}, { cluster: async () => ruleCluster });
+  }
+
+  /** As the rule of a tenant, or of an earlier release. */
+  function claimWithoutBacklog(name: string): Promise<void> {
+    const sinks = must(durablePublisherOf(cluster.node(name)), 'a durable publisher');
+    return cluster.settle(
+      sinks.claim({ kind: 'rule', name: 'pass', patterns: ['/in/**'], group: 'rule/pass' }).known(),
+    );
   }
 
   async function keep(name: string, value: unknown, options?: KeepOptions): Promise<string> {

@@ -1,11 +1,12 @@
 import type { BridgeInfo } from '../../../src/features/bridges/api.js';
+import { type Lag, mergeLags } from '../../../src/host/lag.js';
 import type { StreamInfo } from '../../../src/state/streams/api.js';
 
 /** One queue, and how much waits in it. */
 export interface Backlog {
-  readonly kind: 'Bridge' | 'Consumer' | 'To the hub' | 'From an edge';
+  readonly kind: 'Rule' | 'History' | 'Bridge' | 'Consumer' | 'To the hub' | 'From an edge';
   readonly name: string;
-  /** The stream whose page shows more; absent for a bridge. */
+  /** The stream whose page shows more; absent for a rule, history or bridge. */
   readonly stream?: string;
   readonly waiting?: number;
   readonly oldestMs?: number;
@@ -18,19 +19,30 @@ type Stream = Pick<StreamInfo, 'name' | 'consumers' | 'upstream' | 'stoppedSourc
 /** The alert `ConsumerBehind` has the same limit. */
 const slowMs = 600_000;
 
+const titles = { rule: 'Rule', history: 'History', bridge: 'Bridge' } as const;
+
 /** All queues. Those that do not move come first, and then the longest. */
 export function listBacklogs(
   bridges: readonly Pick<BridgeInfo, 'name' | 'state' | 'ready' | 'counters'>[],
   streams: readonly Stream[],
+  lagsOfNodes: readonly Lag[] = [],
 ): readonly Backlog[] {
+  const lags = mergeLags(lagsOfNodes);
   const ofBridges = bridges.map(({ name, state, ready, counters }): Backlog => {
     const ifConnected = ready === false ? 'not ready' : undefined;
     const waiting = counters.waiting + counters.inFlight;
-    return { kind: 'Bridge', name, waiting, state: state === 'connected' ? ifConnected : state };
+    const row = { kind: 'Bridge', name, waiting, state: state === 'connected' ? ifConnected : state } as const;
+    // The lag has its backlog too.
+    const lag = lags.find((one) => one.kind === 'bridge' && one.name === name);
+    return lag === undefined ? row : { ...row, waiting: lag.waiting, oldestMs: lag.oldestMs };
+  });
+  const others = lags.flatMap(({ kind, name, waiting, oldestMs }): Backlog[] => {
+    if (kind === 'consumer' || (kind === 'bridge' && bridges.some((one) => one.name === name))) return [];
+    return [{ kind: titles[kind], name, waiting, oldestMs, state: kind === 'bridge' ? 'away' : stateOf(oldestMs) }];
   });
   // The queue of a bridge is a stream too.
   const ofStreams = streams.filter(({ name }) => !name.startsWith('bridge.')).flatMap(streamToBacklogs);
-  return [...ofBridges, ...ofStreams].toSorted(
+  return [...ofBridges, ...others, ...ofStreams].toSorted(
     (left, right) =>
       Number(left.state === undefined) - Number(right.state === undefined) ||
       (right.waiting ?? 0) - (left.waiting ?? 0),

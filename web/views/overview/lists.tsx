@@ -11,6 +11,7 @@ import { AlarmValue, Subject } from '../alarms/alarm-parts.js';
 import type { Backlog } from './backlog-rows.js';
 
 const rowsMax = 6;
+const pages: Partial<Record<Backlog['kind'], 'rules' | 'resources'>> = { Rule: 'rules', History: 'resources' };
 
 /** The most urgent active alarms. Those that nobody has acknowledged come first. */
 export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; session: SessionInfo }): VNode {
@@ -81,7 +82,7 @@ function describeHandling({ seen, deliveries = [] }: Alarm): string {
   return deliveries.some(({ state, failures }) => state !== 'sent' && failures > 0) ? 'new, a message failed' : 'new';
 }
 
-/** The queues of bridges, consumers and edges, if there are any. */
+/** The queues of bridges, consumers and edges, and of rules and histories that are behind, if there are any. */
 export function Backlogs({ loaded }: { loaded: Loaded<readonly Backlog[]> }): VNode | null {
   const { length } = loaded.data ?? [];
   if (length === 0 && loaded.error === undefined) return null;
@@ -100,7 +101,9 @@ export function Backlogs({ loaded }: { loaded: Loaded<readonly Backlog[]> }): VN
                   <WithNote note={kind}>
                     <Link
                       of={name}
-                      href={stream === undefined ? linkTo('bridges') : linkTo('streams', { name: stream })}
+                      href={
+                        stream === undefined ? linkTo(pages[kind] ?? 'bridges') : linkTo('streams', { name: stream })
+                      }
                     />
                   </WithNote>
                 ),

@@ -8,7 +8,7 @@ import { type Loaded, useApi } from '../../data/api.js';
 import { type Cluster, countNodes, type ViewProps } from '../../data/cluster.js';
 import { numberToText, rateToText, sumOf } from '../../data/format.js';
 import { linkTo } from '../../data/place.js';
-import { canRead } from '../../data/session.js';
+import { canRead, canReadStatus } from '../../data/session.js';
 import { type FigureCard, Figures, Notice } from '../../ui/basics.js';
 import { Problems } from '../../ui/problems.js';
 import { useActiveAlarms } from '../alarms/alarm-facts.js';
@@ -90,9 +90,14 @@ function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
   const [hasBridges, hasStreams] = [canRead(session, 'bridges'), canRead(session, 'streams')];
   const bridges = useApi(hasBridges ? address('bridges') : undefined, 5000);
   const streams = useApi(hasStreams ? address('streams') : undefined, 5000);
+  const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 5000);
+  const lags = (reports.data ?? []).flatMap((report) => report.lags ?? []);
   const [ofBridges, ofStreams] = [hasBridges ? bridges.data : [], hasStreams ? streams.data : []];
   const error = bridges.error ?? streams.error;
-  return { data: ofBridges && ofStreams && listBacklogs(ofBridges, ofStreams), ...(error !== undefined && { error }) };
+  return {
+    data: ofBridges && ofStreams && listBacklogs(ofBridges, ofStreams, lags),
+    ...(error !== undefined && { error }),
+  };
 }
 
 function deviceCard(counts: Counts | undefined): FigureCard {
@@ -138,7 +143,7 @@ function workCards({ view }: SessionInfo, { alarms, backlogs, cluster }: Present
     (view.includes('bridges') || view.includes('streams')) && [
       'Waiting messages',
       backlogs && sumOf(backlogs, ({ waiting }) => waiting),
-      ['for bridges, consumers and edges', '1 queue needs a look'][stuck] ?? `${stuck} queues need a look`,
+      ['in all queues', '1 queue needs a look'][stuck] ?? `${stuck} queues need a look`,
     ],
     view.includes('cluster') && ['Nodes', cluster && countNodes(cluster), 'answer now', linkTo('nodes')],
   ];

@@ -72,6 +72,11 @@ export class HistoryLeader {
     return leader;
   }
 
+  /** See `InboxFollower.position`. */
+  get position(): number {
+    return this.#follower.position;
+  }
+
   /** Resolves with the reason when the leader has ended. */
   async run(stop: CancelToken): Promise<unknown> {
     const { clock, metrics } = this.#parts;

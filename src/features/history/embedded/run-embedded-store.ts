@@ -1,6 +1,8 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
+import { lagsOf } from '../../../host/lags.js';
+import { findLogLag } from '../../../state/streams/api/engine.js';
 import { streams as streamsFeature } from '../../../state/streams/feature.js';
 import type { EmbeddedSettings } from './embedded-settings.js';
 import { EmbeddedStore } from './embedded-store.js';
@@ -67,6 +69,11 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
   choose();
   const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
+  const hideLag = lagsOf(host).add(() => {
+    const log = running.streams.local?.findLog(streams.nameOf('inbox'));
+    if (log === undefined || findLeader() !== host.name) return [];
+    return [{ kind: 'history', name, ...findLogLag(log, seat.leader?.position ?? log.first, clock) }];
+  });
   return {
     store: new EmbeddedStore({
       self: host.name,
@@ -83,6 +90,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
       isStopped = true;
       unlisten();
       unwatch();
+      hideLag();
       watching.unsubscribe();
       older.stop();
       registration.stop();

@@ -126,7 +126,7 @@ export interface AlarmPage {
   readonly total: number;
   /** Present if more alarms follow. */
   readonly next?: string;
-  /** True if alarms may be missing, because a node cannot be reached or state was lost. */
+  /** True if alarms may be missing, because a node cannot be reached, state was lost, or reports wait in the backlog of a rule. */
   readonly partial: boolean;
   /** Present while some keys have no owner that answers. A later list has their alarms. */
   readonly moving?: true;

@@ -15,6 +15,7 @@ import type { TenantQuota } from '../quota/tenant-quota.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { concernsOf } from '../../../host/concerns.js';
+import { lagsOf } from '../../../host/lags.js';
 import { perNode } from '../../../host/host-of.js';
 import { durablePublisherOf, nodeSinksOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import { toClusterName } from '../../../core/tenant-names.js';
@@ -108,8 +109,10 @@ export async function startRunner(
   });
   runners.add(runner);
   const metrics = new CounterMetrics(parts, readIfChanged(runner));
+  const hideLags = lagsOf(node).add(() => runner.lags());
   const stop = async (reason?: string): Promise<void> => {
     hide();
+    hideLags();
     await runner.stop(reason);
     if (runners.delete(runner)) metrics.stop();
   };

@@ -38,6 +38,8 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
       sinks.claim({
         ...sink,
         patterns: toClusterPatterns(tenant, patterns),
+        // A tenant has no quota of disk space. Its events wait within `ruleMax`, and then hold back its own devices.
+        takesBacklog: undefined,
         take: (event) => {
           const topic = findOwnTopic(tenant, event.topic);
           return topic === undefined ? undefined : take?.({ ...event, topic });
@@ -46,6 +48,7 @@ function toTenantSinks(sinks: RuleSinks, tenant: string): RuleSinks {
     remove: (kind, name) => sinks.remove(kind, name),
     keepOutput: (topic, value, options) => sinks.keepOutput(toPublishedTopic(tenant, topic), value, options),
     mayBeListed: (kind, name) => sinks.mayBeListed(kind, toClusterName(tenant, name)),
+    hasBacklog: () => false,
   };
 }
 

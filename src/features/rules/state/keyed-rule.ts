@@ -40,6 +40,8 @@ export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & 
   readonly complete?: (taken: ForwardedEvent) => RuleEvent | undefined;
   /** See `RuleFacts.holdsTaken`. */
   readonly holdsTaken?: () => boolean;
+  /** See `RuleSink.findTimeMs`. */
+  readonly findTimeMs?: (id: string) => number | undefined;
 };
 
 /** The role of a rule in placement. */
@@ -155,7 +157,8 @@ export class KeyedRule {
     const { placed } = this.#role;
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
-    const taken = { key, event, takenMs: state.time.now(), id };
+    const timeMs = id === undefined ? undefined : this.#deps.findTimeMs?.(id);
+    const taken = { key, event, takenMs: timeMs ?? state.time.now(), id };
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#queue?.take(key);
@@ -263,7 +266,7 @@ export class KeyedRule {
       ...(isCut && { isCut }),
       slots: placed.slots,
       served: slots.map((slot) => [slot.index, slot.alarms.size]),
-      partial: slots.some(({ index }) => placed.isPartial(index)),
+      partial: this.state.hasBacklog || slots.some(({ index }) => placed.isPartial(index)),
     };
   }
 
@@ -441,7 +444,8 @@ export class KeyedRule {
         ids.add(id);
       }
       const ageMs = nowMs - takenMs - aheadMs;
-      this.#takeOne(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
+      const keepsTime = ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
+      this.#takeOne(slot, { key, event, id, takenMs: keepsTime ? nowMs - ageMs : nowMs });
     }
     this.#remember(slot, [...ids], events);
     return refusal;

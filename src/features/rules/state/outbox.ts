@@ -169,6 +169,7 @@ export class Outbox {
       key,
       number,
       id: output.id,
+      sinceMs: Math.floor(this.#deps.clock.now()),
       // The record may be a part of a much larger block.
       output: fits ? output : new Uint8Array(record),
       bytes: this.#weigh(output, record),

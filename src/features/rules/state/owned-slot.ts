@@ -11,6 +11,8 @@ export interface PendingOutput {
   /** Later outputs of a slot have higher numbers. */
   readonly number: number;
   readonly id: string;
+  /** When this node got it, on the monotonic clock. */
+  readonly sinceMs: number;
   /** Its record if the heap has no capacity for it; `undefined` once its actions have begun. */
   output: KeyOutput | Uint8Array | undefined;
   readonly bytes: number;

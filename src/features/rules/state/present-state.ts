@@ -119,7 +119,7 @@ export class PresentState {
     const owned = keyed.listOwned();
     const isNew = (slot: symbol): boolean => this.#judged.length > 0 && this.#filled?.has(slot) !== true;
     const isDue = isLast || this.#failureCount > 0 || this.#filled === undefined || [...owned.keys()].some(isNew);
-    if (keyed.state.isPaused || !isDue) return this.#plan(firstRoundMs);
+    if (keyed.state.isPaused || keyed.state.hasBacklog || !isDue) return this.#plan(firstRoundMs);
     if (isLast) this.#endGrace();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();

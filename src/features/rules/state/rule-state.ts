@@ -43,6 +43,8 @@ export interface RuleStateDeps
   readonly readReports?: ((topic: string) => Promise<readonly PresentEvent[] | undefined>) | undefined;
   /** A device can have several keys, such as one for each channel. */
   readonly isOfKey?: (event: RuleEvent, key: string) => boolean;
+  /** See `RuleState.hasBacklog`. */
+  readonly hasBacklog?: () => boolean;
   joins(): RuleJoins;
 }
 
@@ -54,6 +56,8 @@ const changedMax = 1024;
 const namedBytes = 64;
 /** After this time an event is judged without the latest values, because an alarm must not depend on the directory. */
 const recallMsMax = 3000;
+/** How often the timers look whether the backlog has ended. */
+const backlogLookMs = 250;
 const writeBytesMax = 8 * 1024 * 1024;
 
 /** Runs the state machine of a rule for the slots that this node owns, with one timer. */
@@ -102,7 +106,7 @@ export class RuleState {
       ...deps,
       store: this.store,
       outbox: this.outbox,
-      isPaused: () => this.#pausedMs !== undefined,
+      isPaused: () => this.#pausedMs !== undefined || this.hasBacklog,
       changed: (nowMs) => this.#onTimer(nowMs),
     });
   }
@@ -114,6 +118,18 @@ export class RuleState {
 
   get isPaused(): boolean {
     return this.#pausedMs !== undefined;
+  }
+
+  /** True while acknowledged reports may wait for the rule. They count at their own time, so no timer and no newer value may get ahead of them. */
+  get hasBacklog(): boolean {
+    return this.#deps.hasBacklog?.() === true;
+  }
+
+  /** For how long the oldest output has waited at this node. */
+  findOldestMs(): number {
+    const { slots, clock } = this.#deps;
+    const times = Array.from(slots.values(), ({ pending }) => pending.values().next().value?.sinceMs ?? Infinity);
+    return Math.max(0, clock.now() - Math.min(...times));
   }
 
   /** A slot that this node owns, ready for events. A key that is still unread is read when it is needed. */
@@ -204,6 +220,7 @@ export class RuleState {
     const { readReports, scheduler, quota } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
     if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
+    if (this.hasBacklog) return false;
     const nowMs = this.time.now();
     if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
     if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
@@ -594,7 +611,8 @@ export class RuleState {
   }
 
   #arm(): void {
-    this.time.wakeAt(Math.min(this.#writeMs, this.#timers.nextMs));
+    const timerMs = this.hasBacklog ? this.time.now() + backlogLookMs : this.#timers.nextMs;
+    this.time.wakeAt(Math.min(this.#writeMs, timerMs));
   }
 }
 

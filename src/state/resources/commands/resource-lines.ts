@@ -10,6 +10,7 @@ import type {
   ResourceRevision,
 } from '../api.js';
 import { type Concern, mergeWeakPoints } from '../../../host/concerns.js';
+import { mergeLags } from '../../../host/lag.js';
 
 /** What a command has changed. */
 export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {
@@ -78,6 +79,17 @@ export function weakPointsToLines(reports: readonly NodeReport[]): readonly stri
     `    ${remedy}`,
   ]);
   return lines.length === 0 ? [] : [pc.yellow('What one failure can lose:'), ...lines];
+}
+
+/** What has waited for a second or more, over all nodes. */
+export function lagsToLines(reports: readonly NodeReport[]): readonly string[] {
+  const lines = mergeLags(reports.flatMap(({ lags = [] }) => lags))
+    .filter(({ oldestMs }) => oldestMs >= 1000)
+    .map(
+      ({ kind, name, waiting, oldestMs }) =>
+        `  ${kind} ${name}: ${waiting} waiting, oldest ${Math.round(oldestMs / 1000)} s`,
+    );
+  return lines.length === 0 ? [] : [pc.yellow('What is behind:'), ...lines];
 }
 
 /** The document with `-` before the lines that go and `+` before those that come. */

@@ -19,5 +19,6 @@ export { PendingSource } from '../reading/pending-source.js';
 export { RemoteChunks } from '../remote-streams.js';
 export { isAtLimit } from '../stream-leader.js';
 export type { ChunkSource, NewRecord, Transfer } from '../stream-host.js';
+export { findLogLag } from '../stream-lags.js';
 export { chunksOf } from '../stream-service.js';
 export { findHeldGaps } from '../reading/held-gaps.js';

@@ -25,7 +25,7 @@ async function startRules(text: string, extensions: RuleExtensions = { expressio
   const seen: unknown[] = [];
   const done = (): Promise<void> => Promise.resolve();
   let take: SinkClaim['take'];
-  const sinks: Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'> = {
+  const sinks: Pick<Sinks, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed' | 'hasBacklog'> = {
     claim: (claim) => {
       ({ take } = claim);
       return { known: done, withdraw: done, release: () => undefined, handOver: () => undefined };
@@ -35,6 +35,7 @@ async function startRules(text: string, extensions: RuleExtensions = { expressio
       outcome: Promise.resolve({ kind: 'kept', reached: 1, missing: 0 }),
     }),
     mayBeListed: () => true,
+    hasBacklog: () => false,
     remove: done,
   };
   const compiled = compileRules([{ file: 'rule.yaml', text }], clock, extensions);

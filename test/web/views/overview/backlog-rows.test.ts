@@ -25,4 +25,24 @@ describe('the backlogs of the Overview', () => {
       ['sql 9 not ready', 'log 4 away', 'bill of old 1 slow', 'mail of log 50 ok', 'hook 9 ok'],
     );
   });
+
+  it('have the rules and histories that are behind, and a bridge that no node runs', () => {
+    const lag = { waiting: 20, oldestMs: 3000 };
+    const rows = listBacklogs(
+      [{ name: 'hook', state: 'connected', ready: true, counters }],
+      [],
+      [
+        { kind: 'rule', name: 'hot', ...lag },
+        { kind: 'rule', name: 'hot', waiting: 5, oldestMs: 700_000 },
+        { kind: 'history', name: 'main', ...lag },
+        { kind: 'bridge', name: 'hook', waiting: 9, oldestMs: 40 },
+        { kind: 'bridge', name: 'up', ...lag },
+        { kind: 'consumer', name: 'mail of log', ...lag },
+      ],
+    );
+    assert.deepEqual(
+      rows.map(({ name, waiting, oldestMs, state = 'ok' }) => `${name} ${waiting} ${oldestMs} ${state}`),
+      ['hot 25 700000 slow', 'up 20 3000 away', 'main 20 3000 ok', 'hook 9 40 ok'],
+    );
+  });
 });

@@ -1,0 +1,40 @@
+import type { CancelTimer, Clock } from '../core/clock.js';
+import { onGrid } from '../core/time/grid.js';
+import type { Metrics } from '../io/metrics/api.js';
+import { declareGauge } from '../io/metrics/declared-metric.js';
+import { noMetrics } from '../io/metrics/no-metrics.js';
+import type { Lag } from './lag.js';
+
+const lagMetrics = {
+  /** `rule`, `bridge`, `history`, `consumer`. A node has series for its 100 longest queues, and none for an empty one. */
+  waiting: declareGauge<'kind' | 'name'>('scalebus_lag_waiting', 'Events that wait at this node, by kind'),
+  oldest: declareGauge<'kind' | 'name'>('scalebus_lag_oldest_ms', 'Age of the oldest event that waits'),
+};
+
+const periodMs = 5000;
+
+/** Copies the lags of a node to its metrics, until the result is called. */
+export function showLags(metrics: Metrics, clock: Clock, list: () => Promise<readonly Lag[]>): CancelTimer {
+  if (metrics === noMetrics) return () => undefined;
+  let shown: readonly Lag[] = [];
+  let isStopped = false;
+  const set = ({ kind, name, waiting, oldestMs }: Lag): void => {
+    lagMetrics.waiting.in(metrics, { kind, name }).set(waiting);
+    lagMetrics.oldest.in(metrics, { kind, name }).set(oldestMs);
+  };
+  const show = (lags: readonly Lag[]): void => {
+    for (const { kind, name } of shown) {
+      // Some metrics cannot forget a series.
+      set({ kind, name, waiting: 0, oldestMs: 0 });
+      for (const metric of Object.values(lagMetrics)) metrics.forget?.(metric.name, { kind, name });
+    }
+    shown = isStopped ? [] : lags;
+    for (const lag of shown) set(lag);
+  };
+  const cancel = onGrid(clock, periodMs, () => void list().then(show));
+  return () => {
+    isStopped = true;
+    cancel();
+    show([]);
+  };
+}

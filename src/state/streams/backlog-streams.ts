@@ -1,0 +1,78 @@
+import { ClusterError } from '../../core/errors.js';
+import { toHeapBytes } from '../../core/heap-bytes.js';
+import type { BacklogBatch, BacklogEvent, BacklogStreams } from '../sinks/api.js';
+import { backlogToSinkId } from '../sinks/api/backlog-names.js';
+import type { StreamGap } from './api.js';
+import type { HostedStream } from './hosted-stream.js';
+import type { NodeStreams } from './node-streams.js';
+
+/** Its position is that of the sink. */
+const backlogConsumer = '$backlog';
+
+/** From this size on, reports are held back. The stream takes as much again of the outputs of rules. */
+const backlogBytesMax = 1024 * 1024 * 1024;
+/** A rule takes a batch in one turn, and forwards it in one call for each slot. */
+const batchEventsMax = 250;
+const batchBytesMax = 256 * 1024;
+
+/** The streams that keep the backlogs of rules and bridges. */
+export function createBacklogStreams(streams: NodeStreams, append: BacklogStreams['append']): BacklogStreams {
+  const { local, usualCopies } = streams.parts;
+  return {
+    append,
+    has: (stream) => streams.definitionOf(stream) !== undefined,
+    isLeader: (stream) => local?.findHosted(stream) !== undefined,
+    listWaiting: () => (local?.names() ?? []).filter((name) => backlogToSinkId(name) && hasRecords(streams, name)),
+    define: async (stream) => {
+      if (usualCopies?.() === undefined) throw new ClusterError('unavailable', 'a backlog would have no replicas');
+      // An operator may have changed its size.
+      if (streams.definitionOf(stream) !== undefined) return;
+      const retention = { bytes: 2 * backlogBytesMax, untilAcknowledged: true };
+      await streams.define(stream, { retention, whenFull: 'refuse' });
+    },
+    remove: (stream) => streams.remove(stream),
+    isFull: (stream) => {
+      const log = local?.findLog(stream);
+      const bytesMax = streams.definitionOf(stream)?.retention?.bytes ?? Infinity;
+      return log !== undefined && log.bytesFrom(log.first) >= bytesMax / 2;
+    },
+    read: (stream) => readBatch(streams, stream),
+    acknowledge: (stream, upTo) =>
+      streams.hostOf(stream).acknowledge({ stream, consumer: backlogConsumer, settings: {} }, upTo),
+  };
+}
+
+/** The first record of a backlog that its sink may lack. */
+export function findBacklogPosition(hosted: HostedStream): number {
+  return hosted.findPosition(backlogConsumer) ?? hosted.leader.log.first;
+}
+
+function hasRecords({ local }: NodeStreams, stream: string): boolean {
+  const hosted = local?.findHosted(stream);
+  return hosted !== undefined && findBacklogPosition(hosted) < hosted.leader.log.end;
+}
+
+async function readBatch(streams: NodeStreams, stream: string): Promise<BacklogBatch> {
+  const hosted = streams.local?.findHosted(stream);
+  if (hosted === undefined) throw new ClusterError('unavailable', `stream ${stream} has another leader`);
+  const position = findBacklogPosition(hosted);
+  const events: BacklogEvent[] = [];
+  const gaps: StreamGap[] = [];
+  const reading = (await streams.open(stream)).read({
+    from: { sequence: position },
+    untilNow: true,
+    onGap: (gap) => {
+      streams.parts.logger.warn('a backlog has lost events', { stream, ...gap });
+      gaps.push(gap);
+    },
+  });
+  let [bytes, last] = [0, position - 1];
+  for await (const { topic, value, headers, source, key, timeMs, sequence, id = `${stream}/${sequence}` } of reading) {
+    events.push({ topic, value, headers, source, id, key, timeMs });
+    bytes += toHeapBytes(value);
+    last = sequence;
+    if (events.length >= batchEventsMax || bytes >= batchBytesMax) return { events, last, isLast: false };
+  }
+  last = Math.max(last, ...gaps.map(({ to }) => to - 1));
+  return { events, last: last < position ? undefined : last, isLast: true };
+}

@@ -1,0 +1,37 @@
+import type { Clock } from '../../core/clock.js';
+import type { FoundLag } from '../../host/lags.js';
+import type { Log } from '../../io/storage/log.js';
+import { backlogToSinkId } from '../sinks/api/backlog-names.js';
+import { findBacklogPosition } from './backlog-streams.js';
+import type { LocalStreams } from './local-streams.js';
+import { findRecordTime } from './record-time.js';
+
+/** The lag of a reader that needs the records of a log from a position on. */
+export function findLogLag(log: Log, position: number, clock: Clock): Pick<FoundLag, 'waiting' | 'findOldestMs'> {
+  const from = Math.max(position, log.first);
+  const findOldestMs = async (): Promise<number> => {
+    const timeMs = await findRecordTime(log, from);
+    return timeMs === undefined ? 0 : clock.wallMs() - timeMs;
+  };
+  return { waiting: log.end - from, findOldestMs };
+}
+
+/** The lags of the consumers and backlogs whose leader is this node. */
+export function findStreamLags(local: LocalStreams, clock: Clock): readonly FoundLag[] {
+  return local.names().flatMap((stream): readonly FoundLag[] => {
+    const hosted = local.findHosted(stream);
+    if (hosted === undefined) return [];
+    const [kind, name = ''] = backlogToSinkId(stream)?.split(' ') ?? [];
+    if (kind === 'rule' || kind === 'bridge') {
+      return [{ kind, name, ...findLogLag(hosted.leader.log, findBacklogPosition(hosted), clock) }];
+    }
+    // A bridge shows its queue itself.
+    if (stream.startsWith('bridge.')) return [];
+    return hosted.consumerReadings().map(({ labels: { consumer }, values }) => ({
+      kind: 'consumer',
+      name: `${consumer} of ${stream}`,
+      waiting: values['waiting'] ?? 0,
+      findOldestMs: () => findLogLag(hosted.leader.log, hosted.findPosition(consumer) ?? 0, clock).findOldestMs(),
+    }));
+  });
+}
