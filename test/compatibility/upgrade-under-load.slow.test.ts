@@ -45,7 +45,7 @@ class Meter {
   #send(): void {
     const payload = JSON.stringify({ n: this.acknowledged, id: this.#id });
     this.#client.publish(`meter/${this.#id}/report`, payload, { qos: 1 }, (error) => {
-      if (error === undefined || error === null) this.acknowledged += 1;
+      if (!(error instanceof Error)) this.acknowledged += 1;
       if (!this.#client.disconnecting) setTimeout(() => this.#send(), 50);
     });
   }
@@ -76,7 +76,7 @@ describe('a cluster of 98126cf8 with replication', function underLoad() {
       '{ kind: stream, name: changes, topics: [/changed/**] }',
       `{ kind: rule, name: changed, from: '${from}', each: id, where: previous != value, to: '/changed/{key}' }`,
       `{ kind: bridge, name: cloud, server: 'kept://cloud', forwards: ['${from.replace('{id}', '*')}'] }`,
-      ...[...'abc'].map(
+      ...['a', 'b', 'c'].map(
         (name, at) =>
           `{ kind: mqtt-broker, name: ${name}, nodes: [${name}], listen: '127.0.0.1:${ports[at]}', devices: true }`,
       ),

@@ -13,7 +13,7 @@ describe('the lags of a node', () => {
     const metrics: Metrics = {
       ...noMetrics,
       gauge: (name, _help, labels) => ({ set: (value) => void series.set(`${name} ${labels?.['name']}`, value) }),
-      forget: (name, labels) => void series.delete(`${name} ${labels?.['name']}`),
+      forget: (name, labels) => void series.delete(`${name} ${labels['name']}`),
     };
     let waiting = 3;
     const remove = new Lags({ clock, metrics }).add(() => [

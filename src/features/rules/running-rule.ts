@@ -172,6 +172,8 @@ export class RunningRule {
     this.#judge = createJudge(next, joins, this.#gate?.use(next));
     this.#useForWaiting(next, joins, run);
     this.#useFacts(old, next);
+    // This version may lack the step that is stuck.
+    this.#openSteps.clear();
     this.monitor.forgetFailures();
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);

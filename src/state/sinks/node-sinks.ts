@@ -400,14 +400,24 @@ export class NodeSinks implements Sinks, SinkDirectory {
   }
 
   #send(id: string, delivery: Delivery, isFirst: boolean): Promise<unknown> | undefined {
-    const { event, key, hasWaited } = delivery;
+    const { event, hasWaited } = delivery;
     const sink = this.#list.newest.get(id);
     if (sink === undefined) return Promise.resolve();
     const isOnBeat = hasWaited && (this.#beat.isOn || this.#outputBeat.isOn);
     if (sink.group === undefined) return this.#streams?.append(sink.name, event, isOnBeat);
     if (this.#list.backlogs.has(id)) return this.#backlogs?.send(id, delivery, isOnBeat);
+    return this.#sendDirectly(sink, sink.group, delivery, isFirst);
+  }
+
+  #sendDirectly(
+    sink: SinkEntry,
+    group: string,
+    { event, key }: Delivery,
+    isFirst: boolean,
+  ): Promise<unknown> | undefined {
+    const id = this.#idOf(sink);
     const own = this.#own.find(id);
-    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, sink.group, event.topic, key);
+    const node = own?.isLocalFirst === true ? undefined : this.#findOther(sink, group, event.topic, key);
     if (node === undefined && own === undefined) return undefined;
     const taken =
       node === undefined

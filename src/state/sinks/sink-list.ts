@@ -229,8 +229,7 @@ export class SinkList {
       else this.#revisions.delete(path);
       const backlog = findBacklogId(path);
       if (path === sinksRoot) this.salt = value;
-      else if (backlog !== undefined && value === undefined) this.#backlogs.delete(backlog);
-      else if (backlog !== undefined) this.#backlogs.set(backlog, textToBacklogState(value ?? ''));
+      else if (backlog !== undefined) this.#setBacklog(backlog, value);
       else if (isEntryPath(path)) this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
     }
     this.#revision = revision;
@@ -238,6 +237,11 @@ export class SinkList {
     if (this.#earlier !== undefined && this.#earlier.salt === this.salt) this.releaseEarlier(this.#earlier);
     this.#updates.tell();
     this.#deps.changed();
+  }
+
+  #setBacklog(id: string, value: string | undefined): void {
+    if (value === undefined) this.#backlogs.delete(id);
+    else this.#backlogs.set(id, textToBacklogState(value));
   }
 
   /** A new registry does not know the sinks of the old one, which does not mean that they are gone. */

@@ -152,8 +152,10 @@ export class SinkQueue {
 
   #succeed(delivery: Delivery): void {
     this.#endTrouble();
-    if (delivery === this.#sample)
-      [this.#sample, this.#sampleSinceMs, this.#isRefusing] = [undefined, undefined, false];
+    if (delivery === this.#sample) {
+      this.#sample = this.#sampleSinceMs = undefined;
+      this.#isRefusing = false;
+    }
     this.#finish(delivery, undefined);
   }
 
@@ -208,6 +210,11 @@ export class SinkQueue {
     else this.#endTrouble();
   }
 
+  #checkSample(newest: Delivery | undefined, nowMs: number): void {
+    if (this.#sample?.isLive !== true) this.#sample = newest;
+    if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isRefusing) this.#deps.onStuck?.();
+  }
+
   #tick(): void {
     const { id, clock, explain } = this.#deps;
     const nowMs = clock.now();
@@ -215,8 +222,7 @@ export class SinkQueue {
     this.#waitedAtMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
     const open = this.#open.all();
-    if (this.#sample?.isLive !== true) this.#sample = open.at(-1);
-    if (nowMs - (this.#sampleSinceMs ??= nowMs) >= stuckAfterMs && this.#isRefusing) this.#deps.onStuck?.();
+    this.#checkSample(open.at(-1), nowMs);
     let late: ClusterError | undefined;
     let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;

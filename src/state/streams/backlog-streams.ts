@@ -2,9 +2,19 @@ import { ClusterError } from '../../core/errors.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
 import type { BacklogBatch, BacklogEvent, BacklogStreams } from '../sinks/api.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
-import type { StreamGap } from './api.js';
+import type { StreamDefinition, StreamGap, Streams } from './api.js';
 import type { HostedStream } from './hosted-stream.js';
-import type { NodeStreams } from './node-streams.js';
+import type { LocalStreams } from './local-streams.js';
+import type { LocalStreamsParts } from './stream-context.js';
+import type { StreamHost } from './stream-host.js';
+
+/** What backlogs use of `NodeStreams`. */
+export interface BacklogHost extends Pick<Streams, 'define' | 'open' | 'remove'> {
+  readonly local: LocalStreams | undefined;
+  readonly parts: Pick<LocalStreamsParts, 'usualCopies' | 'logger'>;
+  definitionOf(name: string): StreamDefinition | undefined;
+  hostOf(name: string): StreamHost;
+}
 
 /** Its position is that of the sink. */
 const backlogConsumer = '$backlog';
@@ -16,8 +26,9 @@ const batchEventsMax = 250;
 const batchBytesMax = 256 * 1024;
 
 /** The streams that keep the backlogs of rules and bridges. */
-export function createBacklogStreams(streams: NodeStreams, append: BacklogStreams['append']): BacklogStreams {
-  const { local, usualCopies } = streams.parts;
+export function createBacklogStreams(streams: BacklogHost, append: BacklogStreams['append']): BacklogStreams {
+  const { local } = streams;
+  const { usualCopies } = streams.parts;
   return {
     append,
     has: (stream) => streams.definitionOf(stream) !== undefined,
@@ -47,12 +58,12 @@ export function findBacklogPosition(hosted: HostedStream): number {
   return hosted.findPosition(backlogConsumer) ?? hosted.leader.log.first;
 }
 
-function hasRecords({ local }: NodeStreams, stream: string): boolean {
+function hasRecords({ local }: BacklogHost, stream: string): boolean {
   const hosted = local?.findHosted(stream);
   return hosted !== undefined && findBacklogPosition(hosted) < hosted.leader.log.end;
 }
 
-async function readBatch(streams: NodeStreams, stream: string): Promise<BacklogBatch> {
+async function readBatch(streams: BacklogHost, stream: string): Promise<BacklogBatch> {
   const hosted = streams.local?.findHosted(stream);
   if (hosted === undefined) throw new ClusterError('unavailable', `stream ${stream} has another leader`);
   const position = findBacklogPosition(hosted);

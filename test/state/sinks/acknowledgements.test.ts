@@ -22,7 +22,7 @@ describe('what a program may conclude from an acknowledgement', function () {
     const fromMs = plant.simulator.wallMs();
     const client = await site.connect('root', 'b1', {}, 'b:1883');
     const sent: number[] = [];
-    for (const [at, name] of [...'abccab'].entries()) {
+    for (const [at, name] of ['a', 'b', 'c', 'c', 'a', 'b'].entries()) {
       const t = (at % 2 === 0 ? 90 : 20) + at;
       client.send({ ...toReport(sent.push(t), t), qos: 1 });
       await plant.until(() => client.packets.some(({ cmd }) => cmd === 'puback'));
@@ -71,7 +71,7 @@ describe('what a program may conclude from an acknowledgement', function () {
     const { plant } = site;
     const client = new SimMqttClient(plant, { clientId: 'b1', username: 'root', password: Buffer.from(key) });
     const sent: number[] = [];
-    for (const [at, name] of [...'abcabc'].entries()) {
+    for (const [at, name] of ['a', 'b', 'c', 'a', 'b', 'c'].entries()) {
       client.connect(name);
       await plant.until(() => client.state === 'connected');
       for (let count = 0; count < 5; count += 1) {

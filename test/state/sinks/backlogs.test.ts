@@ -97,7 +97,7 @@ describe('the backlog of a stuck rule or bridge', function () {
       taken.push(event.value);
     };
     const sink = { kind: 'rule', name: 'r', patterns: ['/in/**'], group: 'g', takesBacklog: true } as const;
-    cluster.node('a').bus.subscribe('/in/**', () => undefined, { group: 'g' });
+    cluster.node('a').bus.subscribe('/in/**', () => undefined, { group: { name: 'g', strategy: 'oldest' } });
     await cluster.settle(
       sinksOf('a')
         .claim({ ...sink, take })

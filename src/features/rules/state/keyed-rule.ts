@@ -157,8 +157,7 @@ export class KeyedRule {
     const { placed } = this.#role;
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
-    const timeMs = id === undefined ? undefined : this.#deps.findTimeMs?.(id);
-    const taken = { key, event, takenMs: timeMs ?? state.time.now(), id };
+    const taken = { key, event, takenMs: this.#findTakenMs(id), id };
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     const isAway = slot === undefined || !placed.isServing(index);
     if (isAway) this.#queue?.take(key);
@@ -444,11 +443,19 @@ export class KeyedRule {
         ids.add(id);
       }
       const ageMs = nowMs - takenMs - aheadMs;
-      const keepsTime = ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
-      this.#takeOne(slot, { key, event, id, takenMs: keepsTime ? nowMs - ageMs : nowMs });
+      this.#takeOne(slot, { key, event, id, takenMs: this.#keepsTime(ageMs, id) ? nowMs - ageMs : nowMs });
     }
     this.#remember(slot, [...ids], events);
     return refusal;
+  }
+
+  #findTakenMs(id: string | undefined): number {
+    return (id === undefined ? undefined : this.#deps.findTimeMs?.(id)) ?? this.state.time.now();
+  }
+
+  /** Only a backlog explains a greater age. Otherwise a clock is wrong. */
+  #keepsTime(ageMs: number, id: string | undefined): boolean {
+    return ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
   }
 
   #complete(taken: ForwardedEvent): RuleEvent | undefined {

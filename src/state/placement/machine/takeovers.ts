@@ -352,10 +352,7 @@ export class Takeovers {
 
   #start(slot: SlotState, question: Question, entry: LedgerEntry | undefined): void {
     const { term: asked, promises, collection } = question;
-    // A later question or promise has ended this term, and another node may own the slot by now.
-    assert(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
-    // One of the nodes that promised may be the only replica with a confirmed change.
-    assert((collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
+    assertMayStart(slot, question);
     const { effects, settings, memory, now } = this.#context;
     const { records, history, bytes } = slot.contents;
     const histories = [history, ...promises.values()];
@@ -406,6 +403,13 @@ export class Takeovers {
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);
   }
+}
+
+function assertMayStart(slot: SlotState, question: Question): void {
+  // A later question or promise has ended this term, and another node may own the slot by now.
+  assert(slot.question === question && slot.ownership === undefined, 'the open question of a slot without an owner');
+  // One of the nodes that promised may be the only replica with a confirmed change.
+  assert((question.collection?.sources.size ?? 0) === 0, 'all records before a new owner serves');
 }
 
 /** Only damaged replicas of a strict slot differ, and the newest side has the changes of the others. */
