@@ -14,8 +14,11 @@ export const backlogsTag = 'backlogs';
 export const sinksContract = defineService('scalebus.takers', {
   version: '1.0.0',
   methods: {
-    /** Gives an event to a bridge or rule of this node. */
-    take: call<{ readonly taker: string; readonly event: KeptEvent }>(),
+    /**
+     * Gives an event to a bridge or rule of this node. With `readsBusy`, the answer can be the text of an error `overloaded`, and then the sink does not have
+     * the event. Earlier releases neither set nor read that field.
+     */
+    take: call<{ readonly taker: string; readonly event: KeptEvent; readonly readsBusy?: true }, string | undefined>(),
     /** The same for the events of a backlog. */
     takeBatch: call<{ readonly taker: string; readonly events: readonly KeptEvent[] }, LeftEvents>(),
     /** Answers when this node knows all sinks that were listed before the call. */
