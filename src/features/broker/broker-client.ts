@@ -32,7 +32,7 @@ import type { TopicMount } from './topic-mount.js';
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
-  readonly connection: PacketConnection & Partial<Pick<AskingConnection, 'isHolding' | 'skipTurns'>>;
+  readonly connection: PacketConnection & Partial<Pick<AskingConnection, 'skipTurns'>>;
   /** Without user properties. */
   readonly connect: ConnectPacket;
   readonly willPairs: PackedPairs | undefined;
@@ -124,7 +124,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   get hasBacklog(): boolean {
     const { connection, context } = this.#deps;
-    return connection.isHolding === true || (this.#entry !== undefined && context.unfinished.has(this.#entry.session));
+    return connection.hasBacklog || (this.#entry !== undefined && context.unfinished.has(this.#entry.session));
   }
 
   isSubscribed(topic: string): boolean {
@@ -278,8 +278,11 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** Disconnects the client with a reason. */
   close(code: number, why: string, properties: Properties = {}): void {
-    if (code === codes.takenOver || code === codes.stopping || code === codes.useAnotherServer) {
-      this.#deps.connection.skipTurns?.(code === codes.takenOver ? 'takeover' : 'stop');
+    const { connection } = this.#deps;
+    if (code === codes.takenOver) connection.skipTurns?.('takeover');
+    if (code === codes.stopping || code === codes.useAnotherServer) {
+      connection.skipTurns?.('stop');
+      connection.dropBacklog();
     }
     if (!this.#isOver && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {
       this.#deps.context.reports.add('evicted', this.clientId, why);

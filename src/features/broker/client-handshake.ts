@@ -6,7 +6,8 @@ import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Admitted, Verdict } from './access/admitted.js';
-import { AskingConnection, type AskingDeps } from './access/asking-connection.js';
+import type { AskedRights } from './access/asked-rights.js';
+import { AskingConnection } from './access/asking-connection.js';
 import { MessageThrottle } from './access/message-throttle.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
@@ -22,10 +23,12 @@ import type { Subjects } from '../../cluster/access/grants.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { Holding } from '../../cluster/access/usage.js';
 import { findTenant, toClusterName, toOwnName } from '../../core/tenant-names.js';
+import { Pending } from '../../core/pending.js';
+import { endsInTime } from '../../core/time/waiting.js';
 import { TopicMount } from './topic-mount.js';
 
 /** The closed connections whose packets still wait, by user and client id. Their slots do not know of a DISCONNECT among these, and would publish the will. */
-export type ClosedConnections = Map<string, AskingConnection>;
+export type ClosedConnections = Map<string, ClientHandshake>;
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
 export class ClientHandshake implements PacketHandlers {
@@ -41,6 +44,8 @@ export class ClientHandshake implements PacketHandlers {
   #asking: AskingConnection | undefined;
   #abandon: (() => void) | undefined;
   #endCount: (() => void) | undefined;
+  /** Made for a client that connects again while this connection has a backlog. */
+  #ended: Pending | undefined;
 
   constructor(context: BrokerContext, connection: PacketConnection, closed: ClosedConnections) {
     this.#context = context;
@@ -82,22 +87,30 @@ export class ClientHandshake implements PacketHandlers {
     this.#client?.onDrain();
   }
 
+  onHangUp(): void {
+    if (this.#client !== undefined) this.#closed.set(toClosedKey(this.#client), this);
+  }
+
+  onDropped(): void {
+    if (this.#client !== undefined) this.#context.reports.add('messagesRefused', this.#client.clientId, droppedText);
+  }
+
   onClosed(): void {
-    const asking = this.#asking;
-    if (asking === undefined || this.#client === undefined) return this.#end();
-    const key = toClosedKey(this.#client.user, this.#client.clientId);
-    if (asking.isHolding) this.#closed.set(key, asking);
-    asking.finish(() => {
-      if (this.#closed.get(key) === asking) this.#closed.delete(key);
-      this.#end();
-    });
+    if (this.#asking?.hasBacklog !== true) return this.#end();
+    this.onHangUp();
+    this.#asking.finish(() => this.#end());
   }
 
   #end(): void {
-    if (this.#client === undefined) this.#abandon?.();
-    else this.#client.onClosed();
+    const client = this.#client;
+    if (client === undefined) this.#abandon?.();
+    else {
+      if (this.#closed.get(toClosedKey(client)) === this) this.#closed.delete(toClosedKey(client));
+      client.onClosed();
+    }
     this.#endCount?.();
     this.#endCount = undefined;
+    this.#ended?.resolve();
   }
 
   #judge(connect: ConnectPacket): void {
@@ -196,7 +209,23 @@ export class ClientHandshake implements PacketHandlers {
       !this.#context.gate.clientIds.allows(admission.user ?? connect.user, this.#clientId)
     ) {
       this.#refuse(connect, codes.clientIdInvalid, 'the option clientIds does not give this client id to its user');
-    } else this.#admit(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
+    } else this.#follow(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
+  }
+
+  /** Admits the client after the backlog of its closed connection, which a takeover would drop. */
+  #follow(connect: ConnectPacket, admitted: Admitted, told: Properties): void {
+    const clientId = toClusterName(admitted.principal.scope.tenant?.name, this.#clientId);
+    const key = toClosedKey({ user: connect.user, clientId });
+    const earlier = this.#closed.get(key);
+    if (earlier !== undefined) earlier.#asking?.endWait();
+    if (earlier === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, told);
+    const admitLater = (): void => {
+      if (this.#connection.closed) return;
+      (earlier.#asking ?? earlier.#connection).dropBacklog();
+      this.#admit(connect, admitted, told);
+    };
+    earlier.#ended ??= new Pending();
+    void endsInTime(this.#context.clock, earlierBacklogMs, earlier.#ended.promise).then(admitLater);
   }
 
   /** Only a will that does not refuse its client can still be a forbidden one. */
@@ -228,11 +257,10 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    this.#closed.get(toClosedKey(connect.user, clientId))?.endWait();
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
     const throttle = MessageThrottle.find({ context, holding, clientId, tenant });
-    const asking = (asked ?? throttle) && this.#createAsking({ asked, throttle, level }, clientId, holding);
+    const asking = (asked ?? throttle) && this.#createAsking(asked, throttle, level, holding);
     const client = new BrokerClient({
       context,
       connection: asking ?? connection,
@@ -281,13 +309,14 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #createAsking(
-    { asked, throttle, level }: Pick<AskingDeps, 'asked' | 'throttle' | 'level'>,
-    clientId: string,
+    asked: AskedRights | undefined,
+    throttle: MessageThrottle | undefined,
+    level: MqttLevel,
     holding: Holding,
   ): AskingConnection {
     const count = (bytes: number): void => holding.add('connections', 0, bytes);
     asked?.countWith(count);
-    const { limits, clock, reports } = this.#context;
+    const { limits, clock } = this.#context;
     const toRealTopic = (topic: string): string =>
       (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
     const topicAliasMax = level === 5 ? limits.topicAliasMax : 0;
@@ -301,7 +330,7 @@ export class ClientHandshake implements PacketHandlers {
       filtersMax,
       toRealTopic,
       count,
-      onDropped: () => reports.add('messagesRefused', clientId, droppedText),
+      onDropped: () => this.onDropped(),
       mount: this.#mount,
     });
   }
@@ -396,7 +425,7 @@ function claimsTenant(
   return tenant === undefined && findTenant(user ?? '') !== undefined;
 }
 
-function toClosedKey(user: string | undefined, clientId: string): string {
+function toClosedKey({ user, clientId }: Pick<BrokerClient, 'user' | 'clientId'>): string {
   return `${user ?? ''}\0${clientId}`;
 }
 
@@ -405,8 +434,11 @@ function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>)
   return fault === 'malformed' ? codes.malformed : codes.protocolError;
 }
 
+/** The longest wait of a CONNECT for the backlog of the connection before it. */
+const earlierBacklogMs = 1000;
+
 const droppedText =
-  'its connection ended while the message waited for messagesPerSecondMax, the time slice of its tenant, its rights or an earlier message';
+  'its connection ended while the message waited for a rate such as messagesPerSecondMax, the time slice of its tenant, its rights or an earlier message';
 
 const unavailable: Verdict = { kind: 'refused', reason: 'unavailable' };
 

@@ -23,6 +23,8 @@ export interface PacketConnection {
   readonly closed: boolean;
   /** More bytes wait for the client than the listener allows. `onDrain` follows when they are sent. */
   readonly isFull: boolean;
+  /** Packets have come that the owner has not got yet. They outlast the connection for a limited time. */
+  readonly hasBacklog: boolean;
   /** The client is known: the time limit for that ends, and `limits` count from now on. */
   admit(limits: PacketLimits): void;
   /** Reads on after `onConnect`, or after `onPacket` has returned `wait`. */
@@ -31,6 +33,8 @@ export interface PacketConnection {
   excuseSilence(isExcused: boolean): void;
   /** Sends a packet, or its next part. Its bytes MUST NOT be changed later. All packets of one turn of the event loop leave in one write. */
   send(packet: Uint8Array): void;
+  /** Gives up the backlog, except for a DISCONNECT, which decides about the will. If the client has not hung up, the owner MUST close the connection next. */
+  dropBacklog(): void;
   /** Sends all packets, then closes the connection. */
   end(): void;
   /** Closes the connection at once. */
@@ -56,6 +60,10 @@ export interface PacketHandlers {
   /** Nothing came for `silenceMs`. The owner MUST close the connection. */
   onSilence(): void;
   onDrain(): void;
+  /** The connection has ended behind a backlog. Its packets still come, and then `onClosed`. */
+  onHangUp?(): void;
+  /** A message of the backlog is given up. */
+  onDropped?(): void;
   /** The connection has ended. Called once, and last. */
   onClosed(): void;
 }

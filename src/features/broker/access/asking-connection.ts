@@ -45,7 +45,7 @@ interface HeldPacket {
 
 /**
  * Holds the packets of a client back, in their order, until the rate of its login allows them and the authorizer has answered. It reads on meanwhile, up to
- * a limit: pings need an answer, many clients publish at QoS 0 and close at once, and packets that were not read by then would be lost.
+ * a limit: pings need an answer, and a connection reports its end only behind its unread bytes.
  */
 export class AskingConnection implements PacketConnection {
   readonly remote: string;
@@ -83,8 +83,8 @@ export class AskingConnection implements PacketConnection {
     return this.#deps.connection.isFull;
   }
 
-  get isHolding(): boolean {
-    return this.#held.length > 0;
+  get hasBacklog(): boolean {
+    return this.#held.length > 0 || this.#deps.connection.hasBacklog;
   }
 
   open(client: AskingClient): void {
@@ -106,7 +106,7 @@ export class AskingConnection implements PacketConnection {
       return 'stop';
     }
     const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
-    if (isNext && this.#count(bytes)) return this.#giveAtOnce(bytes);
+    if (isNext && this.#count(bytes)) return this.#give(bytes, false);
     this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
     this.#heldBytes += bytes.length;
     this.#deps.count(heldCost);
@@ -122,16 +122,20 @@ export class AskingConnection implements PacketConnection {
     this.#settle();
   }
 
-  /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit, and drops the rest. */
+  /** Passes on the packets that wait only for the turn of their tenant. A broker that stops has nobody left to hold up, so it needs no limit. */
   skipTurns(cause: 'takeover' | 'stop'): void {
     this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
-    if (cause === 'stop' && this.isHolding) this.#giveUp();
   }
 
   /** Ends a closed connection that still waits for the rate, because its client has connected again. */
   endWait(): void {
     this.skipTurns('takeover');
-    if (this.#state === 'throttled') this.#giveUp();
+    if (this.#state === 'throttled') this.dropBacklog();
+  }
+
+  dropBacklog(): void {
+    this.#deps.connection.dropBacklog();
+    if (this.#held.length > 0) this.#giveUp();
   }
 
   admit(limits: PacketLimits): void {
@@ -188,12 +192,6 @@ export class AskingConnection implements PacketConnection {
     if (answer === 'stop') this.#stop();
     else if (answer === 'wait' && this.#state === 'ready') this.#state = 'waiting';
     return answer;
-  }
-
-  /** Nobody sends the packets behind a QoS 0 message again, so they must wait here, where they outlast the connection. */
-  #giveAtOnce(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
-    const answer = this.#give(bytes, false);
-    return answer === 'wait' && ((bytes[0] ?? 0) & 0xf6) === 0x30 ? 'more' : answer;
   }
 
   /** Drops all packets but a DISCONNECT, which decides about the will. */

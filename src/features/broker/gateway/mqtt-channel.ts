@@ -1,7 +1,7 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
 import type { MqttVersion } from './mqtt-packets.js';
-import { type FrameAnswer, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
+import { type FrameAnswer, type FrameOutcome, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
 import { atGridBefore } from '../../../core/time/grid.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
@@ -25,7 +25,11 @@ export interface ChannelOwner {
   onDrain?(): void;
   /** Nothing arrived for the time that `watch` was given. The owner MUST close the channel. */
   onSilence(): void;
-  /** The connection has ended. Called once. */
+  /** The connection has ended behind a backlog. Its packets still come, and then `onClosed`. */
+  onHangUp?(): void;
+  /** A message of the backlog is given up. */
+  onDropped?(): void;
+  /** The connection has ended, and no packet follows. Called once. */
   onClosed(): void;
 }
 
@@ -40,6 +44,8 @@ export interface ChannelDeps {
 }
 
 const lookMs = 250;
+/** How long a backlog outlasts its connection. Meanwhile the channel keeps its place among the connections of the listener, which limits the memory. */
+const backlogMs = 30_000;
 
 /**
  * One connection as MQTT packets in both directions. It cuts and joins packets and watches for silence, but does not know what packets mean.
@@ -60,8 +66,10 @@ export class MqttChannel implements ConnectionHandlers {
   #flushDue = false;
   #hasFirstByte = false;
   #isOwnerWaiting = false;
-  /** Reading waits until the messages for other clients are written. `last`: the connection has ended meanwhile. */
-  #rest: 'no' | 'yes' | 'last' = 'no';
+  /** Reading waits until the messages for other clients are written. */
+  #isResting = false;
+  /** Set once the connection has ended behind a backlog. */
+  #cancelDeadline: CancelTimer | undefined;
   /** The bytes of a read that came while it had to wait. */
   #unread: Uint8Array | undefined;
   #readingAt: MonotonicMs;
@@ -90,6 +98,11 @@ export class MqttChannel implements ConnectionHandlers {
   /** True when nothing can be sent any more. */
   get closed(): boolean {
     return this.#state !== 'open';
+  }
+
+  /** Bytes have come that wait for the owner, or for the writes to other clients. */
+  get hasBacklog(): boolean {
+    return !this.closed && (this.#isResting || (this.#isOwnerWaiting && this.#framer.heldBytes > 0));
   }
 
   /** Bytes that wait to be sent. */
@@ -159,7 +172,7 @@ export class MqttChannel implements ConnectionHandlers {
   end(): void {
     if (this.closed) return;
     this.#write();
-    this.#state = 'ending';
+    this.#beginEnd();
     this.#deps.connection.end();
     this.#pauseIfDue();
   }
@@ -167,9 +180,45 @@ export class MqttChannel implements ConnectionHandlers {
   /** Closes the connection at once. */
   destroy(): void {
     if (this.#state === 'closed') return;
-    this.#state = 'ending';
+    this.#beginEnd();
     this.#deps.connection.destroy();
     this.#pauseIfDue();
+  }
+
+  /** See `PacketConnection.dropBacklog`. */
+  dropBacklog(): void {
+    if (!this.hasBacklog) return;
+    const disconnect = this.#dropPackets();
+    if (disconnect !== undefined) this.#owner?.onFrame(disconnect);
+    if (this.#cancelDeadline !== undefined) this.#close();
+  }
+
+  #beginEnd(): void {
+    this.#dropPackets();
+    this.#state = 'ending';
+    // The connection has reported its end already.
+    if (this.#cancelDeadline !== undefined) this.#deps.clock.afterTurn(() => this.#close());
+  }
+
+  /** Reports the messages of the backlog as dropped. Returns its DISCONNECT, if it has one. */
+  #dropPackets(): Uint8Array | undefined {
+    if (!this.hasBacklog) return undefined;
+    let disconnect: Uint8Array | undefined;
+    const drop = (packet: Uint8Array): FrameAnswer => {
+      if ((packet[0] ?? 0) >> 4 === 3) this.#owner?.onDropped?.();
+      if (packet[0] === 0xe0) disconnect ??= packet;
+      return 'more';
+    };
+    this.#framer.onLarge = drop;
+    this.#cutBacklog(drop);
+    this.#framer.clear();
+    return disconnect;
+  }
+
+  #cutBacklog(take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
+    const bytes = this.#unread;
+    this.#unread = undefined;
+    return bytes === undefined ? this.#framer.proceed(take) : this.#framer.push(bytes, take);
   }
 
   onBytes(bytes: Uint8Array): void {
@@ -191,20 +240,15 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   #beginRest(): void {
-    this.#rest = 'yes';
+    this.#isResting = true;
     this.#timeSlice.readLater(() => this.#endRest());
   }
 
   #endRest(): void {
-    const [isLast, bytes] = [this.#rest === 'last', this.#unread];
-    this.#rest = 'no';
-    this.#unread = undefined;
+    this.#isResting = false;
     this.#heardAt = this.#deps.clock.now();
     this.#readingAt = this.#heardAt;
-    if (!this.closed) {
-      this.#settle(bytes === undefined ? this.#framer.proceed(this.#take) : this.#framer.push(bytes, this.#take));
-    }
-    if (isLast) this.onClosed();
+    if (!this.closed) this.#settle(this.#cutBacklog(this.#take));
   }
 
   #onFrame(bytes: Uint8Array): FrameAnswer {
@@ -215,18 +259,19 @@ export class MqttChannel implements ConnectionHandlers {
     return 'wait';
   }
 
-  #settle(outcome: ReturnType<PacketFramer['push']>): void {
+  #settle(outcome: FrameOutcome): void {
     if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
     if (this.closed) return;
-    this.#isOwnerWaiting = outcome === 'waiting' && this.#rest === 'no';
+    this.#isOwnerWaiting = outcome === 'waiting' && !this.#isResting;
     // No drain follows for bytes that the system takes at once, so only the others may stop the reading.
     this.#isFull = this.holdsMoreThan(this.#deps.bufferedBytesMax);
     this.#pauseIfDue();
+    if (this.#cancelDeadline !== undefined && !this.hasBacklog) this.#close();
   }
 
   /** A closed channel reads on, because a connection reports its end only behind its unread bytes. */
   #pauseIfDue(): void {
-    const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#rest !== 'no');
+    const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#isResting);
     if (isDue === this.#isPaused) return;
     this.#isPaused = isDue;
     if (isDue) this.#deps.connection.pause();
@@ -254,12 +299,17 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   onClosed(): void {
+    if (!this.hasBacklog) return this.#close();
     // Many clients publish and close at once.
-    if (this.#rest !== 'no' && !this.closed) {
-      this.#rest = 'last';
-      return;
-    }
+    const { clock } = this.#deps;
+    this.#cancelDeadline = clock.setTimer(after(clock.now(), backlogMs), () => this.dropBacklog());
+    this.#owner?.onHangUp?.();
+  }
+
+  #close(): void {
+    if (this.#state === 'closed') return;
     this.#state = 'closed';
+    this.#cancelDeadline?.();
     this.#waiting = undefined;
     this.#stranger?.leave();
     this.#cancelWatch?.();
@@ -278,7 +328,7 @@ export class MqttChannel implements ConnectionHandlers {
   #judgeSilence(): void {
     if (this.closed) return;
     // While the owner waits, nothing is read, so silence means nothing. A client that does not read its messages does count as silent.
-    if (this.#isOwnerWaiting || this.#isExcused || this.#rest !== 'no') this.#heardAt = this.#deps.clock.now();
+    if (this.#isOwnerWaiting || this.#isExcused || this.#isResting) this.#heardAt = this.#deps.clock.now();
     if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
     else this.#arm();
   }

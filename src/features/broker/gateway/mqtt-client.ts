@@ -120,6 +120,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   }
 
   close(reason: CloseReason): void {
+    this.#deps.channel.dropBacklog();
     this.#disconnect(reason === 'overloaded' ? 'quota' : reason, reason);
   }
 
@@ -149,6 +150,11 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   onSilence(): void {
     this.#deps.counters.keepAliveTimeouts += 1;
     this.#disconnect('keep-alive', 'silent');
+  }
+
+  onDropped(): void {
+    this.#deps.counters.messagesRefused += 1;
+    this.#warn('a message of an MQTT client was refused', { reason: 'its connection ended while the message waited' });
   }
 
   onClosed(): void {

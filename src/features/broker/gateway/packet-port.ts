@@ -60,6 +60,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     return channel.holdsMoreThan(bufferedBytesMax);
   }
 
+  get hasBacklog(): boolean {
+    return this.#deps.channel.hasBacklog;
+  }
+
   admit({ silenceMs, keepsLarge }: PacketLimits): void {
     if (this.#state !== 'connecting' || this.closed) return;
     const { channel, packetBytesMax, onDone, count } = this.#deps;
@@ -84,6 +88,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   send(packet: Uint8Array): void {
     this.#deps.channel.send(packet);
+  }
+
+  dropBacklog(): void {
+    this.#deps.channel.dropBacklog();
   }
 
   end(): void {
@@ -129,6 +137,14 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   onDrain(): void {
     this.#handlers?.onDrain();
+  }
+
+  onHangUp(): void {
+    this.#handlers?.onHangUp?.();
+  }
+
+  onDropped(): void {
+    this.#handlers?.onDropped?.();
   }
 
   onClosed(): void {

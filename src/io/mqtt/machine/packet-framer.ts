@@ -63,15 +63,18 @@ export class PacketFramer {
     return this.#cutHeld(take);
   }
 
+  /** Forgets the stored bytes. */
+  clear(): void {
+    this.#held = emptyBytes;
+    this.#start = 0;
+    this.#end = 0;
+  }
+
   #cutHeld(take: (packet: Uint8Array) => FrameAnswer): FrameOutcome {
     const at = this.#cut(this.#held, this.#start, this.#end, take);
     if (typeof at === 'string') return at;
     this.#start = at;
-    if (this.#start === this.#end) {
-      this.#held = emptyBytes;
-      this.#start = 0;
-      this.#end = 0;
-    }
+    if (this.#start === this.#end) this.clear();
     return this.#state();
   }
 
