@@ -8,6 +8,7 @@ import type { ResourceDocument } from '../../host/resource-kind.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import type { DatabaseSettings } from './databases/options.js';
 import {
+  findInboxFault,
   findSummariesFault,
   historyFields,
   historyName,
@@ -50,6 +51,9 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
   if (database !== undefined && given.inboxBytesMax !== undefined) {
     throw new ClusterError('invalid-options', 'inboxMax: a database has no inbox, so give database.queue.bytes');
   }
+  if (database !== undefined && given.partitions !== undefined) {
+    throw new ClusterError('invalid-options', 'partitions: a database divides its data itself, so remove this field');
+  }
   const foreign = products?.find((product) => findTenant(product) !== undefined);
   if (foreign !== undefined) throw optionError('products', 'give names that do not begin with tenant--', foreign);
   return {
@@ -71,7 +75,9 @@ export function findNodeDefinition(option: NodeHistoryOption): HistoryDefinition
 
 function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
   const { keepMs, keepSummariesMs = Math.max(keepMs, usualSummariesMs), inboxBytesMax = usualInboxBytes } = given;
+  const inboxFault = findInboxFault(given);
+  if (inboxFault !== undefined) throw optionError('inboxMax', inboxFault, inboxBytesMax);
   const fault = findSummariesFault(given);
-  if (fault === undefined) return { keepMs, keepSummariesMs, inboxBytesMax };
+  if (fault === undefined) return { keepMs, keepSummariesMs, inboxBytesMax, partitions: given.partitions ?? 1 };
   throw optionError('keepSummaries', fault, durationToText(keepSummariesMs));
 }

@@ -35,6 +35,8 @@ export interface StoreQuery extends StoreSelection {
   readonly startsMs: readonly number[];
   /** A store may leave out the parts of a summary that these do not need. */
   readonly aggregates: readonly HistoryAggregate[];
+  /** How many times larger the whole question is, of which a partition gets this part. The limits hold for the whole. @defaultValue 1 */
+  readonly costFactor?: number;
 }
 
 /** The summaries of one property of one device, for the periods that have readings, oldest first. */
@@ -68,6 +70,8 @@ export interface StoreCompleteness extends HistoryCompleteness {
   };
   /** Removed devices whose rows a database still has. The lists leave them out. */
   readonly removed?: readonly string[];
+  /** What each partition has said, if it was asked. */
+  readonly partitions?: readonly (StoreCompleteness | undefined)[];
 }
 
 /**
@@ -77,9 +81,9 @@ export interface StoreCompleteness extends HistoryCompleteness {
 export interface HistoryStore {
   /**
    * Called before a question, whose lists get the result as `promised`. Such a list MUST have all that was called complete, or reject
-   * with `unavailable`.
+   * with `unavailable`. `devices` is given if the question reads no others.
    */
-  catchUp(range: Pick<StoreRange, 'fromMs' | 'toMs'>, cancel: CancelToken): Promise<StoreCompleteness>;
+  catchUp(range: Pick<StoreRange, 'fromMs' | 'toMs'>, cancel: CancelToken, devices?: readonly string[]): Promise<StoreCompleteness>;
   /** The names of the devices that have a history, also of those that the directory has forgotten. Sorted. */
   listDevices(
     product: string | undefined,

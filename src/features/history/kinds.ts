@@ -5,12 +5,13 @@ import type { FeatureHost, KindContext } from '../../host/feature.js';
 import type { DocumentKind, ResourceKind } from '../../host/resource-kind.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { streams } from '../../state/streams/feature.js';
+import { checkPartitionCount, listStoredCounts } from './embedded/partitions.js';
 import { documentToDefinition, type HistoryDefinition } from './history-definition.js';
 import { loadHistory } from './load-history.js';
 import type { NodeHistories } from './node-histories.js';
 import { historyResource } from './options.js';
 
-/** The histories of a tenant that have streams, also those whose documents were deleted. */
+/** The histories of a tenant that have streams, also those whose documents were deleted. Each partition counts as one. */
 const storedHistoriesMax = 20;
 
 /** The kind `history`. Deleting the document keeps what is stored: a rollback could not bring it back. */
@@ -22,7 +23,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       const definition = documentToDefinition(document);
       await checkDatabase(definition, host.parts.clock);
       (await load()).check(definition);
-      if (document.isDraft === true) await checkStoredCount(host, definition);
+      if (document.isDraft === true && definition.database === undefined) await checkStreams(host, definition);
     },
     claims: (document) => {
       const { products } = documentToDefinition(document);
@@ -44,14 +45,20 @@ export const documentKinds: Record<string, DocumentKind> = {
   },
 };
 
-/** Otherwise a tenant could add streams without end, by applying and deleting documents. */
-async function checkStoredCount(host: FeatureHost, { name, tenant }: HistoryDefinition): Promise<void> {
+async function checkStreams(host: FeatureHost, { name, tenant, settings: { partitions } }: HistoryDefinition): Promise<void> {
+  const running = await host.use(streams);
+  checkPartitionCount(running.streams, name, partitions);
+  const stored = listStoredCounts(running.streams);
+  if (stored.has(name)) return;
+  const obstacle = partitions === 1 ? undefined : running.streams.partitions.findObstacle();
+  if (obstacle !== undefined) throw new ClusterError('incompatible', `partitions: ${obstacle}`);
   if (tenant === undefined) return;
-  const names = (await host.use(streams)).directory.names();
-  const stored = [...names].flatMap((stream) => /^history\.(.+)\.inbox$/.exec(stream)?.[1] ?? []);
-  if (stored.includes(name) || stored.filter((one) => findTenant(one) === tenant).length < storedHistoriesMax) return;
+  // Otherwise a tenant could add streams without end, by applying and deleting documents.
+  const used = [...stored].reduce((sum, [one, count]) => (findTenant(one) === tenant ? sum + count : sum), 0);
+  if (used + partitions <= storedHistoriesMax) return;
+  const most = `${storedHistoriesMax} histories${partitions === 1 ? '' : ', and each partition counts as one'}`;
   const remedy = 'use an earlier name again, or ask the operator to remove the streams of one';
-  throw new ClusterError('too-large', `name: a tenant can have the data of ${storedHistoriesMax} histories: ${remedy}`);
+  throw new ClusterError('too-large', `name: a tenant can have the data of ${most}: ${remedy}`);
 }
 
 async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {

@@ -1,5 +1,5 @@
 import type { Given, Resolved } from '../../config/field.js';
-import { boolean, converted, duration, either, fields, list, size, text } from '../../config/kinds.js';
+import { boolean, converted, count, duration, either, fields, list, size, text } from '../../config/kinds.js';
 import { durationToText } from '../../config/units.js';
 import { databaseFields } from './databases/options.js';
 
@@ -10,6 +10,9 @@ export const historyName = { pattern: /^\w[\w-]{0,39}$/, expected: '1 to 40 lett
 export const nodeHistoryName = 'default';
 
 const keepLimits = { least: '1h', most: '36500d' } as const;
+
+/** An erasure fills a file of the inbox, so that of each partition must have space for several. */
+const inboxBytesMin = 64 * 1024 ** 2;
 
 /** About 25 million reports with three readings. */
 export const usualInboxBytes: number = 4 * 1024 ** 3;
@@ -25,6 +28,8 @@ export const historyFields = fields({
   keepSummariesMs: duration(keepLimits),
   /** The size of the reports that may wait for compaction, or at an edge for the hub. More are refused. @defaultValue `4GiB` */
   inboxBytesMax: size({ least: '64MiB' }),
+  /** The devices are divided among this many partitions, whose leaders spread over the nodes. It cannot be changed later. @defaultValue 1 */
+  partitions: count({ most: 32 }),
 });
 
 /** The fields of the kind `history`. */
@@ -45,6 +50,11 @@ export function findSummariesFault({ keepMs, keepSummariesMs }: Resolved<typeof 
   return (keepSummariesMs ?? keepMs) < keepMs ? `give at least the ${durationToText(keepMs)} of keep` : undefined;
 }
 
+/** Says what to give if the inbox is too small for its partitions. */
+export function findInboxFault({ inboxBytesMax = usualInboxBytes, partitions = 1 }: Resolved<typeof historyFields>): string | undefined {
+  return inboxBytesMax < partitions * inboxBytesMin ? `give at least 64MiB for each of the ${partitions} partitions` : undefined;
+}
+
 /** A bare number is refused, because seconds that are read as milliseconds would delete readings early. */
 const keepAlone = converted(duration({ ...keepLimits, bare: 'refused' }), (keepMs): Resolved<typeof historyFields> => ({
   keepMs,
@@ -53,6 +63,8 @@ const keepAlone = converted(duration({ ...keepLimits, bare: 'refused' }), (keepM
 const checkedFields = converted(historyFields, (given) => {
   const fault = findSummariesFault(given);
   if (fault !== undefined) throw new Error(`for keepSummaries, ${fault}`);
+  const inboxFault = findInboxFault(given);
+  if (inboxFault !== undefined) throw new Error(`for inboxMax, ${inboxFault}`);
   return given;
 });
 
@@ -74,4 +86,5 @@ export type NodeHistoryOption = Resolved<typeof historyField> | undefined;
 export interface HistorySettings extends Resolved<typeof historyFields> {
   readonly keepSummariesMs: number;
   readonly inboxBytesMax: number;
+  readonly partitions: number;
 }

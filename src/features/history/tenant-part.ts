@@ -2,6 +2,7 @@ import { findTenant } from '../../core/tenant-names.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { TenantPart } from '../../host/tenant-part.js';
 import { searchStreams } from '../../state/streams/api/search-streams.js';
+import { readStreamName } from './embedded/partitions.js';
 
 /** The histories of tenants are streams. No database has their readings: a tenant cannot name one, and no history of the operator records their products. */
 export function extend(host: FeatureHost): TenantPart {
@@ -10,5 +11,5 @@ export function extend(host: FeatureHost): TenantPart {
 
 /** The last part is cut off first, or the operator's history `tenant--x` would seem to belong to the tenant `x`. */
 function tenantOf(stream: string): string | undefined {
-  return findTenant(/^history\.(.+)\.\w+$/.exec(stream)?.[1] ?? '');
+  return findTenant(readStreamName(stream)?.history ?? '');
 }

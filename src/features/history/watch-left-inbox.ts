@@ -1,4 +1,5 @@
 import type { CancelTimer } from '../../core/clock.js';
+import { partitionName } from '../../core/partition.js';
 import { onGrid } from '../../core/time/grid.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -18,12 +19,12 @@ export function watchLeftInbox(host: FeatureHost): void {
   let cancelTimer: CancelTimer | undefined;
   let clear: (() => void) | undefined;
   const isRecording = (): boolean => {
-    const place = running.directory.find(inbox);
+    const place = running.directory.find(inbox) ?? running.directory.find(partitionName(inbox, 0));
     return place?.home === host.name && (place.definition.topics ?? []).length > 0;
   };
   const check = (): void => {
     const leaders = host.clusterParts.rpc.instances('scalebus.history-keeper');
-    if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName)) return clear?.();
+    if (!isRecording() || leaders.some(({ id }) => id.split('/')[0] === nodeHistoryName)) return clear?.();
     clear = concernsOf(host).raise({
       kind: 'stopped',
       subject: `stream ${inbox}`,

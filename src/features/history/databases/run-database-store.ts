@@ -15,6 +15,7 @@ import {
   runFeatureBridge,
 } from '../../bridges/api/feature-bridge.js';
 import { HistoryStreams } from '../embedded/history-streams.js';
+import { listStoredCounts } from '../embedded/partitions.js';
 import type { HistoryDefinition } from '../history-definition.js';
 import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
@@ -158,7 +159,9 @@ function createLossReports(host: FeatureHost, history: string): Pick<Hooks & Pen
 
 /** The history may have been embedded before. Nobody reads its inbox now, so it would fill the disk. */
 async function stopInbox(host: FeatureHost, name: string): Promise<void> {
-  const embedded = new HistoryStreams((await host.use(streams)).streams, name);
+  const running = await host.use(streams);
+  const count = listStoredCounts(running.streams).get(name) ?? 1;
+  const embedded = new HistoryStreams(running.streams, name, count === 1 ? undefined : { index: 0, count });
   if (!embedded.findMissing().includes('inbox')) await embedded.defineInbox([], []);
 }
 

@@ -10,7 +10,7 @@ import { DeviceSearch } from './device-search.js';
 import { Failures } from './failures.js';
 import { flushData, flushNames, type FlushParts } from './flush.js';
 import type { LeaderParts } from './leader-parts.js';
-import type { Ledger, Work } from './ledger.js';
+import { Ledger, type Work } from './ledger.js';
 import { DeviceList } from './machine/device-list.js';
 import { FreshData } from './fresh-data.js';
 import {
@@ -21,13 +21,14 @@ import {
   type InboxPlace,
   isGapOfNames,
   joinGaps,
+  type Manifest,
   noDay,
   type Table,
   tablesToRuns,
 } from './machine/manifest.js';
 import { findNeededBytes, firstKeptDay, isOutdated, type Job, planJob } from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
-import { DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.js';
+import { checkGoneDays, DeviceRewriter, devicesOfRewrite, type Rewrite } from './rewrite-device.js';
 import { HeadroomGuard } from './headroom-guard.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
 import { type JobParts, runJob } from './run-job.js';
@@ -287,16 +288,26 @@ export class Compactor {
     const work = this.#ledger.begin();
     try {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
+      const { to, from, ...devices } = rewrite;
+      if (to !== undefined) {
+        // Nothing is flushed meanwhile, so the removal takes exactly what was copied.
+        const { streams, partitionAt } = this.#parts;
+        const own = { index: must(streams.partition, 'a partition').index, rank: this.#ledger.manifest.rank };
+        await partitionAt(to).store.rewrite({ ...devices, from: own }, cancel);
+        return await this.#commitRewrite(rewrite, [], work);
+      }
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
       const parts = this.#jobParts({ view, keepMs: this.#parts.keepMs, nowMs: cautiousMs(this.#parts.clock) });
+      const sourceView = from && (await this.#openPartition(from));
+      if (sourceView !== undefined) checkGoneDays(parts, sourceView.manifest);
       const pause = (): Promise<void> =>
         cancel.cancelled ? Promise.reject(ClusterError.from(cancel.reason, 'cancelled')) : this.#pause();
       const write = (own: Partial<JobParts>): Promise<readonly Table[]> =>
-        new DeviceRewriter(rewrite, { ...parts, pause, ...own }).write();
+        new DeviceRewriter(rewrite, { ...parts, pause, ...own }, sourceView).write();
       // The first pass stores nothing, so a refusal leaves no pages.
       const claim = await this.#headroom.claim(await measureWrites(write));
       const tables = await write({ takeHeadroom: claim.take }).finally(() => claim.release());
-      await this.#commitRewrite(rewrite, tables, work);
+      await this.#commitRewrite(rewrite, tables, work, sourceView?.manifest);
     } catch (error) {
       const code = readField(error, 'code');
       if (code === 'conflict' || code === 'not-found') this.#onReplaced(error);
@@ -309,23 +320,48 @@ export class Compactor {
     }
   }
 
-  /** It is a flush that reads nothing of the inbox, so leaders of all releases understand it. */
-  async #commitRewrite(rewrite: Rewrite, tables: readonly Table[], work: Work): Promise<void> {
+  /** The tables of another partition. Every node can read its streams. */
+  async #openPartition({ index, rank }: NonNullable<Rewrite['from']>): Promise<StoreView> {
+    const { partitionAt, clock, sizes, metrics } = this.#parts;
+    const { streams } = partitionAt(index);
+    const { manifest } = await Ledger.load(streams, clock);
+    if (manifest.rank !== rank) {
+      throw new ClusterError('overloaded', `history ${streams.history} has another leader, so nothing was moved: try again`);
+    }
+    const pages = new PageStore({
+      streams,
+      ids: manifest.ids,
+      clock,
+      cacheBytes: sizes.cacheBytes,
+      onRead: (bytes) => metrics.readBytes.add(bytes),
+      // In both cases the read fails too, and the move with it.
+      onReplaced: () => undefined,
+      onLost: () => undefined,
+    });
+    return new StoreView(manifest, [], pages);
+  }
+
+  /**
+   * It is a flush that reads nothing of the inbox, so leaders of all releases understand it. What the `origin` of copied data lacks, this
+   * partition lacks from now on too.
+   */
+  async #commitRewrite(rewrite: Rewrite, tables: readonly Table[], work: Work, origin?: Manifest): Promise<void> {
     const { source, target } = rewrite;
     const { inboxNext, recordedMs, rank } = this.#ledger.manifest;
     const parts = { ...this.#writerParts(), rank: rank + 1 };
     const lastDay = tables.reduce((most, { last }) => Math.max(most, last.day), noDay);
     if (tables.length > 0) this.devices.note(target, lastDay);
-    const leaves = source !== undefined && !this.view().fresh.some((data) => data.has(source));
+    const leaves = source !== undefined && origin === undefined && !this.view().fresh.some((data) => data.has(source));
     if (leaves) this.devices.remove(source);
     try {
       const names = await flushNames(this.devices, noDay, parts);
       const removedDevices = devicesOfRewrite(rewrite);
       const flush = { inboxNext, recordedMs, rank: parts.rank, atMs: parts.nowMs, removedDevices };
-      const change = { added: [...tables, ...names], replacesNames: true, gaps: this.#listLosses(), flush };
-      await this.#ledger.commit(work, change);
+      const gaps = [...this.#listLosses(), ...(origin?.gaps.filter((gap) => !isGapOfNames(gap)) ?? [])];
+      const change = { added: [...tables, ...names], replacesNames: true, gaps, flush };
+      await this.#ledger.commit(work, { ...change, goneBeforeDay: origin?.goneBeforeDay ?? noDay });
     } catch (error) {
-      if (leaves) this.devices.note(source, lastDay);
+      if (leaves) this.devices.note(source, Math.max(lastDay, parts.today));
       throw error;
     }
   }

@@ -3,6 +3,7 @@ import { cautiousMs } from '../../../core/time/cautious-time.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { StreamSource } from '../../../state/streams/api.js';
 import type { HistoryDefinition } from '../history-definition.js';
+import type { HistoryIntake } from '../intake/history-intake.js';
 import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
 import type { LeaderParts } from './leader-parts.js';
@@ -11,8 +12,9 @@ import { firstKeptDay } from './machine/plan-job.js';
 import { findStoreSizes, type StoreSizes } from './store-sizes.js';
 
 /** What an embedded history records and keeps. It MUST be the same on all nodes. */
-export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'take'> {
+export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs'> {
   readonly name: string;
+  readonly take: HistoryIntake['take'];
   /** The patterns that the inbox records. */
   readonly topics: readonly string[];
   /** The inbox refuses records while it has this size. */
@@ -42,6 +44,6 @@ export function toEmbeddedSettings(
     keepSummariesMs,
     inboxBytesMax,
     ...(heapBytes !== undefined && { sizes: findStoreSizes(heapBytes / tenantHistoriesMax) }),
-    take: (event, times) => intake.take(event, times),
+    take: intake.take.bind(intake),
   };
 }

@@ -144,14 +144,15 @@ export class EmbeddedStore implements HistoryStore {
   }
 
   removeRange({ device, ...without }: DeviceRange, cancel: CancelToken): Promise<void> {
-    return this.#rewrite({ target: device, without }, cancel);
+    return this.rewrite({ target: device, without }, cancel);
   }
 
   move(source: string, target: string, cancel: CancelToken): Promise<void> {
-    return this.#rewrite({ source, target }, cancel);
+    return this.rewrite({ source, target }, cancel);
   }
 
-  async #rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
+  /** See `HistoryLeader.rewrite`. */
+  async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
     const { hasOlderNode, streams, client } = this.#parts;
     if (hasOlderNode()) {
       const text = `a node of an earlier release has history ${streams.history}: upgrade all nodes first`;

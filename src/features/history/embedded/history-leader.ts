@@ -50,6 +50,8 @@ export class HistoryLeader {
   /** The end of the inbox when this leader began. An earlier one may have called all of it complete. */
   #firstEnd: number;
   #questions = 0;
+  /** The moves that wait for another partition, or will. */
+  #movesOut = 0;
   /** The end of the inbox when the expected devices were last aged. */
   #agedAt = 0;
 
@@ -187,6 +189,12 @@ export class HistoryLeader {
       }
     };
     const { next } = await streams.checkedEnds('inbox');
+    // Partitions that move devices to each other would wait for each other.
+    if (rewrite.from !== undefined && this.#movesOut > 0) {
+      throw new ClusterError('overloaded', `history ${streams.history} moves another device, so nothing was moved: try again`);
+    }
+    const movesOut = rewrite.to === undefined ? 0 : 1;
+    this.#movesOut += movesOut;
     await this.#inTurn(async () => {
       await wait(() => follower.position >= next, follower.moves);
       // Another flush may begin before this step goes on. It has these records too.
@@ -194,7 +202,7 @@ export class HistoryLeader {
       follower.freeze();
       await wait(() => compactor.view().manifest.inboxNext >= next);
       await compactor.rewrite(rewrite, wait, cancel);
-    });
+    }).finally(() => (this.#movesOut -= movesOut));
   }
 
   async #compactOnce(cancel: CancelToken): Promise<void> {

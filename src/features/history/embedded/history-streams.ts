@@ -1,8 +1,11 @@
 import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { partitionName } from '../../../core/partition.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.js';
 import { cleanedFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
 import { shelves, type StreamEnds } from './machine/manifest.js';
+import { deviceKey, type HistoryPartition } from './partitions.js';
 
 /** The streams of a history. */
 export const historyParts = ['inbox', 'commits', ...shelves] as const;
@@ -33,30 +36,58 @@ export type PartState = StreamEnds & { readonly failingSinceMs?: number };
 /** The consumer of the leader, under its stored name. Its position says what may be deleted. */
 const consumer = '$keeper';
 const usual: StreamSettings = { retention: { untilAcknowledged: true }, whenFull: 'refuse' };
+/** The leader of a new inbox gets this time to start the history, before another node makes the other streams. */
+const startMs = 10_000;
 
-/** The streams of one embedded history, wherever they live. */
+/** The streams of one embedded history or of one partition, wherever they live. */
 export class HistoryStreams {
   readonly streams: NodeStreams;
+  /** The name in messages and in calls of the leader, such as `meters` or `meters/part-0`. */
   readonly history: string;
+  readonly partition: HistoryPartition | undefined;
+  readonly #name: string;
   #inbox = usual;
 
-  constructor(streams: NodeStreams, history: string) {
+  constructor(streams: NodeStreams, history: string, partition?: HistoryPartition) {
     this.streams = streams;
-    this.history = history;
+    this.history = partition === undefined ? history : `${history}/part-${partition.index}`;
+    this.partition = partition;
+    this.#name = history;
   }
 
+  /** The other streams have the number of partitions in their names, so that it is still known after a removal of the inbox. */
   nameOf(part: HistoryPart): string {
-    return `history.${this.history}.${part}`;
+    const whole = `history.${this.#name}.${part}`;
+    if (this.partition === undefined) return whole;
+    const { index, count } = this.partition;
+    return part === 'inbox' ? partitionName(whole, index) : `${whole}.${index}-of-${count}`;
+  }
+
+  /** The inboxes of all partitions are defined together. */
+  get #wholeInbox(): string {
+    return `history.${this.#name}.inbox`;
+  }
+
+  /** Lets the other streams of a partition follow its inbox to this node, until the result is called. */
+  wishForLeaders(): Unlisten {
+    const parts = this.partition === undefined || this.streams.local === undefined ? [] : historyParts.filter((part) => part !== 'inbox');
+    const ends = parts.map((part) => this.streams.parts.directory.wishForLeader(this.nameOf(part)));
+    return () => {
+      for (const end of ends) end();
+    };
   }
 
   /** Makes the inbox, or gives it these topics. `sources` are streams of edges; an edge with a history of the same name sends its inbox. */
   async defineInbox(topics: readonly string[], sources: readonly StreamSource[], bytesMax?: number): Promise<void> {
-    const name = this.nameOf('inbox');
+    const name = this.#wholeInbox;
     // No edge belongs to a tenant, and an edge needs no right for what a stream collects.
     const all = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
-    this.#inbox = topics.length === 0 ? usual : { ...usual, retention, topics, sources: all };
-    await this.#define(name, this.#inbox);
+    const base = { ...usual, ...(this.partition && { ...deviceKey, partitions: this.partition.count }) };
+    this.#inbox = topics.length === 0 ? base : { ...base, retention, topics, sources: all };
+    const { streams } = this;
+    const isOther = streams.definitionOf(this.nameOf('inbox')) !== undefined && !streams.hasDefinition(name, this.#inbox);
+    await (isOther ? streams.update(name, this.#inbox) : streams.join(name, this.#inbox));
   }
 
   /** The streams that do not exist yet, or that somebody has removed. */
@@ -73,7 +104,9 @@ export class HistoryStreams {
   /** The leader does that, so the streams live where they are read. */
   async defineMissing(): Promise<void> {
     for (const part of this.findMissing()) {
-      await this.streams.join(this.nameOf(part), part === 'inbox' ? this.#inbox : usual);
+      if (part === 'inbox') await this.streams.join(this.#wholeInbox, this.#inbox);
+      else if (this.#awaitsOtherNode()) throw new ClusterError('unavailable', 'the leader of its inbox still starts');
+      else await this.streams.join(this.nameOf(part), usual);
     }
     // At an edge, a stream without a consumer deletes all that the hub does not need.
     for (const part of historyParts) {
@@ -83,10 +116,11 @@ export class HistoryStreams {
     }
   }
 
-  async #define(name: string, settings: StreamSettings): Promise<void> {
-    const { streams } = this;
-    const isOther = streams.definitionOf(name) !== undefined && !streams.hasDefinition(name, settings);
-    await (isOther ? streams.update(name, settings) : streams.join(name, settings));
+  /** Streams without replicas stay where they are made, so the first node to start must not make those of all partitions. */
+  #awaitsOtherNode(): boolean {
+    const { directory, self, clock } = this.streams.parts;
+    const { home = self, createdMs = 0 } = directory.find(this.nameOf('inbox')) ?? {};
+    return this.partition !== undefined && home !== self && Math.abs(clock.wallMs() - createdMs) < startMs;
   }
 
   async append(part: HistoryPart, value: unknown, options: { topic: string; expect?: number }): Promise<number> {

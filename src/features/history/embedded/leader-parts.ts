@@ -1,3 +1,4 @@
+import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Concerns } from '../../../host/concerns.js';
@@ -6,8 +7,15 @@ import type { OwnTimes } from '../intake/own-times.js';
 import type { HistoryStreams } from './history-streams.js';
 import type { NodeHeadroom } from './machine/disk-headroom.js';
 import type { Keeping } from './machine/plan-job.js';
+import type { Rewrite } from './rewrite-device.js';
 import type { StoreMetrics } from './store-metrics.js';
 import type { StoreSizes } from './store-sizes.js';
+
+/** What a leader uses of another partition of its history. */
+export interface OtherPartition {
+  readonly streams: HistoryStreams;
+  readonly store: { rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> };
+}
 
 /** What a leader is built on. */
 export interface LeaderParts extends Keeping {
@@ -17,6 +25,7 @@ export interface LeaderParts extends Keeping {
   readonly readHeadrooms: () => Promise<readonly NodeHeadroom[]>;
   /** Says whether a node of an earlier release could become the leader of this history. */
   readonly expectsOlderNode: () => boolean;
+  readonly partitionAt: (index: number) => OtherPartition;
   readonly sizes: StoreSizes;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -9,12 +9,13 @@ import type { DeviceRange } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';
 import { HourBuilder } from './hour-builder.js';
 import { evenPieces, type Layer, mergeLayers } from './layers.js';
-import { dayMs, noDay, type Shelf, type Space, type Table } from './machine/manifest.js';
-import { rewrittenRank } from './machine/plan-job.js';
+import { dayMs, type Manifest, noDay, type Shelf, type Space, type Table } from './machine/manifest.js';
+import { firstKeptDay, rewrittenRank } from './machine/plan-job.js';
 import { type RunCursor, wholeRun } from './run-cursor.js';
 import type { JobParts } from './run-job.js';
 import { entriesShape, readingsShape } from './shapes.js';
 import { listDays } from './store-reader.js';
+import type { StoreView } from './store-view.js';
 import { TableWriter } from './table-writer.js';
 
 /** What happens to the data of a device. */
@@ -25,13 +26,36 @@ export interface Rewrite {
   readonly source?: string | undefined;
   /** The readings that are left out. */
   readonly without?: Omit<DeviceRange, 'device'> | undefined;
+  /** The partition of the target, if that is another one. This one lets it copy the source, and then removes the source. */
+  readonly to?: number;
+  /** The partition of the source, if that is another one, and the rank of the commit at which it waits. */
+  readonly from?: { readonly index: number; readonly rank: number };
+}
+
+interface Input {
+  readonly device: string;
+  readonly view: StoreView;
 }
 
 const spaces = ['readings', 'hours', 'entries'] as const;
 
 /** The devices whose blocks become void. */
-export function devicesOfRewrite({ source, target }: Rewrite): readonly string[] {
-  return source === undefined ? [target] : [source, target];
+export function devicesOfRewrite({ source, target, from, to }: Rewrite): readonly string[] {
+  if (source === undefined || from !== undefined) return [target];
+  return to === undefined ? [source, target] : [source];
+}
+
+/**
+ * A partition can take summaries without readings only for days whose readings are gone in it too. Throws `overloaded` if it cannot give
+ * up these days, because it keeps readings of them, or has not summarized them yet.
+ */
+export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay }: Manifest): void {
+  const isStillKept = firstKeptDay(nowMs, keepMs) < goneBeforeDay;
+  const isNeeded = ({ space, shelf, first }: Table): boolean =>
+    space === 'readings' && first.day < goneBeforeDay && (shelf === 'young' || isStillKept);
+  if (goneBeforeDay <= view.manifest.goneBeforeDay || !view.manifest.tables.some(isNeeded)) return;
+  const why = `only the partition of the target has single readings before ${timeToText(goneBeforeDay * dayMs)}`;
+  throw new ClusterError('overloaded', `${why}, so nothing was moved: try again when they are deleted, or export and import`);
 }
 
 /** Writes the tables for a commit with the next rank. No flush and no job may run meanwhile. */
@@ -39,19 +63,23 @@ export class DeviceRewriter {
   readonly #rewrite: Rewrite;
   readonly #parts: JobParts;
   readonly #writers = new Map<string, TableWriter>();
+  /** The devices that are read, each with the tables of its partition. */
+  readonly #inputs: readonly Input[];
 
-  constructor(rewrite: Rewrite, parts: JobParts) {
+  constructor(rewrite: Rewrite, parts: JobParts, sourceView: StoreView = parts.view) {
+    const { source, target } = rewrite;
     this.#rewrite = rewrite;
     this.#parts = parts;
+    this.#inputs = [...(source === undefined ? [] : [{ device: source, view: sourceView }]), { device: target, view: parts.view }];
   }
 
   /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left, or if two such summaries overlap. */
   async write(): Promise<readonly Table[]> {
-    const { view, pause } = this.#parts;
-    const range = { devices: devicesOfRewrite(this.#rewrite).toSorted(), fromMs: -Infinity, toMs: Infinity };
+    const { pause } = this.#parts;
     const days = new Set<number>();
-    for (const space of spaces) {
-      for (const day of await listDays(view, space, range, noDay)) days.add(day);
+    for (const { device, view } of this.#inputs) {
+      const range = { devices: [device], fromMs: -Infinity, toMs: Infinity };
+      for (const space of spaces) for (const day of await listDays(view, space, range, noDay)) days.add(day);
     }
     for (const day of [...days].toSorted((left, right) => left - right)) {
       await this.#writeReadings(day);
@@ -66,7 +94,10 @@ export class DeviceRewriter {
   async #writeReadings(day: number): Promise<void> {
     const { view, pause } = this.#parts;
     const { target, without } = this.#rewrite;
-    const { goneBeforeDay, goneRank = 0, rank } = view.manifest;
+    const { rank } = view.manifest;
+    // As they are after the commit.
+    const goneBeforeDay = Math.max(...this.#inputs.map((input) => input.view.manifest.goneBeforeDay));
+    const goneRank = goneBeforeDay > view.manifest.goneBeforeDay ? rank : (view.manifest.goneRank ?? 0);
     const key = { day, device: target };
     const isGone = day < goneBeforeDay;
     const isCut = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
@@ -74,11 +105,11 @@ export class DeviceRewriter {
     const builder = !isGone && (isCut || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
     // Among the days that are gone, only runs above `goneRank` have valid readings.
     const settledRank = isGone ? goneRank + 1 : rewrittenRank;
-    for await (const columns of this.#readReadings(day, 'days', isGone ? goneRank : -1)) {
+    for await (const columns of this.#readReadings(day, 'days')) {
       await this.#open('readings', 'days', settledRank).addRows(key, readingsShape, columns);
       await builder?.add(columns);
     }
-    for await (const columns of this.#readReadings(day, 'young', -1)) {
+    for await (const columns of this.#readReadings(day, 'young')) {
       await this.#open('readings', 'young', rank + 1).addRows(key, readingsShape, columns);
     }
     const bytes = await (builder?.finish(this.#parts.shortensHours) ?? this.#joinHours(stored, isCut));
@@ -97,12 +128,15 @@ export class DeviceRewriter {
     }
   }
 
-  async *#readReadings(day: number, shelf: Shelf, aboveRank: number): AsyncGenerator<readonly Column[], void> {
-    const { view, pause } = this.#parts;
+  async *#readReadings(day: number, shelf: Shelf): AsyncGenerator<readonly Column[], void> {
+    const { pause } = this.#parts;
     const { without } = this.#rewrite;
     const layers: Layer<Column>[] = [];
-    for (const device of devicesOfRewrite(this.#rewrite)) {
-      const cursors = this.#cursors('readings', shelf, day, device).filter(
+    for (const input of this.#inputs) {
+      const { device, view } = input;
+      const { goneBeforeDay, goneRank = 0 } = view.manifest;
+      const aboveRank = shelf === 'days' && day < goneBeforeDay ? goneRank : -1;
+      const cursors = openCursors(input, 'readings', shelf, day).filter(
         ({ table }) => (table?.rank ?? 0) > aboveRank,
       );
       layers.push(...(await view.readingLayers(cursors, { day, device })));
@@ -114,14 +148,12 @@ export class DeviceRewriter {
   }
 
   async *#readEntries(day: number): AsyncGenerator<readonly HistoryEntry[], void> {
-    const { view, pause } = this.#parts;
+    const { pause } = this.#parts;
     const { target } = this.#rewrite;
     const layers: Layer<HistoryEntry>[] = [];
-    for (const device of devicesOfRewrite(this.#rewrite)) {
-      const cursors = [
-        ...this.#cursors('entries', 'days', day, device),
-        ...this.#cursors('entries', 'young', day, device),
-      ];
+    for (const input of this.#inputs) {
+      const { device, view } = input;
+      const cursors = [...openCursors(input, 'entries', 'days', day), ...openCursors(input, 'entries', 'young', day)];
       layers.push(...(await view.entryLayers(cursors, { day, device }, 'entries')));
     }
     for await (const entries of evenPieces(entriesShape, mergeLayers(entriesShape, layers, pause))) {
@@ -133,8 +165,8 @@ export class DeviceRewriter {
 
   async #findHours(day: number): Promise<readonly Uint8Array[]> {
     const blocks: Uint8Array[] = [];
-    for (const device of devicesOfRewrite(this.#rewrite)) {
-      const block = await this.#parts.view.findHours(this.#cursors('hours', 'hours', day, device), { day, device });
+    for (const input of this.#inputs) {
+      const block = await input.view.findHours(openCursors(input, 'hours', 'hours', day), { day, device: input.device });
       if (block !== undefined) blocks.push(block.bytes);
     }
     return blocks;
@@ -155,10 +187,6 @@ export class DeviceRewriter {
     return left === 0 ? undefined : bytes;
   }
 
-  #cursors(space: Space, shelf: Shelf, day: number, device: string): readonly RunCursor[] {
-    return this.#parts.view.cursors(space, shelf, day, { ...wholeRun, last: { day, device } });
-  }
-
   #open(space: Space, shelf: Shelf, rank: number): TableWriter {
     const { view, nowMs } = this.#parts;
     const name = `${space} ${shelf} ${rank}`;
@@ -167,6 +195,10 @@ export class DeviceRewriter {
     this.#writers.set(name, writer);
     return writer;
   }
+}
+
+function openCursors({ device, view }: Input, space: Space, shelf: Shelf, day: number): readonly RunCursor[] {
+  return view.cursors(space, shelf, day, { ...wholeRun, last: { day, device } });
 }
 
 type Without = NonNullable<Rewrite['without']>;

@@ -1,4 +1,5 @@
 import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { must } from '../../../core/assert.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { streams as streamsFeature } from '../../../state/streams/feature.js';
@@ -6,32 +7,39 @@ import type { EmbeddedSettings } from './embedded-settings.js';
 import { EmbeddedStore } from './embedded-store.js';
 import { HistoryStreams } from './history-streams.js';
 import { leaderContract, leaderHandlers } from './leader-contract.js';
+import type { LeaderParts } from './leader-parts.js';
 import { LeaderSeat } from './leader-seat.js';
+import type { HistoryPartition } from './partitions.js';
 import { readHeadrooms } from './read-headrooms.js';
 import { createStoreMetrics } from './store-metrics.js';
-import { findStoreSizes, fitToInbox } from './store-sizes.js';
+import { findStoreSizes, fitToInbox, toPartitionSizes } from './store-sizes.js';
 import { watchInbox } from './watch-inbox.js';
 import { watchOlderNodes } from './watch-older-nodes.js';
 
 /** An embedded history on this node. */
 export interface RunningEmbeddedStore {
   readonly store: EmbeddedStore;
+  readonly streams: HistoryStreams;
   trouble(): string | undefined;
   /** What is stored stays. After `removed`, the inbox records nothing more. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): Promise<void>;
 }
 
+/** What a store gets if it is a partition. */
+interface PartitionParts extends HistoryPartition, Pick<LeaderParts, 'metrics' | 'partitionAt'> {}
+
 /** Defines the inbox, and lets this node lead the history while it is the leader of the inbox. */
-export function runEmbeddedStore(host: FeatureHost, settings: EmbeddedSettings): Promise<RunningEmbeddedStore> {
-  return outsideCalls(() => start(host, settings));
+export function runEmbeddedStore(host: FeatureHost, settings: EmbeddedSettings, partition?: PartitionParts): Promise<RunningEmbeddedStore> {
+  return outsideCalls(() => start(host, settings, partition));
 }
 
-async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<RunningEmbeddedStore> {
-  const { name, topics, sources = [], keepMs, keepSummariesMs, inboxBytesMax, take } = settings;
+async function start(host: FeatureHost, settings: EmbeddedSettings, partition?: PartitionParts): Promise<RunningEmbeddedStore> {
+  const { topics, sources = [], keepMs, keepSummariesMs, inboxBytesMax, take } = settings;
   const { clock, logger, metrics, readHeap } = host.environment;
   const { rpc } = host.clusterParts;
   const running = await host.use(streamsFeature);
-  const streams = new HistoryStreams(running.streams, name);
+  const streams = new HistoryStreams(running.streams, settings.name, partition);
+  const [name, count] = [streams.history, partition?.count ?? 1];
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(leaderContract);
@@ -43,11 +51,12 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
     take,
     expectsOlderNode: older.isExpected,
     readHeadrooms: () => readHeadrooms(host, streams, client),
-    sizes: fitToInbox(sizes, inboxBytesMax),
+    partitionAt: (index) => must(partition, 'a partition').partitionAt(index),
+    sizes: toPartitionSizes(fitToInbox(sizes, inboxBytesMax), count),
     clock,
     logger,
     concerns: concernsOf(host),
-    metrics: createStoreMetrics(metrics, name),
+    metrics: partition?.metrics ?? createStoreMetrics(metrics, name),
   });
   const registration = rpc.register(
     leaderContract,
@@ -66,7 +75,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   const unlisten = running.streams.listen(chooseOutside);
   const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
   choose();
-  const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
+  const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / count), clock, concernsOf(host));
   return {
     store: new EmbeddedStore({
       self: host.name,
@@ -78,6 +87,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
       clock,
       logger,
     }),
+    streams,
     trouble: () => seat.trouble,
     stop: async (reason) => {
       isStopped = true;

@@ -79,7 +79,8 @@ export function* cutRows<Row>(shape: Shape<Row>, rows: readonly Row[]): Generato
   yield* cutRows(shape, shape.slice(rows, middleMs, lastMs + 1));
 }
 
-function compareEntries(left: HistoryEntry, right: HistoryEntry): number {
+/** See `entriesShape`. */
+export function compareEntries(left: HistoryEntry, right: HistoryEntry): number {
   if (left.timeMs !== right.timeMs) return left.timeMs - right.timeMs;
   if (left.device === right.device) return 0;
   return left.device < right.device ? -1 : 1;

@@ -39,7 +39,7 @@ export class StoreReader {
   }
 
   async *summarize(query: StoreQuery): AsyncGenerator<readonly DeviceSummaries[], void> {
-    const together = Math.min(query.devices.length, groupDevicesMax);
+    const together = Math.min(Math.round(query.devices.length * (query.costFactor ?? 1)), groupDevicesMax);
     if (query.aggregates.includes('increase')) checkMeters(together * (query.properties?.length ?? 1), together);
     const days = await this.#planSummaries(query);
     for (let at = 0; at < query.devices.length; at += groupDevicesMax) {
@@ -191,6 +191,7 @@ export class StoreReader {
     const firstDay = firstKeptDay(this.#parts.nowMs, this.#parts.keepSummariesMs);
     const days = findFreshDays(view, query, firstDay);
     const cost = { readingBytes: 0, hourBytes: 0 };
+    const { costFactor = 1 } = query;
     // The readings of slow sensors lie in their summaries.
     let referredBytes = 0;
     const usesHours = (day: number): boolean =>
@@ -203,8 +204,8 @@ export class StoreReader {
         if (ref.day < firstDay || !isSelected(ref, query)) continue;
         if (isRead(ref.day)) {
           days.add(ref.day);
-          cost[table.space === 'hours' ? 'hourBytes' : 'readingBytes'] += ref.bytes;
-        } else if (table.space === 'hours') referredBytes += ref.bytes;
+          cost[table.space === 'hours' ? 'hourBytes' : 'readingBytes'] += ref.bytes * costFactor;
+        } else if (table.space === 'hours') referredBytes += ref.bytes * costFactor;
       }
       checkScanCost({ ...cost, readingBytes: Math.max(cost.readingBytes, referredBytes) });
       await this.#parts.pause();

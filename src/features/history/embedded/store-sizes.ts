@@ -21,6 +21,18 @@ export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreS
   return { freshBytes, cacheBytes, namesBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
 }
 
+/** One node may lead all partitions, so they divide the memory. */
+export function toPartitionSizes(sizes: StoreSizes, count: number): StoreSizes {
+  const { freshBytes, cacheBytes, namesBytes, slackBytes } = sizes;
+  return {
+    ...sizes,
+    freshBytes: freshBytes / count,
+    cacheBytes: cacheBytes / count,
+    namesBytes: namesBytes / count,
+    slackBytes: slackBytes / count,
+  };
+}
+
 /** A leader flushes when it has read this many times `freshBytes` of the inbox, however little of it was worth keeping. */
 export const inboxPerFreshByte = 4;
 

@@ -54,12 +54,16 @@ export class HistoryIntake {
     this.#options = options;
   }
 
-  /** Takes any value that the bus can carry. `times` belongs to the reader of the records, and tells those without a time apart. */
-  take(event: RecordedEvent, times?: OwnTimes): Taken {
+  /**
+   * Takes any value that the bus can carry. `times` belongs to the reader of the records, and tells those without a time apart.
+   * `hasDevice` is false for a device of another partition.
+   */
+  take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): Taken {
     const { topic, value } = event;
     const meaning = this.#meanings.get(topic) ?? this.#learn(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
     if (meaning.product !== '' && this.#options.hasProduct?.(meaning.product) === false) return nothing;
+    if (hasDevice?.(meaning.device) === false) return nothing;
     if (!hasFields(value)) return this.#drop(topic, 'its value is no object');
     const { kind, device } = meaning;
     if (kind === 'points') return this.#takePoints(topic, device, value['points']);

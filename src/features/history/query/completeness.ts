@@ -11,12 +11,12 @@ const notesMax = 20;
 export async function catchUp(
   { cancel, notes, promised }: Asking,
   stores: readonly NamedStore[],
-  range: TimeRange,
+  { devices, ...range }: TimeRange & { readonly devices: readonly string[] | undefined },
   nowMs: number,
 ): Promise<number> {
   const answers = await Promise.all(
     stores.map(async (store) => {
-      const answer = await store.open().catchUp(range, cancel);
+      const answer = await store.open().catchUp(range, cancel, devices);
       promised.set(store.name, answer);
       return answer;
     }),

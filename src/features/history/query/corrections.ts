@@ -97,7 +97,7 @@ async function measure({ cancel }: Asking, store: NamedStore, { device, ...range
   const { fromMs, toMs } = range;
   if (fromMs === toMs) return extent;
   const query = { ...range, devices: [device], startsMs: [fromMs], aggregates: ['count', 'last'] } as const;
-  const promised = await store.open().catchUp({ fromMs, toMs }, cancel);
+  const promised = await store.open().catchUp({ fromMs, toMs }, cancel, [device]);
   for await (const items of store.open().summarize(query, cancel, promised)) {
     for (const { property, summaries } of items) {
       for (const { count, numbers, firstMs, lastMs, last } of summaries) {

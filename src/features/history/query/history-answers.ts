@@ -271,7 +271,7 @@ export class HistoryAnswers {
     const { fromMs, toMs } = how.range ?? readRange(asked, nowMs);
     const range = { fromMs, toMs };
     const stores = chooseStores(asking.stores, asked);
-    const completeUntilMs = await catchUp(asking, stores, range, nowMs);
+    const completeUntilMs = await catchUp(asking, stores, { ...range, devices: asked.devices?.map(toName) }, nowMs);
     const chosen = isAll ? { parts: [], labels: new Map() } : await chooseDevices(asking, asked, needsLabels);
     // From 0 asks for all that there is. A range such as 30d must not get a note for the time that the question takes.
     for (const store of fromMs > 0 ? stores : []) noteAge(asking.notes, store, kept, nowMs - fromMs - 1000);

@@ -7,17 +7,17 @@ import { beginGrayFailure, type GrayFailure, grayFailures } from '../../../testi
 import { withCopies } from '../../../testing/sim-cluster.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import type { HistoryPoint } from '../api.js';
-import type { EmbeddedStore } from '../embedded/embedded-store.js';
 import { dayMs } from '../embedded/machine/manifest.js';
+import type { HistoryStore } from '../history-store.js';
 import { findHistoryFaults, type SeenHistory } from './history-checker.js';
-import { neverCancelled, runSimHistory, SimHistoryCounts } from './sim-history.js';
+import { neverCancelled, runSimPartitions, SimHistoryCounts } from './sim-history.js';
 
 /** Late and repeated readings, while the leader of an embedded history fails in the middle of its work. */
 export const historyScenario: SimScenario = {
   name: 'history',
   weight: 25,
   summary:
-    'an embedded history on one node or with copies, while its leader is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its free space during compaction: each acknowledged reading counts once',
+    'an embedded history on one node or with copies, at times with partitions, while its leader is killed, paused or partitioned, flaps, has a slow disk, or loses its power, its time, its disk or its free space during compaction: each acknowledged reading counts once',
   run: (seed) => new HistoryRun(seed).run(),
 };
 
@@ -36,15 +36,17 @@ interface Reading {
 class HistoryRun {
   readonly #run: ChaosRun;
   readonly #names: readonly string[];
-  readonly #stores = new Map<string, EmbeddedStore>();
+  readonly #stores = new Map<string, Required<HistoryStore>>();
   readonly #counts = new Map<string, SimHistoryCounts>();
   readonly #sent: Reading[] = [];
   readonly #removed = new Set<string>();
   readonly #startMs: number;
+  readonly #partitions: number;
   #isSending = true;
 
   constructor(seed: number) {
     this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
+    this.#partitions = seed % 5 === 4 ? 3 : 1;
     this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
     this.#run.cluster.doubtsJumps = true;
     this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
@@ -84,10 +86,10 @@ class HistoryRun {
     this.#counts.set(name, counts);
     const options = this.#names.length === 1 ? { data: '/data' } : withCopies(this.#names);
     const node = await this.#run.cluster.start(name, { ...options, metrics: counts });
-    this.#stores.set(name, (await runSimHistory(node)).store);
+    this.#stores.set(name, (await runSimPartitions(node, this.#partitions)).store);
   }
 
-  #anyStore(): EmbeddedStore {
+  #anyStore(): Required<HistoryStore> {
     return pickRandom(this.#run.random, [...this.#stores.values()]);
   }
 
@@ -125,7 +127,7 @@ class HistoryRun {
   async #writeAndRemove(device: string): Promise<void> {
     await this.#write(Array.from({ length: 20 }, () => this.#create(device)));
     await this.#write(Array.from({ length: 20 }, () => this.#create('pump/1')));
-    await this.#anyStore().remove(device);
+    await this.#anyStore().remove(device, neverCancelled);
     this.#removed.add(device);
   }
 

@@ -6,6 +6,7 @@ import { noMetrics } from '../../../io/metrics/no-metrics.js';
 import type { EmbeddedSettings } from '../embedded/embedded-settings.js';
 import { dayMs } from '../embedded/machine/manifest.js';
 import { runEmbeddedStore, type RunningEmbeddedStore } from '../embedded/run-embedded-store.js';
+import { type RunningPartitions, runPartitions } from '../embedded/run-partitions.js';
 import type { StoreSizes } from '../embedded/store-sizes.js';
 import { HistoryIntake } from '../intake/history-intake.js';
 import { historyTopics } from '../intake/history-topics.js';
@@ -29,22 +30,35 @@ export function runSimHistory(
   node: Pick<HostNode, 'parts'>,
   settings: Partial<EmbeddedSettings> = {},
 ): Promise<RunningEmbeddedStore> {
+  return runEmbeddedStore(hostOf(node), toSettings(settings));
+}
+
+/** Like `runSimHistory`, with a number of partitions. */
+export function runSimPartitions(
+  node: Pick<HostNode, 'parts'>,
+  count: number,
+  settings: Partial<EmbeddedSettings> = {},
+): Promise<RunningPartitions> {
+  return runPartitions(hostOf(node), toSettings(settings), count);
+}
+
+function toSettings(settings: Partial<EmbeddedSettings>): EmbeddedSettings {
   const intake = new HistoryIntake({
     tenant: undefined,
     onDrop: (topic, _count, why) => {
       throw new Error(`${topic}: ${why}`);
     },
   });
-  return runEmbeddedStore(hostOf(node), {
+  return {
     name: 'test',
     topics: historyTopics({}),
     keepMs: 30 * dayMs,
     keepSummariesMs: 730 * dayMs,
     inboxBytesMax: usualInboxBytes,
-    take: (event, times) => intake.take(event, times),
+    take: intake.take.bind(intake),
     sizes: smallSizes,
     ...settings,
-  });
+  };
 }
 
 /** The metrics of a simulated node, of which a test reads those of its history. */

@@ -1,0 +1,133 @@
+import { must } from '../../../core/assert.js';
+import type { CancelToken } from '../../../core/cancel.js';
+import type { HistoryEntry, HistoryPoint } from '../api.js';
+import type {
+  DeviceRange,
+  DeviceSummaries,
+  HistoryStore,
+  StoreCompleteness,
+  StoreEntryQuery,
+  StoreQuery,
+  StoreRange,
+  StoreSelection,
+} from '../history-store.js';
+import { mergeBatches } from '../machine/merge-batches.js';
+import type { EmbeddedStore } from './embedded-store.js';
+import { compareEntries } from './shapes.js';
+
+/** The store in front of the partitions of an embedded history. A question fails if a partition that it needs fails. */
+export class PartitionedStore implements HistoryStore {
+  readonly #partitions: readonly EmbeddedStore[];
+  readonly #indexOf: (device: string) => number;
+
+  constructor(partitions: readonly EmbeddedStore[], indexOf: (device: string) => number) {
+    this.#partitions = partitions;
+    this.#indexOf = indexOf;
+  }
+
+  async catchUp(
+    range: Pick<StoreRange, 'fromMs' | 'toMs'>,
+    cancel: CancelToken,
+    devices: readonly string[] = [],
+  ): Promise<StoreCompleteness> {
+    const needed = new Set(devices.map(this.#indexOf));
+    const partitions = await Promise.all(
+      this.#partitions.map(async (store, index) =>
+        needed.size === 0 || needed.has(index) ? store.catchUp(range, cancel) : undefined,
+      ),
+    );
+    const answers = partitions.filter((answer) => answer !== undefined);
+    const completeUntilMs = Math.min(...answers.map((answer) => answer.completeUntilMs));
+    const notes = [...new Set(answers.flatMap((answer) => answer.notes ?? []))];
+    return { completeUntilMs, partitions, ...(notes.length > 0 && { notes }) };
+  }
+
+  listDevices(
+    product: string | undefined,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly string[]> {
+    const lists = this.#partitions.map((store, at) => store.listDevices(product, cancel, promised?.partitions?.[at]));
+    return mergeBatches(lists, (one, other) => one < other);
+  }
+
+  /** The order of the devices decides how a sum over them is rounded, so it is kept. */
+  summarize(
+    query: StoreQuery,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly DeviceSummaries[]> {
+    const lists = this.#split(query.devices, String).map(([index, devices]) => {
+      const own = { ...query, devices, costFactor: query.devices.length / devices.length };
+      return this.#at(index).summarize(own, cancel, promised?.partitions?.[index]);
+    });
+    return mergeBatches(lists, hasEarlierDevice);
+  }
+
+  readPoints(
+    selection: StoreSelection,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly HistoryPoint[]> {
+    const lists = this.#split(selection.devices, String).map(([index, devices]) =>
+      this.#at(index).readPoints({ ...selection, devices }, cancel, promised?.partitions?.[index]),
+    );
+    return mergeBatches(lists, hasEarlierDevice);
+  }
+
+  readEntries(
+    query: StoreEntryQuery,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly HistoryEntry[]> {
+    const parts =
+      query.devices === undefined
+        ? this.#partitions.map((_store, index) => [index, undefined] as const)
+        : this.#split(query.devices, String);
+    const lists = parts.map(([index, devices]) =>
+      this.#at(index).readEntries({ ...query, devices }, cancel, promised?.partitions?.[index]),
+    );
+    return mergeBatches(lists, (one, other) => compareEntries(one, other) < 0);
+  }
+
+  async write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
+    const parts = this.#split(points, ({ device }) => device);
+    await Promise.all(parts.map(([index, own]) => this.#at(index).write(own, cancel)));
+  }
+
+  remove(device: string): Promise<void> {
+    return this.#at(this.#indexOf(device)).remove(device);
+  }
+
+  removeRange(range: DeviceRange, cancel: CancelToken): Promise<void> {
+    return this.#at(this.#indexOf(range.device)).removeRange(range, cancel);
+  }
+
+  move(source: string, target: string, cancel: CancelToken): Promise<void> {
+    const [from, to] = [this.#indexOf(source), this.#indexOf(target)];
+    return this.#at(from).rewrite({ source, target, ...(to !== from && { to }) }, cancel);
+  }
+
+  /** One after the other, so that the disks need little spare space. */
+  async compact(cancel: CancelToken): Promise<void> {
+    for (const store of this.#partitions) await store.compact(cancel);
+  }
+
+  #at(index: number): EmbeddedStore {
+    return must(this.#partitions[index], 'a partition');
+  }
+
+  /** The items of each partition that has some, in their order. */
+  #split<Item>(items: readonly Item[], deviceOf: (item: Item) => string): readonly (readonly [number, Item[]])[] {
+    const parts = new Map<number, Item[]>();
+    for (const item of items) {
+      const index = this.#indexOf(deviceOf(item));
+      if (parts.get(index)?.push(item) === undefined) parts.set(index, [item]);
+    }
+    return [...parts];
+  }
+}
+
+function hasEarlierDevice(one: { readonly device: string }, other: { readonly device: string }): boolean {
+  return one.device < other.device;
+}

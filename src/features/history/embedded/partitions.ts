@@ -1,0 +1,54 @@
+/** Which partition of an embedded history has a device, and how many a stored one has (decision 124). */
+import { ClusterError } from '../../../core/errors.js';
+import { findTopicPartition } from '../../../core/partition.js';
+import { busRootOf, toOwnName } from '../../../core/tenant-names.js';
+import { topicSegment } from '../../../core/topic.js';
+import type { NodeStreams } from '../../../state/streams/api/engine.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+
+/** One of several partitions. */
+export interface HistoryPartition {
+  readonly index: number;
+  readonly count: number;
+}
+
+/** The key of each of `historyTopics` is its product and id. It is a part of the stored format. */
+export const deviceKey = { keyAfter: ['/device', '/history', '/scalebus/history'], keyLevels: 2 } as const;
+
+/** The partition whose inbox records the events of a device. The empty name stands for the alarms without a device. */
+export function findDevicePartition(tenant: string | undefined, device: string, count: number): number {
+  const ref = device === '' ? undefined : nameToRef(device);
+  const topic =
+    ref === undefined
+      ? '/scalebus/history/alarm'
+      : `/device/${topicSegment(toOwnName(ref.product))}/${topicSegment(ref.id)}`;
+  return findTopicPartition(busRootOf(tenant) + topic, { ...deviceKey, count });
+}
+
+/** The history to which a stream belongs, also one in a database. `count` is given if the name says it. */
+export function readStreamName(stream: string): { history: string; part: string; count?: number } | undefined {
+  const [, history, part, count] = /^history\.(.+?)\.(\w+)(?:\.part-\d+|\.\d+-of-(\d+))?$/.exec(stream) ?? [];
+  if (history === undefined || part === undefined) return undefined;
+  return { history, part, ...(count !== undefined && { count: Number(count) }) };
+}
+
+/** The number of partitions of each stored history. If nodes that began apart have made streams for two numbers, the older ones count. */
+export function listStoredCounts({ parts: { directory } }: NodeStreams): ReadonlyMap<string, number> {
+  const found = [...directory.names()].flatMap((stream) => {
+    const name = readStreamName(stream);
+    if (name === undefined || !/^(?:inbox|commits|young|days|hours)$/.test(name.part)) return [];
+    const { createdMs = 0, definition } = directory.find(stream) ?? {};
+    return [{ history: name.history, count: name.count ?? definition?.partition?.count ?? 1, createdMs }];
+  });
+  const newestFirst = found.toSorted((one, other) => other.createdMs - one.createdMs);
+  return new Map(newestFirst.map(({ history, count }) => [history, count]));
+}
+
+/** Throws `invalid-options` if the history is stored with another number of partitions. */
+export function checkPartitionCount(streams: NodeStreams, history: string, count: number): void {
+  const stored = listStoredCounts(streams).get(history) ?? count;
+  if (stored === count) return;
+  const remedy = `give ${stored} again. To change the number, export the readings, and import them into a new history`;
+  const has = `history ${toOwnName(history)} is stored with partitions: ${stored}, and cannot get ${count}`;
+  throw new ClusterError('invalid-options', `partitions: ${has}: ${remedy}`);
+}

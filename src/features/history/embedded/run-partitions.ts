@@ -1,0 +1,59 @@
+import { ClusterError } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { streams } from '../../../state/streams/feature.js';
+import type { HistoryStore } from '../history-store.js';
+import type { RunningStore } from '../running-store.js';
+import type { EmbeddedSettings } from './embedded-settings.js';
+import { PartitionedStore } from './partitioned-store.js';
+import { checkPartitionCount, findDevicePartition } from './partitions.js';
+import { runEmbeddedStore, type RunningEmbeddedStore } from './run-embedded-store.js';
+import { createStoreMetrics, shareMetrics } from './store-metrics.js';
+
+/** An embedded history with all its partitions. */
+export interface RunningPartitions extends RunningStore {
+  readonly store: Required<HistoryStore>;
+}
+
+/** Runs an embedded store for each partition. Throws `invalid-options` if the history is stored with another number. */
+export async function runPartitions(
+  host: FeatureHost,
+  settings: EmbeddedSettings,
+  count: number,
+): Promise<RunningPartitions> {
+  const { name, take } = settings;
+  checkPartitionCount((await host.use(streams)).streams, name, count);
+  if (count === 1) return runEmbeddedStore(host, settings);
+  const tenant = findTenant(name);
+  const indexOf = (device: string): number => findDevicePartition(tenant, device, count);
+  const createMetrics = shareMetrics(createStoreMetrics(host.environment.metrics, name));
+  const all: RunningEmbeddedStore[] = [];
+  const stop: RunningStore['stop'] = async (reason) => {
+    // The inboxes have one definition.
+    await Promise.all(all.map((one, index) => one.stop(index === 0 ? reason : 'replaced')));
+  };
+  const partitionAt = (index: number): RunningEmbeddedStore => {
+    const partition = all[index];
+    if (partition === undefined) throw new ClusterError('unavailable', `history ${name} still starts`);
+    return partition;
+  };
+  try {
+    for (let index = 0; index < count; index += 1) {
+      // Each inbox collects all that an edge has.
+      const hasDevice = (device: string): boolean => indexOf(device) === index;
+      const own: EmbeddedSettings = { ...settings, take: (event, times) => take(event, times, hasDevice) };
+      all.push(await runEmbeddedStore(host, own, { index, count, metrics: createMetrics(), partitionAt }));
+    }
+  } catch (error) {
+    await stop('replaced');
+    throw error;
+  }
+  return {
+    store: new PartitionedStore(
+      all.map(({ store }) => store),
+      indexOf,
+    ),
+    trouble: () => all.map((one) => one.trouble()).find((trouble) => trouble !== undefined),
+    stop,
+  };
+}
