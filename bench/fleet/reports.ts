@@ -10,7 +10,10 @@ import { type Nodes, startNodes } from '../plant/nodes.js';
 import type { Sent } from '../plant/reports.js';
 import type { Progress, RoamingSetup } from '../plant/roaming-fleet.js';
 
-const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 100_000);
+const words = process.argv.slice(2).flatMap((word) => word.split('='));
+/** `--partitions N`, for the history and the stream. */
+const partitions = words.includes('--partitions') ? Number(words.splice(words.indexOf('--partitions'), 2)[1]) : 1;
+const count = Number(words.find((word) => !word.startsWith('--')) ?? 100_000);
 /** Each device reports once in a round. */
 const roundSeconds = process.argv.includes('--smoke') ? 6 : 90;
 const rate = count / roundSeconds;
@@ -22,7 +25,7 @@ const nodeCount = Math.max(3, shardCount + 1);
 
 const place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'scalebus-fleet-')) };
 try {
-  const row = await measure(await startNodes({ count: nodeCount, hasHistory: true }, place));
+  const row = await measure(await startNodes({ count: nodeCount, hasHistory: true, partitions }, place));
   const text =
     `${row.name} on ${row.nodes} nodes: all ${row.reports} reports and all alarms are there. Connected after ${row.connectS} s; ` +
     `${row.cpuUs} us of CPU time for a report, p99 ${row.p99Ms} ms, ${row.memoryMiB} MiB; the busiest node has ${row.busiestOfMean} times the mean CPU time. ` +
@@ -51,7 +54,7 @@ async function measure(nodes: Nodes) {
   await nodes.keepers[0].ask('check', sent, 600_000);
   const ends = await Promise.all(shards.map((shard) => shard.ask<Progress>('finish', undefined, 120_000)));
   return {
-    name: `${count} reporting devices`,
+    name: `${count} reporting devices${partitions === 1 ? '' : ` with ${partitions} partitions`}`,
     nodes: nodeCount,
     reports: sent.count,
     connectS,
