@@ -17,7 +17,7 @@ import {
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
 import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.js';
 import { clockCapability } from '../host/clock-watch.js';
-import { copiesCapability, folderCapability, objectHeadersCapability } from '../host/member-traits.js';
+import { copiesCapability, folderCapability, objectHeadersCapability, partitionsCapability } from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
 import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/placement-rows.js';
 import { traceCapability } from '../cluster/rpc/call-metadata.js';
@@ -263,6 +263,7 @@ function createLinks(
         clockCapability,
         groupAcksCapability,
         objectHeadersCapability,
+        partitionsCapability,
         ...(options.data === undefined ? [] : [folderCapability]),
         ...(options.copies === undefined ? [] : [copiesCapability]),
       ],

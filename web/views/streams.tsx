@@ -17,7 +17,9 @@ export function Streams({ session }: ViewProps): VNode {
   return (
     <Show of={loaded}>
       {(all) => {
-        const streams = all.filter((one) => name === '' || one.name === name);
+        const named = all.flatMap((one) => [one, ...(one.partitions ?? [])]).filter((one) => one.name === name);
+        const streams = name === '' ? all : named;
+        const partitions = named.flatMap((one) => one.partitions ?? []);
         if (all.length === 0 && name === '') return <NoStream session={session} />;
         return (
           <>
@@ -25,18 +27,18 @@ export function Streams({ session }: ViewProps): VNode {
             <Card title="Streams">
               <Table
                 name="Streams"
-                rows={streams}
+                rows={[...streams, ...partitions]}
                 empty="There is no stream of this name."
                 columns={[
                   ['Stream', (one) => <Link of={one.name} href={linkTo('streams', { name: one.name })} />],
                   ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
                   ['Topics', ({ definition }) => <Code of={definition.topics?.join(' ') ?? ''} />, 'wide'],
-                  ['Leader', ({ home }) => home],
+                  ['Leader', (one) => (one.partitions ? `${one.partitions.length} partitions` : one.home)],
                   ['Replica', ({ copy }) => copy],
                   [
                     'Sequences',
-                    ({ first = 0, next = 0 }) =>
-                      next > first ? `${numberToText(first)} to ${numberToText(next - 1)}` : '',
+                    ({ first = 0, next = 0, ...one }) =>
+                      next > first && !one.partitions ? `${numberToText(first)} to ${numberToText(next - 1)}` : '',
                     'right',
                   ],
                   ['Size', ({ bytes }) => bytesToText(bytes), 'right'],
@@ -49,7 +51,8 @@ export function Streams({ session }: ViewProps): VNode {
               />
             </Card>
             <Consumers streams={streams} mayChange={session.manage.includes('streams')} />
-            {name !== '' && session.mayFollow && streams.map((one) => <Records key={name} info={one} />)}
+            {partitions.length > 0 && <p class="muted">Choose a partition to see its records.</p>}
+            {partitions.length === 0 && session.mayFollow && named.map((one) => <Records key={name} info={one} />)}
             {name !== '' && !session.mayFollow && (
               <p class="muted">The records are shown to an account with the right follow.</p>
             )}

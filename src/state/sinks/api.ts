@@ -1,6 +1,7 @@
 import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
 import type { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
+import type { Partition } from '../../core/partition.js';
 
 /** Publishes events that must not be lost. A _sink_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
 export interface DurablePublisher {
@@ -71,7 +72,7 @@ export interface KeptOutput {
   readonly outcome: Promise<KeepOutcome>;
 }
 
-/** What can take events. The id of its subscription is its kind, a space and its name. */
+/** What can take events. The id of its subscription is its kind, a space and its name; see `subscriptionId` for partitions. */
 export type SinkKind = 'stream' | 'bridge' | 'rule';
 
 /** What all nodes know of a sink. */
@@ -81,6 +82,8 @@ export interface Sink {
   readonly patterns: readonly string[];
   /** Tells a stream from a removed one of the same name. Only its leader lists it. */
   readonly streamId?: string | undefined;
+  /** A stream that is a partition gets only the events whose key is its own. */
+  readonly partition?: Partition | undefined;
   /** The group of a bridge or rule. Its strategy chooses the node for each event. */
   readonly group?: string;
   /** Where a rule keeps its state. If it runs on few nodes, the others keep copies of these. */

@@ -38,7 +38,7 @@ import { Beat } from './beat.js';
 import { EventIds } from './event-ids.js';
 import { Keeping } from './keeping.js';
 import { OwnSinks } from './own-sinks.js';
-import { awaitedRoot, entryToPath, type SinkEntry, sinkId } from './sink-entry.js';
+import { awaitedRoot, entryToPath, type SinkEntry, sinkId, subscriptionId } from './sink-entry.js';
 import { Delivery, type Silence, SinkQueue } from './sink-queue.js';
 import { leaseMs, SinkList } from './sink-list.js';
 import { SinkMemory } from './sink-memory.js';
@@ -315,7 +315,8 @@ export class NodeSinks implements Sinks, SinkDirectory {
     const id = this.#eventIds.create(draft.topic, kept.id, this.#list.salt);
     return sinks.map((sink) => {
       if (sink.group !== undefined && exceptGroups?.includes(sink.group) === true) return undefined;
-      const seen = clusterParts.bus.bypass.viewOf(published, this.#idOf(sink));
+      const subscription = sink.partition === undefined ? this.#idOf(sink) : subscriptionId(sink);
+      const seen = clusterParts.bus.bypass.viewOf(published, subscription);
       if (seen === undefined) return undefined;
       const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
       return new Delivery(event, key, kept.untilMs, done);

@@ -22,9 +22,9 @@ export interface SinkEntry extends Sink {
 }
 
 /** The entry that stands for a sink until it is back. */
-export function toAwaited({ kind, name, patterns, streamId, group }: Sink): SinkEntry {
+export function toAwaited({ kind, name, patterns, streamId, partition, group }: Sink): SinkEntry {
   const details = { ...(streamId !== undefined && { streamId }), ...(group !== undefined && { group }) };
-  return { kind, name, patterns, ...details, isAwaited: true };
+  return { kind, name, patterns, ...details, ...(partition && { partition }), isAwaited: true };
 }
 
 /** False for the keys below the root that name no sink. */
@@ -32,9 +32,14 @@ export function isEntryPath(path: string): boolean {
   return path !== sinksRoot && path !== awaitedRoot && !path.startsWith(`${earlierRoot}/`);
 }
 
-/** Names a sink in logs and maps. It is the id of its subscription too. */
+/** Names a sink in logs and maps. */
 export function sinkId({ kind, name }: Pick<Sink, 'kind' | 'name'>): string {
   return `${kind} ${name}`;
+}
+
+/** All partitions of a stream subscribe with the same id, so that an event for one of them passes the others too. */
+export function subscriptionId({ kind, name, partition }: Sink): string {
+  return sinkId({ kind, name: partition?.group ?? name });
 }
 
 /** The key of an entry. */
@@ -45,8 +50,8 @@ export function entryToPath({ kind, name, node, isAwaited }: Omit<SinkEntry, 'pa
 
 /** Equal entries have equal texts. */
 export function entryToText(entry: SinkEntry): string {
-  const { kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited } = entry;
-  return JSON.stringify({ kind, name, patterns, streamId, group, node, roles, isPlain, isAwaited });
+  const { kind, name, patterns, streamId, partition, group, node, roles, isPlain, isAwaited } = entry;
+  return JSON.stringify({ kind, name, patterns, streamId, partition, group, node, roles, isPlain, isAwaited });
 }
 
 /** Throws for a value that this release did not write. */

@@ -1,14 +1,12 @@
 import { isNoteTopic, namesNotes } from '../../cluster/bus/followers.js';
-import type { Bypassed } from '../../cluster/bus/bypass.js';
-import { TopicTrie } from '../../cluster/bus/machine/topic-trie.js';
 import type { Clock } from '../../core/clock.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { waitFor } from '../../core/time/waiting.js';
-import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
 import { isEntryPath, type SinkEntry, sinkId, sinksRoot, textToEntry, toAwaited } from './sink-entry.js';
+import { SinkIndex, type TopicSinks } from './sink-index.js';
 
 /** A node acknowledges for this long after it has asked the registry. So a new sink waits at most this long for a node that is partitioned. */
 export const leaseMs = 5000;
@@ -17,11 +15,6 @@ export const leaseMs = 5000;
 const catchUpMs = 250;
 
 const noRoot = { revision: 0, value: undefined };
-
-/** The sinks of one topic. */
-export interface TopicSinks extends Bypassed {
-  readonly sinks: readonly SinkEntry[];
-}
 
 /** The sinks that one registry has listed. */
 export interface KnownSinks {
@@ -52,7 +45,7 @@ export class SinkList {
   readonly #bySink = new Map<string, Map<string, SinkEntry>>();
   /** Of all keys, also of the root and of those that name no sink. */
   readonly #revisions = new Map<string, number>();
-  readonly #trie = new TopicTrie(toTopicSinks);
+  readonly #index = new SinkIndex();
   readonly #updates = new Listeners<void>();
   /** The list has all changes up to this revision of the registry. */
   #revision: number | undefined;
@@ -128,7 +121,7 @@ export class SinkList {
 
   /** Throws `invalid-topic`. */
   find(topic: string): TopicSinks {
-    const { match } = this.#trie.find(topic);
+    const match = this.#index.find(topic);
     if (!isNoteTopic(topic)) return match;
     // As on the bus, a stream, bridge or rule for all topics does not get these.
     return { ...match, sinks: match.sinks.filter(({ patterns }) => patterns.some((text) => namesNotes(text))) };
@@ -258,25 +251,13 @@ export class SinkList {
     const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
     const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.sinks.get(id);
     if (newest === before) return;
-    if (before !== undefined) for (const pattern of patternsOf(before)) this.#trie.remove(pattern, before);
+    if (before !== undefined) this.#index.remove(before);
     if (newest === undefined) {
       this.#newest.delete(id);
       this.#bySink.delete(id);
       return;
     }
     this.#newest.set(id, newest);
-    for (const pattern of patternsOf(newest)) this.#trie.add(pattern, newest);
+    this.#index.add(newest);
   }
-}
-
-function patternsOf({ patterns }: SinkEntry): readonly TopicPattern[] {
-  return patterns.flatMap((text) => parsePattern(text));
-}
-
-function toTopicSinks(sinks: readonly SinkEntry[]): TopicSinks {
-  return {
-    sinks: [...sinks],
-    groups: sinks.flatMap(({ group }) => group ?? []),
-    subscriptions: sinks.flatMap((sink) => (sink.group === undefined ? [sinkId(sink)] : [])),
-  };
 }

@@ -1,7 +1,8 @@
 import { ClusterError } from '../../core/errors.js';
 import { sinkId } from './sink-entry.js';
+import type { TopicSinks } from './sink-index.js';
 import type { OnDelivered } from './sink-queue.js';
-import type { SinkList, TopicSinks } from './sink-list.js';
+import type { SinkList } from './sink-list.js';
 
 /** An event that was published after the lease of the list had ended. */
 export interface UncheckedEvent {

@@ -23,6 +23,7 @@ export interface Streams {
    * Defines a stream, or joins the one that has this name. Resolves when its leader is known. A stream that exists takes what makes it keep more, such as a longer
    * retention or more topics or replicas. It keeps its other values, with a warning: only `update` changes those. Rejects with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the leader must be asked and is away;
    * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the leader has no capacity for a new stream.
+   * Other `partitions` or `keyLevels` than the stream has are `invalid-options`. New partitions are `incompatible` while a member has an earlier release.
    */
   define(
     name: string,
@@ -35,6 +36,7 @@ export interface Streams {
   /**
    * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its leader. Rejects
    * with `not-found`. `copies` and `strict` keep their values if they are left out, and cannot change while a node has an earlier release (`incompatible`).
+   * `partitions` and `keyLevels` keep theirs too, and never change (`invalid-options`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
   /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have it does not serve it within 5 seconds. */
@@ -90,7 +92,7 @@ export interface AppendOptions {
   readonly expect?: number;
   /** Names with texts that travel beside the value. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Events with the same key are consumed in order. @defaultValue the topic */
+  /** Events with the same key are consumed in order, and share a partition. In a stream with partitions it excludes `expect`. @defaultValue the topic */
   readonly key?: string;
 }
 
@@ -100,6 +102,8 @@ export interface AppendReceipt {
   readonly sequence: number;
   /** True when the stream had a record of this id already. */
   readonly repeated: boolean;
+  /** In a stream with partitions: the one that has the record. `sequence` counts there. */
+  readonly partition?: number;
   /** For a replicated stream: the nodes that have the record. 1 if the leader sees no other node with a data folder. */
   readonly copies?: number;
 }
@@ -110,6 +114,8 @@ export interface ReadOptions {
   readonly from?: StreamStart;
   /** In place of `from`: goes on behind this event. If a merge or a restore has given its sequence to another record, a gap `merged` comes first. */
   readonly after?: Pick<StreamEvent, 'sequence' | 'timeMs'>;
+  /** Only this partition, from 0. A stream with partitions needs it for `after` and for a sequence in `from`. @defaultValue all */
+  readonly partition?: number;
   /** Only events on these patterns. @defaultValue all */
   readonly topics?: string | readonly string[];
   /** Ends with the last record that is there when reading begins, instead of waiting for more. @defaultValue false */
@@ -124,6 +130,8 @@ export interface ReadOptions {
 export interface StreamEvent<T = unknown> extends BusEvent<T> {
   /** The position of the record in its stream. */
   readonly sequence: number;
+  /** In a stream with partitions: the one that has the record. `sequence` counts there. */
+  readonly partition?: number;
   /** When the event was recorded, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly id?: string;
@@ -142,6 +150,8 @@ export interface StreamGap {
    * were published. `merged`: the reader goes on where it has read the other half of a partition, and these sequences have other records now.
    */
   readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
+  /** In a stream with partitions: the one that lacks the records. */
+  readonly partition?: number;
   /** For `not-recorded`: the time in which events may be missing. It can begin earlier than the real gap. */
   readonly sinceMs?: number;
   readonly untilMs?: number;
@@ -223,6 +233,11 @@ export interface StreamInfo {
   readonly next?: number;
   readonly bytes?: number;
   readonly consumers?: readonly ConsumerInfo[];
+  /**
+   * The state of each partition. The other fields are then sums: a sequence or a position is 1 plus the records before it in all partitions. `home` is the
+   * leader of the first partition, or of one that is not available.
+   */
+  readonly partitions?: readonly StreamInfo[];
   /** At an edge: how far the hub has the records. */
   readonly upstream?: readonly UpstreamInfo[];
   /** The sources in this cluster or at the hub that are not collected until a person acts. Not set when there is none. */

@@ -1,9 +1,10 @@
 import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
+import { optionError, withoutUndefined } from '../../core/option-checks.js';
+import { type Partition, partitionName, partitionsMax } from '../../core/partition.js';
 import { read } from '../../config/read.js';
 import type { LogOptions } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
-import { resolveKeeping, syncOf } from './keeping.js';
+import { partitionOf, resolveKeeping, syncOf } from './keeping.js';
 import { streamFields, streamName, type StreamSettings } from './options.js';
 
 /** Throws `invalid-options` unless a text may name a stream or a consumer. */
@@ -21,7 +22,9 @@ export function checkDefinition(given: StreamSettings): StreamDefinition {
 /** Like `checkDefinition`, but `copies` and `strict` stay as they are given. */
 export function readDefinition(given: StreamSettings): StreamDefinition {
   const checked = read(streamFields, given, { of: 'a stream' });
-  const { topics = [], sources = [], retention, whenFull, sync } = checked;
+  const { topics = [], sources = [], retention, whenFull, sync, partitions, keyLevels } = checked;
+  if (partitions !== undefined) checkPartitioned(checked);
+  else if (keyLevels !== undefined) throw optionError('keyLevels', 'give it only with partitions', keyLevels);
   return {
     ...(topics.length === 0 ? undefined : { topics: topics.toSorted((left, right) => (left < right ? -1 : 1)) }),
     ...(sources.length === 0 ? undefined : { sources }),
@@ -29,7 +32,38 @@ export function readDefinition(given: StreamSettings): StreamDefinition {
     ...(whenFull === 'drop-oldest' ? undefined : { whenFull }),
     ...(sync === 'always' ? undefined : { sync }),
     ...checkCopies(checked),
+    ...withoutUndefined({ partitions, keyLevels }),
   };
+}
+
+/** Throws `invalid-options` for what a partitioned stream cannot have. */
+export function checkPartitioned({ sources = [] }: StreamDefinition): void {
+  if (sources.length > 0) throw new ClusterError('invalid-options', 'sources: a stream with partitions has only topics');
+}
+
+/** Throws `invalid-options` unless the partitions of a stream can be named after it. */
+export function checkGroupName(name: string): void {
+  if (streamName.pattern.test(partitionName(name, partitionsMax - 1))) return;
+  throw optionError('the name of a stream with partitions', 'give at most 92 characters', name);
+}
+
+/** Throws `invalid-options` if a definition asks for other partitions than a stream has. `known` is one of them. */
+export function checkSameKey(stream: string, known: Partition | undefined, given: StreamDefinition): void {
+  const there = { partitions: known?.count, keyLevels: known?.keyLevels };
+  for (const name of ['partitions', 'keyLevels'] as const) {
+    if (given[name] === undefined || given[name] === there[name]) continue;
+    const text = `stream ${stream} exists with ${name} ${textOf(there[name])}, which is fixed when a stream is created`;
+    throw new ClusterError('invalid-options', `${text}: define a stream of another name for ${given[name]}`);
+  }
+}
+
+/** The limits of one log. A partition has its part of those of the whole stream. */
+export function retentionOf(definition: StreamDefinition): Partial<StreamRetention> {
+  const { retention = {} } = definition;
+  const count = partitionOf(definition)?.count;
+  if (count === undefined) return retention;
+  const divide = (limit: number | undefined): number | undefined => limit && Math.ceil(limit / count);
+  return { ...retention, ...withoutUndefined({ bytes: divide(retention.bytes), events: divide(retention.events) }) };
 }
 
 function checkCopies({ copies, strict, sync }: StreamDefinition): StreamDefinition {
@@ -65,7 +99,8 @@ export const cleanedFileBytes = 0x40_0000;
 
 /** The options of the log that keeps a stream. `hasReplication`: the node has the option `copies`. */
 export function toLogOptions(definition: StreamDefinition, hasReplication: boolean): LogOptions {
-  const { retention = {}, whenFull = 'drop-oldest', strict = false } = definition;
+  const { whenFull = 'drop-oldest', strict = false } = definition;
+  const retention = retentionOf(definition);
   const { ageMs } = retention;
   // A stream that refuses checks these limits itself.
   const { bytes, events } = whenFull === 'refuse' ? {} : retention;

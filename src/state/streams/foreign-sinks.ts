@@ -3,6 +3,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Claim, Sinks } from '../sinks/api.js';
+import { partitionOf } from './keeping.js';
 import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 
 const lookMs = 1000;
@@ -83,8 +84,9 @@ export class ForeignSinks {
       this.#claims.delete(name);
       return;
     }
-    const topics = JSON.stringify(patterns);
+    const partition = partitionOf(place?.definition ?? {});
+    const topics = JSON.stringify([patterns, partition]);
     if (known?.topics === topics) return;
-    this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns }) });
+    this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns, partition }) });
   }
 }

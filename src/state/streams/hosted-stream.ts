@@ -23,7 +23,7 @@ import { TrimHold, trimHoldKey } from './consumers/trim-hold.js';
 import { ConsumerCoordinator } from './consumers/consumer-coordinator.js';
 import { textOf } from './definition.js';
 import { BeatJoin } from './copies/beat-join.js';
-import { syncOf, toShown } from './keeping.js';
+import { partitionOf, syncOf, toShown } from './keeping.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
 import { type Life, LogLives } from './lives/log-lives.js';
 import { createFilter, findStart, LogSource } from './reading/log-source.js';
@@ -383,7 +383,8 @@ export class HostedStream {
           'dead-letter-reason': reason.slice(0, reasonLengthMax),
           'dead-letter-attempts': `${attempt}`,
         };
-        const { deadLetter = `${this.leader.name}.dead.${name}` } = this.#settingsOf(name);
+        const stream = partitionOf(this.definition)?.group ?? this.leader.name;
+        const { deadLetter = `${stream}.dead.${name}` } = this.#settingsOf(name);
         return this.#bury(deadLetter, reheadRecord(record, headers), this.definition);
       },
       clock: this.#parts.clock,

@@ -2,6 +2,7 @@
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import type { Partition } from '../../core/partition.js';
 import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 
@@ -9,6 +10,19 @@ import type { StreamDefinition } from './api.js';
 export interface KeptDefinition extends StreamDefinition {
   /** `copies` and `strict` come from the option of the nodes, and grow with it. */
   readonly inherited?: true;
+  /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
+  readonly partition?: KeptPartition;
+}
+
+/** A partition as nodes store it. */
+export interface KeptPartition extends Partition {
+  /** The whole stream is being removed: all partitions whose `createdMs` is not later than this. */
+  readonly removedMs?: number;
+}
+
+/** See `KeptDefinition.partition`. */
+export function partitionOf(definition: KeptDefinition): KeptPartition | undefined {
+  return definition.partition;
 }
 
 /** Another node with a data folder; see `DataNode`. */
@@ -86,8 +100,9 @@ export function isKeptAlike(left: StreamDefinition, right: StreamDefinition): bo
 }
 
 /** The definition without `copies` and `strict`. */
-export function withoutKeeping({ topics, sources, retention, whenFull, sync }: StreamDefinition): StreamDefinition {
-  return withoutUndefined({ topics, sources, retention, whenFull, sync });
+export function withoutKeeping(definition: KeptDefinition): KeptDefinition {
+  const { topics, sources, retention, whenFull, sync, partition } = definition;
+  return withoutUndefined({ topics, sources, retention, whenFull, sync, partition });
 }
 
 function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinition {
@@ -97,7 +112,9 @@ function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinitio
 /** The definition as programs see it. */
 export function toShown(definition: KeptDefinition): StreamDefinition {
   const { copies, strict } = definition;
-  return { ...withoutKeeping(definition), ...withoutUndefined({ copies, strict }) };
+  const { partition, ...rest } = withoutKeeping(definition);
+  const { count: partitions, keyLevels } = partition ?? {};
+  return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
 }
 
 /** The definition that a program of an earlier release would give for this stream. Such a release knows no third replica and no defaults. */

@@ -2,7 +2,7 @@ import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { toClusterPatterns } from '../../cluster/access/tenant-bus.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { checkDefinition, checkStreamName } from './definition.js';
+import { checkDefinition, checkGroupName, checkSameKey, checkStreamName } from './definition.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
@@ -40,13 +40,19 @@ function createStreamKind(host: FeatureHost): ResourceKind {
     check: async (document) => {
       checkStream(document);
       const { name, tenant, isDraft } = document;
-      if (tenant === undefined || isDraft !== true) return;
-      const { topics = [] } = readDocument(streamFields, document);
+      const given = readDocument(streamFields, document);
+      if (isDraft !== true || (tenant === undefined && given.partitions === undefined)) return;
+      const { streams } = await host.use(streamsRef);
+      const known = streams.partitions.find(name)[0]?.partition;
+      if (known !== undefined || streams.definitionOf(name) !== undefined) checkSameKey(name, known, given);
+      else if (given.partitions !== undefined) streams.partitions.checkPossible(name);
+      if (tenant === undefined) return;
+      const { topics = [], partitions = known?.count } = given;
       checkTenantPatterns(topics);
       limitPatterns(topics);
-      const { directory, heapLimitBytes = Infinity } = (await host.use(streamsRef)).streams.parts;
-      checkTenantStreamCount(name, tenant, directory.names());
-      checkTenantCapacity(directory, { name, topics: toClusterPatterns(tenant, topics) }, heapLimitBytes);
+      const { directory, heapLimitBytes = Infinity } = streams.parts;
+      checkTenantStreamCount(name, tenant, directory.names(), partitions);
+      checkTenantCapacity(directory, { name, topics: toClusterPatterns(tenant, topics), partitions }, heapLimitBytes);
     },
     start: async (document) => {
       await define(document);
@@ -67,6 +73,7 @@ function checkStream(document: ResourceDocument): void {
   if (document.tenant !== undefined) checkTenantStream(readDocument(streamFields, document));
   checkStreamName('name', document.name);
   checkDefinition(readDocument(streamFields, document));
+  if (readDocument(streamFields, document).partitions !== undefined) checkGroupName(document.name);
 }
 
 /** What is known about the kind `stream` without a node. */

@@ -218,6 +218,9 @@ export class LocalStreams implements StreamHost {
   async create(name: string, definition: StreamDefinition): Promise<void> {
     await this.closed.whenTried(name);
     this.closed.checkDeleted(name);
+    if (this.#hasPartitions(name)) {
+      throw new ClusterError('invalid-options', `stream ${name} has partitions: give the name of one without`);
+    }
     const opening = this.#opening.get(name);
     const known = opening === undefined ? this.#streams.get(name) : await opening;
     if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
@@ -439,6 +442,10 @@ export class LocalStreams implements StreamHost {
     return (this.#rows.has(name) && !this.closed.isDeleting(name)) || this.holdsCopy(name) || this.#lost.has(name);
   }
 
+  #hasPartitions(name: string): boolean {
+    return this.#parts.directory.findPartitions(name).some((one) => one.place.present || this.#hasRecords(one.name));
+  }
+
   #find(name: string): HostedStream {
     const stream = this.#streams.get(name);
     if (stream !== undefined) return stream;
@@ -449,7 +456,8 @@ export class LocalStreams implements StreamHost {
     if (directory.find(name)?.term !== undefined) {
       throw new ClusterError('unavailable', text, { details: { hasRecords: false } });
     }
-    throw new ClusterError('not-found', `stream ${name} does not live on node ${this.#parts.self}`);
+    const more = this.#hasPartitions(name) ? { details: { hasPartitions: true } } : {};
+    throw new ClusterError('not-found', `stream ${name} does not live on node ${self}`, more);
   }
 
   /** After a kill, no record of an empty stream says until when it recorded. */

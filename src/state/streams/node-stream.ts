@@ -57,6 +57,9 @@ export class NodeStream implements EventStream {
       logger.warn('a reader of a stream misses events', { stream: this.name, ...gap });
     const { onGap = warn, signal, after, untilNow = false } = options;
     checkAfter(options);
+    if (options.partition !== undefined) {
+      throw new ClusterError('invalid-options', `partition: stream ${this.name} has no partitions`);
+    }
     const request = {
       stream: this.name,
       from: toStartPoint(after === undefined ? (options.from ?? 'start') : { sequence: after.sequence + 1 }),

@@ -3,6 +3,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { checkOptionNames, optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { partitionName } from '../../core/partition.js';
 import { findRendezvous } from '../../core/rendezvous.js';
 import { endsInTime, sleep, waitFor, waitUntil, within } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
@@ -16,11 +17,13 @@ import { createKeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
 import type { CopiedScheduler } from './copied-scheduler.js';
 import { LeaderConflicts } from './leader-conflicts.js';
-import { isKeptAlike, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
+import { isKeptAlike, partitionOf, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
 import { listOtherFields, raiseDefinition } from './raise-definition.js';
 import { mergeSources } from './reading/merge-sources.js';
 import { ReadingCapacity } from './reading/reading-capacity.js';
 import { NodeStream } from './node-stream.js';
+import { PartitionedStream } from './partitions/partitioned-stream.js';
+import { chooseFirstLeader, PartitionedStreams } from './partitions/partitioned-streams.js';
 import type { LocalStreamsParts, NodeStreamParts } from './stream-context.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
@@ -41,6 +44,8 @@ export interface NodeStreamsParts
   readonly servers?: () => readonly string[];
   /** True while a member with a data folder does not serve its streams yet, and so cannot be asked. */
   readonly hasStartingPeer?: () => boolean;
+  /** A member whose release knows no partitions. */
+  readonly findEarlierMember?: () => string | undefined;
   /** True if all nodes that the registry lists for a strict stream are declared lost. */
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
   /** A node that the registry lists for a strict stream, and that is not declared lost. */
@@ -65,7 +70,7 @@ export interface Collector {
 }
 
 /** What a node says of a stream. `remembers`: it has no records, and may have missed the removal too. `creates`: see `LocalStreams.announce`. */
-type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it';
+type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it' | 'has-partitions';
 
 /** How long a new leader waits until every peer knows of it. A peer that is slower learns it later. */
 const claimWaitMs = 2000;
@@ -81,13 +86,16 @@ const askAgainMs = 100;
 
 /** The streams of the cluster, as a program on this node uses them. */
 export class NodeStreams implements Streams {
+  readonly partitions: PartitionedStreams;
   readonly #parts: NodeStreamsParts;
   readonly #streams = new Map<string, NodeStream>();
+  readonly #partitioned = new Map<string, PartitionedStream>();
   readonly #streamParts: NodeStreamParts;
   readonly #startedAtMs: number;
   #isStopped = false;
   #conflicts: LeaderConflicts | undefined;
   #unlisten: Unlisten = () => undefined;
+  #unlistenPartitions: Unlisten | undefined;
 
   constructor(parts: NodeStreamsParts) {
     this.#parts = parts;
@@ -115,6 +123,12 @@ export class NodeStreams implements Streams {
       leaderOf: (stream) => parts.directory.find(stream)?.home,
       isSilent: parts.isSilent,
     };
+    this.partitions = new PartitionedStreams(parts, {
+      create: (name, definition) => this.#create(name, definition),
+      change: (name, definition) => this.#change(name, definition),
+      remove: (name) => this.#removeOne(name),
+      forgetRemoved: (name) => this.forgetRemoved(name),
+    });
     parts.sinks?.serveStreams({
       append: createKeptAppends(this.#streamParts),
       replicasOf: (stream) => {
@@ -140,11 +154,14 @@ export class NodeStreams implements Streams {
     this.#conflicts = conflicts;
     this.#unlisten = directory.listen((name) => void conflicts.check(name));
     for (const name of local.names()) await conflicts.check(name);
+    this.partitions.start();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#unlisten();
+    this.#unlistenPartitions?.();
+    this.partitions.stop();
     this.#conflicts?.stop();
     this.#parts.directory.stop();
     await this.#parts.local?.stop();
@@ -159,8 +176,9 @@ export class NodeStreams implements Streams {
       // Another version of the program may have created the stream a moment ago.
       if (exact || readField(error, 'code') !== 'incompatible' || !(await this.#waitForPlace(name))) throw error;
     }
-    const given = readDefinition(definition);
-    await (exact ? this.#change(name, given) : this.#raise(name, given));
+    for (const [one, given] of this.partitions.split(name, readDefinition(definition)).toReversed()) {
+      await (exact ? this.#change(one, given) : this.#raise(one, given));
+    }
     return this.#use(name);
   }
 
@@ -179,7 +197,7 @@ export class NodeStreams implements Streams {
       });
     }
     const fields = listOtherFields(kept, given).join(', ');
-    if (fields === '') return;
+    if (fields === '' || (partitionOf(known)?.index ?? 0) > 0) return;
     logger.warn('a stream keeps other values than this program defines: call streams.update to change them', {
       stream: name,
       fields,
@@ -191,9 +209,19 @@ export class NodeStreams implements Streams {
   async join(name: string, definition: StreamSettings): Promise<boolean> {
     checkStreamName('the name of a stream', name);
     const given = readDefinition(definition);
+    const { partitions } = this;
+    await this.#forgetAll(name);
+    partitions.checkWhole(name);
+    if (partitions.isBeingRemoved(name)) await partitions.remove(name);
+    if (!this.#isKnown(name)) await this.#create(name, given);
+    if (!this.#isKnown(name)) return true;
+    const all = partitions.split(name, given);
+    await partitions.complete(name);
+    return all.every(([one, own]) => this.#isDefinedAs(one, own));
+  }
+
+  #isDefinedAs(name: string, given: StreamDefinition): boolean {
     const { directory, usualCopies } = this.#parts;
-    await this.forgetRemoved(name);
-    if (directory.find(name) === undefined) await this.#create(name, given);
     const place = directory.find(name);
     if (place === undefined) return true;
     const known = place.definition;
@@ -206,16 +234,22 @@ export class NodeStreams implements Streams {
   async update(name: string, definition: StreamSettings): Promise<EventStream> {
     const given = readDefinition(definition);
     const stream = await this.open(name);
+    this.partitions.checkWhole(name);
+    const all = this.partitions.split(name, given);
     await this.#checkSources(name, given);
-    await this.#change(name, given);
+    // `info` shows the definition of the first partition, so that one changes last.
+    for (const [one, own] of all.toReversed()) await this.#change(one, own);
     return stream;
   }
 
   /** True if the stream has this definition, as far as the definition says anything. */
   hasDefinition(name: string, definition: StreamSettings): boolean {
-    const known = this.definitionOf(name);
-    const wanted = resolveKeeping(readDefinition(definition), { known, usual: this.#parts.usualCopies?.() });
-    return textOf(wanted) === textOf(known);
+    const given = readDefinition(definition);
+    if (!this.#isKnown(name)) return false;
+    return this.partitions.split(name, given).every(([one, own]) => {
+      const known = this.definitionOf(one);
+      return textOf(resolveKeeping(own, { known, usual: this.#parts.usualCopies?.() })) === textOf(known);
+    });
   }
 
   async #change(name: string, given: StreamDefinition, onlyRaises = false): Promise<void> {
@@ -272,18 +306,24 @@ export class NodeStreams implements Streams {
 
   async open(name: string): Promise<EventStream> {
     checkStreamName('the name of a stream', name);
-    await this.forgetRemoved(name);
-    const { directory } = this.#parts;
+    await this.#forgetAll(name);
     const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
-    if (directory.find(name) !== undefined) return this.#use(name);
+    if (this.partitions.isBeingRemoved(name)) throw new ClusterError('not-found', `stream ${name} is being removed`);
+    // This node may have heard only of the first partitions of a new stream.
+    const missing = this.partitions.findMissing(name);
+    if (missing.length > 0) await Promise.all(missing.map((one) => this.#waitForPlace(one)));
+    if (this.#isKnown(name)) return this.#use(name);
     if (replica !== undefined) throw unservedError(name, replica);
     throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
   }
 
   async list(): Promise<readonly StreamInfo[]> {
     await Promise.all(Array.from(this.#parts.directory.names(), (name) => this.forgetRemoved(name)));
-    const names = [...this.#parts.directory.names()].toSorted();
-    return Promise.all(names.map((name) => this.#infoOf(name)));
+    const all = Array.from(this.#parts.directory.names(), (name) => {
+      return partitionOf(this.definitionOf(name) ?? {})?.group ?? name;
+    });
+    const names = [...new Set(all)].toSorted();
+    return Promise.all(names.map((name) => this.#findPartitioned(name)?.sum() ?? this.#infoOf(name)));
   }
 
   async publishAt(
@@ -305,6 +345,12 @@ export class NodeStreams implements Streams {
   }
 
   async remove(name: string): Promise<void> {
+    this.partitions.checkWhole(name);
+    await this.partitions.forgetRemoved(name);
+    await (this.partitions.find(name).length > 0 ? this.partitions.remove(name) : this.#removeOne(name));
+  }
+
+  async #removeOne(name: string): Promise<void> {
     if (!(await this.#removeOrphan(name))) {
       await this.forgetRemoved(name);
       const listed = await this.#findListedNode(name);
@@ -336,7 +382,35 @@ export class NodeStreams implements Streams {
     return false;
   }
 
-  #use(name: string): NodeStream {
+  #isKnown(name: string): boolean {
+    return this.#parts.directory.find(name) !== undefined || this.partitions.find(name).length > 0;
+  }
+
+  async #forgetAll(name: string): Promise<void> {
+    await this.forgetRemoved(name);
+    if (this.#parts.directory.find(name) === undefined) await this.partitions.forgetRemoved(name);
+  }
+
+  #use(name: string): EventStream {
+    return this.#findPartitioned(name) ?? this.#useOne(name);
+  }
+
+  #findPartitioned(name: string): PartitionedStream | undefined {
+    const key = this.partitions.find(name)[0]?.partition;
+    if (key === undefined) return undefined;
+    const used = this.#partitioned.get(name);
+    if (used?.compare(key) === true) return used;
+    const access = { use: (one: string) => this.#useOne(one), infoOf: (one: string) => this.#infoOf(one) };
+    const stream = new PartitionedStream(key, this.#streamParts, access);
+    this.#partitioned.set(name, stream);
+    this.#unlistenPartitions ??= this.#parts.directory.listen((one) => {
+      const partition = partitionOf(this.definitionOf(one) ?? {});
+      if (partition !== undefined) this.#partitioned.get(partition.group)?.compare(partition);
+    });
+    return stream;
+  }
+
+  #useOne(name: string): NodeStream {
     const used = this.#streams.get(name);
     if (used !== undefined) return used;
     const stream = new NodeStream(name, this.#streamParts);
@@ -349,7 +423,7 @@ export class NodeStreams implements Streams {
    * while one with a smaller name announces it too. This is the mutual exclusion of Burns and Lamport.
    */
   async #create(name: string, given: StreamDefinition): Promise<void> {
-    const { self, local, directory } = this.#parts;
+    const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
     let withdraw = local?.announce(name);
     const isAnnounced = (creators: readonly string[]): boolean => {
@@ -362,7 +436,7 @@ export class NodeStreams implements Streams {
     try {
       // A node that is starting may have the stream.
       const replica = await this.#waitForReplicas(name, isAnnounced);
-      if (directory.find(name) === undefined) await this.#createNew(name, given, replica);
+      if (!this.#isKnown(name)) await this.#createNew(name, given, replica);
     } finally {
       withdraw?.();
     }
@@ -370,9 +444,9 @@ export class NodeStreams implements Streams {
 
   /** Only right after its own start: a node that starts later knows this one, and asks it. */
   async #waitForStartingPeers(name: string): Promise<void> {
-    const { clock, directory } = this.#parts;
+    const { clock } = this.#parts;
     while (clock.now() < this.#startedAtMs + replicaWaitMs && this.#parts.hasStartingPeer?.() === true) {
-      if (this.#isStopped || directory.find(name) !== undefined) return;
+      if (this.#isStopped || this.#isKnown(name)) return;
       await sleep(clock, askAgainMs);
     }
   }
@@ -381,8 +455,9 @@ export class NodeStreams implements Streams {
     const { local, usualCopies } = this.#parts;
     const usual = usualCopies?.();
     if (replica !== undefined && (usual !== undefined || given.strict === true)) throw unservedError(name, replica);
+    if (given.partitions !== undefined) return this.partitions.begin(name, given, given.partitions);
     const definition = resolveKeeping(given, { usual });
-    const leader = local ?? (usual === undefined ? undefined : this.#chooseLeader(name));
+    const leader = this.#chooseLeader(name, definition);
     if (leader === undefined) {
       throw new ClusterError(
         'unavailable',
@@ -398,21 +473,30 @@ export class NodeStreams implements Streams {
 
   async #waitForPlace(name: string): Promise<boolean> {
     const { clock, directory } = this.#parts;
-    const isKnown = (): boolean => directory.find(name) !== undefined;
+    const isKnown = (): boolean => this.#isKnown(name);
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
     return isKnown();
   }
 
-  #chooseLeader(name: string): StreamHost | undefined {
-    const { directory, findHost } = this.#parts;
+  #chooseLeader(name: string, definition: StreamDefinition): StreamHost | undefined {
+    const { self, local, directory, findHost, usualCopies } = this.#parts;
+    const partition = partitionOf(definition);
+    if (partition === undefined && (local !== undefined || usualCopies?.() === undefined)) return local;
     const nodes = directory.dataNodes().flatMap((node) => (node.isLeaving ? [] : [node.name]));
     const linked = nodes.filter((node) => findHost(node) !== undefined);
-    const leader = linked[findRendezvous(name, linked)];
-    return leader === undefined ? undefined : findHost(leader);
+    const leader =
+      partition === undefined
+        ? linked[findRendezvous(name, linked)]
+        : chooseFirstLeader(partition, local === undefined ? linked : [self, ...linked]);
+    return leader === undefined || leader === self ? local : findHost(leader);
   }
 
   async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
-    if (definition.sources !== undefined) await this.#parts.checkSources?.(name, definition);
+    if (definition.sources === undefined) return;
+    for (const { stream, edge } of definition.sources) {
+      if (edge === undefined && this.partitions.find(stream).length > 0) throw partitionedError('invalid-options', stream);
+    }
+    await this.#parts.checkSources?.(name, definition);
   }
 
   #whenKnown(): Promise<boolean> {
@@ -425,7 +509,7 @@ export class NodeStreams implements Streams {
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;
     const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
-    if (!isGivenUp && !['none', 'creates'].includes(await this.#askFor(name, place.home))) return;
+    if (!isGivenUp && !['none', 'creates', 'has-partitions'].includes(await this.#askFor(name, place.home))) return;
     // The leader may have lost its disk, while another node has the copy and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
@@ -448,7 +532,7 @@ export class NodeStreams implements Streams {
   /** A node that has just started has never heard of a stream whose replicas are all away. Only the registry knows it then. */
   async #findListedNode(name: string): Promise<string | undefined> {
     const { findListedNode, usualCopies, directory, clock, logger } = this.#parts;
-    if (findListedNode === undefined || directory.find(name) !== undefined) return undefined;
+    if (findListedNode === undefined || this.#isKnown(name)) return undefined;
     try {
       const listed = await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
       // That node may have defined the stream a moment ago.
@@ -469,9 +553,9 @@ export class NodeStreams implements Streams {
     name: string,
     isValid?: (creators: readonly string[]) => boolean,
   ): Promise<string | undefined> {
-    const { clock, directory } = this.#parts;
+    const { clock } = this.#parts;
     const startMs = clock.now();
-    while (directory.find(name) === undefined) {
+    while (!this.#isKnown(name)) {
       const { holders: replicas, creators } = await this.#findUnlistedReplicas(name);
       const waitMs = creators.length > 0 ? creatorWaitMs : replicas.length > 0 ? replicaWaitMs : 0;
       const isOver = clock.now() >= startMs + (isValid?.(creators) === false ? creatorWaitMs : waitMs);
@@ -489,7 +573,7 @@ export class NodeStreams implements Streams {
     const creators: string[] = [];
     const asking = nodes.map(async (node) => {
       const answer = await this.#askFor(name, node);
-      if (answer === 'may-have-it') replicas.push(node);
+      if (answer === 'may-have-it' || answer === 'has-partitions') replicas.push(node);
       if (answer === 'creates') creators.push(node);
     });
     await endsInTime(clock, answerWaitMs, Promise.all(asking));
@@ -501,8 +585,9 @@ export class NodeStreams implements Streams {
       await this.#parts.findHost(node)?.info(name);
       return 'may-have-it';
     } catch (error) {
-      if (readField(error, 'code') === 'not-found') return 'none';
       const details = readField(error, 'details');
+      if (readField(details, 'hasPartitions') === true) return 'has-partitions';
+      if (readField(error, 'code') === 'not-found') return 'none';
       if (readField(details, 'isCreating') === true) return 'creates';
       return readField(details, 'hasRecords') === false ? 'remembers' : 'may-have-it';
     }
@@ -525,6 +610,7 @@ export class NodeStreams implements Streams {
     if (local?.definitionOf(name) !== undefined) return local;
     if (this.#isStopped) throw new ClusterError('stopped', `node ${self} was stopped`);
     const place = directory.find(name);
+    if (place === undefined && this.#isKnown(name)) throw partitionedError('not-found', name);
     if (place === undefined) throw new ClusterError('not-found', `there is no stream ${name}`);
     const host = place.home === self ? local : findHost(place.home);
     if (host !== undefined && place.present) return host;
@@ -536,6 +622,10 @@ export class NodeStreams implements Streams {
 function unknownError(stream: string, cause: unknown): ClusterError {
   const text = `this node cannot tell whether there is a stream ${stream}, because the registry does not answer`;
   return new ClusterError('unavailable', text, { cause });
+}
+
+function partitionedError(code: 'not-found' | 'invalid-options', stream: string): ClusterError {
+  return new ClusterError(code, `stream ${stream} has partitions: name each one, such as ${partitionName(stream, 0)}`);
 }
 
 function unservedError(stream: string, replica: string): ClusterError {

@@ -22,7 +22,8 @@ import { defineOperation } from '../../host/operations/operation.js';
 import { countRows, limit, takeHeavyRows } from '../../host/operations/paging.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { StreamDefinition, StreamSource } from './api.js';
-import { consumerToLine, itemToLine, streamToLine, streamToLines } from './commands/stream-lines.js';
+import { consumerToLine, itemToLine, ofPartition, streamToLine, streamToLines } from './commands/stream-lines.js';
+import { sequenceError } from './partitions/partition-sums.js';
 import { type ConsumerReset, listIn, streamAccessContract } from './stream-access.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
@@ -58,6 +59,8 @@ const definitionFlags = fields({
   ),
   copies: flag('--copies <N>', '2 or 3 nodes have each record, and one takes over', unchecked<1 | 2 | 3>(aboveZero)),
   strict: flag('--strict', 'two replicas or more, and never two leaders; needs a registry', boolean()),
+  partitions: flag('--partitions <N>', 'split the stream by key; the number cannot change', aboveZero),
+  keyLevels: flag('--key-levels <N>', 'the first levels of a topic that choose its partition', aboveZero),
 });
 
 /** What people and tools can ask about streams and their consumers. */
@@ -89,22 +92,26 @@ export const operations = [
         `${starts}; the oldest unless given`,
         either([converted(whole, (sequence) => ({ sequence })), start]),
       ),
+      partition: optional('only this partition, from 0', whole),
       last: optional('the newest records', boolean()),
       limit,
     }),
     wire: access.read,
     tenants: readOfTenant,
-    relay: ({ stream: name, from, topics, untilNow }, { items }) =>
-      items({ stream: name, ...withoutUndefined({ from, topics, untilNow }) }),
+    relay: ({ stream: name, from, partition, topics, untilNow }, { items }) =>
+      items({ stream: name, ...withoutUndefined({ from, partition, topics, untilNow }) }),
     http: 'GET /api/streams/{stream}/events',
     right: (input, caller) => caller.require('follow', input.stream),
     answer: async (input, { node, clock, ask, options, holdItems }) => {
       let from: Start = input.from ?? 'start';
+      const { partition } = input;
       if (input.last === true) {
-        const { first = 1, next = 1 } = await ask(access.info, { stream: input.stream });
+        const info = await ask(access.info, { stream: input.stream });
+        if (info.partitions !== undefined && partition === undefined) throw sequenceError(input.stream, 'last');
+        const { first = 1, next = 1 } = info.partitions?.[partition ?? 0] ?? info;
         from = { sequence: Math.max(first, next - countRows(input.limit)) };
       }
-      const query = { stream: input.stream, from, untilNow: true };
+      const query = { stream: input.stream, from, untilNow: true, ...withoutUndefined({ partition }) };
       const counted = { timeoutMs: 10_000, ...options(), holdItems: () => holdItems('all') };
       return takeHeavyRows(clock, follow(node.rpc, access.read, query, counted), input.limit);
     },
@@ -117,6 +124,7 @@ export const operations = [
     flags: fields({
       from: flag('--from <START>', starts, having(start, { usual: 'start' })),
       topics: flag('--topic <PATTERN>', 'only events on this pattern; can be repeated', list(anyText)),
+      partition: flag('--partition <N>', 'only this partition, from 0', whole),
       countMax: flag('--count <N>', 'stop after N events', aboveZero),
       untilNow: flag('--until-now', 'stop after the last event that is there', boolean()),
     }),
@@ -175,8 +183,10 @@ export const operations = [
         headers: flag('--header <NAME=VALUE>', 'header of the event; can be repeated', pairs('header')),
       }),
       send: (input, { toValue }) => ({ ...input, value: toValue(input.value) }),
-      show: ({ print }, { sequence, repeated }) =>
-        print({ sequence, repeated }, `stored ${repeated ? 'before ' : ''}as record ${sequence}`),
+      show: ({ print }, { sequence, repeated, partition }) => {
+        const text = `stored ${repeated ? 'before ' : ''}as record ${sequence}${ofPartition(partition)}`;
+        print({ sequence, repeated, ...withoutUndefined({ partition }) }, text);
+      },
     },
     differs: '`topic` needs the right `publish`',
   }),

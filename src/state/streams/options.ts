@@ -1,3 +1,4 @@
+import { partitionsMax } from '../../core/partition.js';
 import { measurePattern } from '../../core/topic.js';
 import type { Given } from '../../config/field.js';
 import {
@@ -80,6 +81,16 @@ export const streamFields = fields({
    * replicas change only where the registry has a majority. @defaultValue what the stream has, else true if `copies` comes from the nodes
    */
   strict: boolean(),
+  /**
+   * Splits the stream by key into this many partitions, each with its own leader, replicas and sequences. The number is fixed when the stream is
+   * created. @defaultValue what the stream has, else none
+   */
+  partitions: count({ least: 2, most: partitionsMax }),
+  /**
+   * With `partitions`: this many first levels of a topic choose its partition. With 3, all topics below `/device/PRODUCT/ID` share one. It is fixed
+   * too. @defaultValue what the stream has, else the whole topic
+   */
+  keyLevels: count({ most: 32 }),
 });
 
 /** What a stream records and how long it keeps it, as a program gives it. */

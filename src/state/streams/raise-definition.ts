@@ -1,17 +1,18 @@
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { StreamDefinition, StreamRetention } from './api.js';
 import { readDefinition, textOf } from './definition.js';
+import type { KeptDefinition } from './keeping.js';
 
 /**
  * What `define` makes of a stream that exists: it records and keeps what either definition asks for. No field ever goes back, so versions of a
  * program cannot change it to and fro. `copies` and `strict` are left out where the stream keeps its values, see `resolveKeeping`.
  */
-export function raiseDefinition(known: StreamDefinition, given: StreamDefinition): StreamDefinition {
+export function raiseDefinition(known: KeptDefinition, given: StreamDefinition): KeptDefinition {
   const copies = (given.copies ?? 0) >= (known.copies ?? 1) ? given.copies : undefined;
   const strict = known.strict === true && given.strict === false ? undefined : given.strict;
   const isStrict = strict ?? (copies !== undefined && known.strict === true);
   const syncs = new Set([known.sync ?? 'always', given.sync ?? 'always']);
-  return readDefinition(
+  const raised = readDefinition(
     withoutUndefined({
       topics: unite(known.topics, given.topics),
       sources: unite(known.sources, given.sources),
@@ -23,6 +24,7 @@ export function raiseDefinition(known: StreamDefinition, given: StreamDefinition
       strict,
     }),
   );
+  return { ...raised, ...withoutUndefined({ partition: known.partition }) };
 }
 
 /** The fields in which a stream is not as a program defines it. */

@@ -26,6 +26,7 @@ export class RecorderFeed {
   sink: FeedSink;
   readonly subscription: BusSubscription;
 
+  /** For a partition, `stream` is the name of the whole stream; see `subscriptionId`. */
   constructor(bus: BusApi, stream: string, topics: readonly string[], sink: FeedSink) {
     this.sink = sink;
     const options = {

@@ -2,7 +2,7 @@ import { assert } from '../../core/assert.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { findStoringMembers } from '../../host/member-traits.js';
+import { findStoringMembers, partitionsCapability } from '../../host/member-traits.js';
 import { countNamedNodes } from '../../host/named-nodes.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import { canGenerate } from '../../io/codec/generate.js';
@@ -114,6 +114,11 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Copi
   return scheduler;
 }
 
+function findEarlierMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
+  const names = membership.members().map(({ name }) => name);
+  return names.find((name) => links.findLink(name)?.peer.capabilities.has(partitionsCapability) === false);
+}
+
 interface StreamParts {
   readonly scheduler: CopiedScheduler | undefined;
   readonly codec: LaneCodec;
@@ -179,7 +184,7 @@ function createStreams(
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
   const isSilent = (node: string): boolean => links.watch.measureUnansweredMs(node) > 0;
   const asks = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
-  const heapLimitBytes = environment.readHeap?.().limitBytes;
-  const streams = new NodeStreams({ ...shared, ...asks, decoder, heapLimitBytes, local, scheduler, contexts, metrics });
+  const more = { heapLimitBytes: environment.readHeap?.().limitBytes, findEarlierMember: () => findEarlierMember(host) };
+  const streams = new NodeStreams({ ...shared, ...asks, ...more, decoder, local, scheduler, contexts, metrics });
   return streams;
 }

@@ -23,6 +23,7 @@ export interface AppendRequest extends AppendOptions {
 export interface StreamQuery {
   readonly stream: string;
   readonly from?: 'start' | 'new' | { readonly sequence: number } | { readonly time: number };
+  readonly partition?: number;
   readonly topics?: readonly string[];
   readonly untilNow?: boolean;
 }
@@ -91,7 +92,9 @@ async function* readItems(streams: Streams, name: string, options: ReadOptions):
   const opened = await streams.open(name);
   for await (const event of opened.read({ ...options, onGap: (gap) => gaps.push(gap) })) {
     // Events and gaps of one chunk are known together.
-    while (gaps[0] !== undefined && gaps[0].from <= event.sequence) yield { gap: gaps.shift() ?? gaps[0] };
+    while (gaps[0] !== undefined && (gaps[0].from <= event.sequence || gaps[0].partition !== event.partition)) {
+      yield { gap: gaps.shift() ?? gaps[0] };
+    }
     yield { event };
   }
   for (const gap of gaps) yield { gap };

@@ -3,11 +3,12 @@ import { readField } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { partitionName, partitionsMax } from '../../core/partition.js';
 import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
-import { toEarlier } from './keeping.js';
+import { type KeptPartition, partitionOf, toEarlier } from './keeping.js';
 import type { PatientTable } from './patient-table.js';
 
 /** Where a node remembers the leaders that it saw. */
@@ -49,6 +50,13 @@ export interface StreamPlace extends CopyNames {
   readonly createdMs: number;
   /** For a replicated stream: of two leaders the one with the higher term goes on. */
   readonly term?: number;
+}
+
+/** A partition of a stream, and where it lives. */
+export interface PlacedPartition {
+  readonly name: string;
+  readonly partition: KeptPartition;
+  readonly place: StreamPlace & { readonly present: boolean };
 }
 
 /** The row of a node that can keep copies. */
@@ -97,6 +105,18 @@ export class StreamDirectory {
     }
     const remembered = read(this.#memory.get(name));
     return remembered === undefined ? undefined : { ...remembered, present: false };
+  }
+
+  /** The partitions of a stream that this node knows, in their order. */
+  findPartitions(group: string): readonly PlacedPartition[] {
+    const found: PlacedPartition[] = [];
+    for (let index = 0; index < (found[0]?.partition.count ?? partitionsMax); index += 1) {
+      const name = partitionName(group, index);
+      const place = this.find(name);
+      const partition = place && partitionOf(place.definition);
+      if (place !== undefined && partition !== undefined) found.push({ name, partition, place });
+    }
+    return found;
   }
 
   /** The leader that `find` gives, and its copies. */

@@ -5,6 +5,7 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
+import { retentionOf } from './definition.js';
 import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
@@ -206,7 +207,7 @@ export class StreamLeader {
   hasCapacity(): boolean {
     const { whenFull, retention } = this.definition;
     if (whenFull !== 'refuse' || retention === undefined) return true;
-    const { events = Infinity, bytes = Infinity } = retention;
+    const { events = Infinity, bytes = Infinity } = retentionOf(this.definition);
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;

@@ -3,6 +3,7 @@ import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
+import { findTopicPartition } from '../../core/partition.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
@@ -10,6 +11,7 @@ import { FastPathGate } from '../../io/codec/fast-path-gate.js';
 import { SmallValueWriter } from '../../io/codec/small-value-writer.js';
 import type { WriteTiming } from '../../io/storage/log.js';
 import type { Claim, Sinks } from '../sinks/api.js';
+import { partitionOf } from './keeping.js';
 import type { RecordHead } from './machine/record-head.js';
 import { heldGapHeaders } from './reading/held-gaps.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
@@ -66,12 +68,17 @@ export class StreamRecorder {
   constructor(leader: StreamLeader, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#leader = leader;
     this.#parts = parts;
+    const { name, definition, log } = leader;
+    const partition = partitionOf(definition);
     const sink: FeedSink = {
-      record: (event, timing) => this.#record(event, timing),
+      record: (event, timing) => {
+        const isOwn = partition === undefined || findTopicPartition(event.topic, partition) === partition.index;
+        return isOwn ? this.#record(event, timing) : undefined;
+      },
       miss: (sinceMs) => this.#miss(sinceMs),
     };
-    this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, leader.name, topics, sink);
-    this.#claim = parts.sinks?.claim({ kind: 'stream', name: leader.name, patterns: topics, streamId: leader.log.id });
+    this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, partition?.group ?? name, topics, sink);
+    this.#claim = parts.sinks?.claim({ kind: 'stream', name, patterns: topics, streamId: log.id, partition });
     this.#tryWriteMissed();
   }
 

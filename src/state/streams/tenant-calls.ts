@@ -2,6 +2,7 @@ import type { Tenant } from '../../cluster/access/tenant.js';
 import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
 import { ClusterError } from '../../core/errors.js';
 import { tenantSegmentsMax } from '../../core/limits.js';
+import { listPartitions } from '../../core/partition.js';
 import { findOwnName, findTenant } from '../../core/tenant-names.js';
 import { countPatternSegments } from '../../core/topic.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
@@ -23,9 +24,11 @@ export function checkTenantPatterns(topics: readonly string[] = []): void {
 
 const streamsMax = 200;
 
-/** Throws `too-large` unless the tenant has this stream, or capacity for it. A stream outlives its document, so the limit of resources is not enough. */
-export function checkTenantStreamCount(name: string, tenant: string, names: ReadonlySet<string>): void {
-  if (names.has(name) || [...names].filter((one) => findTenant(one) === tenant).length < streamsMax) return;
+/** Throws `too-large` unless the tenant has this stream, or capacity for it. A stream outlives its document, so the limit of resources is not enough. Each partition counts. */
+export function checkTenantStreamCount(name: string, tenant: string, names: ReadonlySet<string>, partitions?: number): void {
+  const added = (partitions === undefined ? [name] : listPartitions(name, partitions)).filter((one) => !names.has(one));
+  const count = [...names].filter((one) => findTenant(one) === tenant).length;
+  if (added.length === 0 || count + added.length <= streamsMax) return;
   throw new ClusterError('too-large', `name: a tenant can have ${streamsMax} streams: see scalebus stream remove`);
 }
 
@@ -86,5 +89,7 @@ function findOwnInfo({ upstream: _upstream, ...info }: StreamInfo, tenant: strin
   const name = findOwnName(tenant, info.name);
   if (name === undefined) return undefined;
   const topics = info.definition.topics?.flatMap((pattern) => findOwnTopic(tenant, pattern) ?? []);
-  return { ...info, name, definition: { ...info.definition, ...(topics && { topics }) } };
+  const partitions = info.partitions?.flatMap((one) => findOwnInfo(one, tenant) ?? []);
+  const definition = { ...info.definition, ...(topics && { topics }) };
+  return { ...info, name, definition, ...(partitions && { partitions }) };
 }

@@ -2,6 +2,7 @@ import type { FeatureHost, FeatureRef } from '../../../host/feature.js';
 import type { TenantSearch } from '../../../host/tenant-part.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { registry } from '../../registry/feature.js';
+import { partitionOf } from '../keeping.js';
 import type { NodeStreams } from '../node-streams.js';
 import { strictStreamsPath } from './strict-replicas.js';
 
@@ -42,9 +43,10 @@ export async function removeStream(host: FeatureHost, name: string): Promise<voi
   const keys = host.api(registry);
   const place = directory.find(name);
   if (place === undefined) return keys.delete(`${strictStreamsPath}/${name}`);
-  if (place.present) return place.home === host.name ? streams.remove(name) : undefined;
+  const whole = partitionOf(place.definition)?.group ?? name;
+  if (place.present) return place.home === host.name ? streams.remove(whole) : undefined;
   const isLost = streams.local?.holdsCopy(name) !== true && (await keys.get(lostNodePath(place.home))) !== undefined;
-  if (!isLost) return streams.remove(name);
+  if (!isLost) return streams.remove(whole);
   directory.forgetLeader(name);
   return sinks?.removeListed('stream', name);
 }

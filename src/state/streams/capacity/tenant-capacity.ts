@@ -1,5 +1,6 @@
 import { weighPatterns } from '../../../cluster/access/pattern-size.js';
 import { ClusterError } from '../../../core/errors.js';
+import { listPartitions } from '../../../core/partition.js';
 import { findTenant } from '../../../core/tenant-names.js';
 import type { StreamDefinition } from '../api.js';
 import type { StreamDirectory } from '../stream-directory.js';
@@ -13,6 +14,8 @@ const weights = new WeakMap<StreamDefinition, number>();
 interface WantedStream {
   readonly name: string;
   readonly topics: readonly string[];
+  /** Each partition has all patterns. */
+  readonly partitions?: number | undefined;
 }
 
 /**
@@ -21,15 +24,16 @@ interface WantedStream {
  */
 export function checkTenantCapacity(
   directory: StreamDirectory,
-  { name, topics }: WantedStream,
+  { name, topics, partitions }: WantedStream,
   limitBytes: number,
 ): void {
   const tenant = findTenant(name);
   if (tenant === undefined) return;
-  let bytes = weighPatterns(topics);
-  if (bytes <= weighStream(directory, name)) return;
+  const own = partitions === undefined ? [name] : listPartitions(name, partitions);
+  let bytes = weighPatterns(topics) * own.length;
+  if (bytes <= own.reduce((sum, one) => sum + weighStream(directory, one), 0)) return;
   for (const other of directory.names()) {
-    if (other !== name && findTenant(other) === tenant) bytes += weighStream(directory, other);
+    if (!own.includes(other) && findTenant(other) === tenant) bytes += weighStream(directory, other);
   }
   if (bytes <= limitBytes * tenantShare) return;
   const [most, needed] = [limitBytes * tenantShare, bytes].map((one) => Math.round(one / 1000));

@@ -7,9 +7,10 @@ import type { StreamItem } from '../stream-access.js';
 
 /** A stream with its definition, consumers and hub. */
 export function streamToLines(info: StreamInfo): readonly string[] {
-  const { definition, consumers = [], upstream = [], stoppedSources = [] } = info;
+  const { definition, consumers = [], upstream = [], stoppedSources = [], partitions = [] } = info;
   const details = [
     `definition ${toJson(definition)}`,
+    ...partitions.map(streamToLine),
     ...consumers.map(consumerToLine),
     ...upstream.map(upstreamToLine),
     ...stoppedSources.map(({ source, reason }) => pc.red(`from ${source}: stopped: ${reason}`)),
@@ -29,7 +30,9 @@ export function streamToLine({
   next,
   bytes,
   consumers,
+  partitions,
 }: StreamInfo): string {
+  if (partitions !== undefined) return partitionsToLine(name, partitions);
   if (!available) return `${pc.cyan(name)} ${pc.yellow(`unavailable: its leader ${leader} is away`)}`;
   const records =
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
@@ -39,6 +42,21 @@ export function streamToLine({
     missing > 0 ? pc.yellow(copy === undefined ? ' without its second replica' : ' without its third replica') : '';
   const replicas = [leader, ...copyNodes].join(' and ') + lack;
   return `${pc.cyan(name)} at ${replicas}: ${records}, ${bytes ?? 0} bytes${users}`;
+}
+
+function partitionsToLine(name: string, partitions: readonly StreamInfo[]): string {
+  const served = partitions.filter(({ available }) => available);
+  const leaders = [...new Set(served.map(({ home }) => home))].toSorted().join(', ');
+  const records = served.reduce((sum, { first = 0, next = 0 }) => sum + next - first, 0);
+  const bytes = served.reduce((sum, one) => sum + (one.bytes ?? 0), 0);
+  const head = `${pc.cyan(name)} in ${partitions.length} partitions`;
+  if (served.length < partitions.length) return `${head}: ${pc.yellow(`${partitions.length - served.length} unavailable`)}`;
+  return `${head} at ${leaders}: ${records} records, ${bytes} bytes`;
+}
+
+/** What follows a sequence. It is empty for a stream without partitions. */
+export function ofPartition(partition: number | undefined): string {
+  return partition === undefined ? '' : ` of partition ${partition}`;
 }
 
 /** A consumer with its position. */
@@ -60,13 +78,13 @@ function upstreamToLine({ target, waiting, waitingBytes, oldestMs, unknownSinceM
 /** An event or a gap. */
 export function itemToLine(item: StreamItem): string {
   if ('event' in item) {
-    const { sequence, timeMs } = item.event;
-    return `${pc.dim(`${sequence} ${timeToText(timeMs)}`)} ${eventToLine(item.event)}`;
+    const { sequence, timeMs, partition } = item.event;
+    return `${pc.dim(`${partition === undefined ? '' : `${partition}:`}${sequence} ${timeToText(timeMs)}`)} ${eventToLine(item.event)}`;
   }
-  const { from, to, reason, sinceMs, untilMs } = item.gap;
+  const { from, to, reason, sinceMs, untilMs, partition } = item.gap;
   if (sinceMs === undefined || untilMs === undefined) {
-    return pc.yellow(`records ${from} to ${to - 1} are missing: ${reason}`);
+    return pc.yellow(`records ${from} to ${to - 1}${ofPartition(partition)} are missing: ${reason}`);
   }
   const [since, until] = [timeToText(sinceMs), timeToText(untilMs)];
-  return pc.yellow(`nothing was recorded from ${since} to ${until}`);
+  return pc.yellow(`nothing${ofPartition(partition)} was recorded from ${since} to ${until}`);
 }

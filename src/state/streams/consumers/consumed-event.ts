@@ -1,6 +1,10 @@
 import type { Delivery, StreamEvent } from '../api.js';
+import { assert } from '../../../core/assert.js';
+import type { Clock } from '../../../core/clock.js';
+import { every } from '../../../core/time/every.js';
 import { checkInteger } from '../../../core/option-checks.js';
 import type { MemberSession } from './member-session.js';
+import type { Settlement } from '../stream-host.js';
 import type { Duration } from '../../../config/units.js';
 import { findGivenMs } from '../../../config/given-time.js';
 
@@ -35,6 +39,26 @@ export class ConsumedEvent implements Delivery {
     if (event.edge !== undefined) this.edge = event.edge;
     this.attempt = attempt;
     this.#session = session;
+  }
+
+  /**
+   * Keeps an event that the program has not seen yet from using up its attempts, until the result is called or `maxMs` have passed. If the event is
+   * not taken then, another member gets it.
+   */
+  static hold(event: StreamEvent, clock: Clock, renewMs: number, maxMs: number): (isTaken: boolean) => Promise<void> | undefined {
+    assert(#session in event, 'a consumer gives events that can be settled');
+    const { sequence } = event;
+    const untilMs = clock.now() + maxMs;
+    // If the leader is away the event comes again, whatever is said now.
+    const settle = (settlement: Settlement): Promise<void> => event.#session.settle(settlement).catch(() => cancel());
+    const cancel = every(clock, renewMs, () => {
+      if (clock.now() < untilMs) void settle({ kind: 'working', sequence });
+      else cancel();
+    });
+    return (isTaken) => {
+      cancel();
+      return isTaken ? undefined : settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
+    };
   }
 
   done(): Promise<void> {

@@ -30,6 +30,7 @@ import type {
 import { heldTable } from '../opening/stream-rows.js';
 import { bytesToHeldRow, type HeldRow } from './held-stream.js';
 import { InheritedCopies } from './inherited-copies.js';
+import { PartitionSpread } from './partition-spread.js';
 import { RemovedStreams } from './removed-streams.js';
 import { StreamReplica } from './stream-replica.js';
 import { StrictEntry } from './strict-entry.js';
@@ -50,6 +51,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   readonly #parts: CopyParts;
   readonly #replicas = new Map<string, StreamReplica>();
   readonly #removed: RemovedStreams;
+  readonly #spread: PartitionSpread;
   #cancelTimer: CancelTimer | undefined;
   #unlisten: readonly Unlisten[] = [];
   #inherited: InheritedCopies | undefined;
@@ -59,6 +61,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   constructor(parts: CopyParts) {
     this.#parts = parts;
     this.#removed = new RemovedStreams(parts);
+    this.#spread = new PartitionSpread(parts);
   }
 
   async start(): Promise<void> {
@@ -278,6 +281,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       this.#cancelTimer = undefined;
       if ([...this.#replicas.values()].some(({ row }) => row.definition.strict === true)) this.#parts.degraded.look();
       this.#look();
+      if (!this.#isStopping) this.#spread.look(this.#replicas);
       void this.#checkForDamage();
       if (this.#replicas.size > 0) this.#lookLater();
     });

@@ -2,6 +2,7 @@ import { isFileStream } from '../../../cluster/access/system-names.js';
 import { assert, must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LogFields } from '../../../core/logger.js';
+import type { PartitionMove } from '../machine/partition-moves.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import { checkLeader } from './check-leader.js';
@@ -47,6 +48,8 @@ const quietMs = 10_000;
 export const idleMs = 600_000;
 /** For this time after its answer, the registry counts as working. */
 const entryFreshMs = 1000;
+/** The pause after a move of a partition that has failed. A disk that it has filled needs a person. */
+const moveAgainMs = { disk: 600_000, other: 10_000 };
 
 /**
  * The copies of a stream, as its leader sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
@@ -78,6 +81,8 @@ export class CopySet {
   /** What has failed waits for the next tick. */
   readonly #resting = new Set<'adding' | 'agreeing'>();
   #entrySeenAtMs = Number.NEGATIVE_INFINITY;
+  #move: PartitionMove | undefined;
+  #movesAgainAtMs = Number.NEGATIVE_INFINITY;
   #hasWarned = false;
   /** The last copy that has failed since the stream was full, and the time from which that is worth a warning. */
   #lack: { readonly copy: string; readonly error: ClusterError; readonly warnAtMs: number } | undefined;
@@ -111,15 +116,17 @@ export class CopySet {
     return this.#avoided.includes(this.#parts.self);
   }
 
-  /** The complete copy to which this leader should hand over because it `isAvoided`. Work that only a leader can do must go on there. */
+  /** The complete copy to which this leader should hand over because it `isAvoided`, or by `plan`. Work that only a leader can do must go on there. */
   get relief(): string | undefined {
     const { clock, directory } = this.#parts;
     // A leader can go on without the registry, but its successor could not begin.
-    if (this.#isInDoubt || !this.isAvoided || clock.now() - this.#entrySeenAtMs > entryFreshMs) return undefined;
+    if (this.#isInDoubt || clock.now() - this.#entrySeenAtMs > entryFreshMs) return undefined;
+    const planned = this.#move?.from === undefined ? this.#move?.to : undefined;
+    if (!this.isAvoided && planned === undefined) return undefined;
     const { stream } = this.#leader.held.row;
     const able = directory.hasWish(stream) ? directory.findWishes(stream) : this.names;
     const heirs = this.#choice.candidates().filter(({ name, isCurrent }) => isCurrent && this.names.includes(name));
-    return heirs.find(({ name }) => able.includes(name))?.name;
+    return heirs.find(({ name }) => able.includes(name) && (this.isAvoided || name === planned))?.name;
   }
 
   get canConfirm(): boolean {
@@ -138,10 +145,27 @@ export class CopySet {
     return (this.#leader.held.row.terms.at(-1) ?? this.#leader.firstTerm).number;
   }
 
+  /** Begins or ends a move of this partition. Never rejects. */
+  async plan(move: PartitionMove | undefined): Promise<void> {
+    const { clock, peer, logger } = this.#parts;
+    const { stream, id } = this.#leader.held.row;
+    this.#move = move?.from !== undefined && clock.now() >= this.#movesAgainAtMs ? move : undefined;
+    if (move === undefined || move.from !== undefined) return;
+    try {
+      // A leader without free space would hand the stream back.
+      await peer(move.to).tryDisk({ stream, id, needsRoom: true });
+      await this.checkEntry();
+      this.#move = move;
+    } catch (error) {
+      logger.debug('a stream cannot move to its replica', { stream, error });
+    }
+  }
+
   /** This node will stop. The copy that takes over then needs a copy itself. */
   prepareToLeave(): void {
     // A node of an earlier release would misread a term with two copies.
     this.#isLeaving = this.#parts.dataNodes().every(({ isCurrent }) => isCurrent);
+    this.#move = undefined;
     this.tick();
   }
 
@@ -237,7 +261,7 @@ export class CopySet {
   #findKept(): readonly Copy[] {
     const complete = this.#complete;
     const staying = this.#staying.filter((copy) => !this.#isSpared(copy));
-    const rank = ({ name }: Copy): number => (this.#wishes.nodes.includes(name) ? 0 : 1);
+    const rank = ({ name }: Copy): number => (this.#wishes.nodes.includes(name) ? 0 : name === this.#move?.from ? 2 : 1);
     const spread = this.#choice.spread(staying.length > 0 ? staying : complete);
     return spread.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.#wanted);
   }
@@ -260,7 +284,8 @@ export class CopySet {
       this.#add(node);
     }
     // Last, so that a successor that cannot keep a copy holds back no other node.
-    const next = this.#wanted > 0 ? this.#choice.findAmong(this.#wishes.nodes, [...this.#copies.keys()]) : undefined;
+    const wished = this.#wishes.nodes.length > 0 || this.#move === undefined ? this.#wishes.nodes : [this.#move.to];
+    const next = this.#wanted > 0 ? this.#choice.findAmong(wished, [...this.#copies.keys()]) : undefined;
     if (next !== undefined) this.#add(next);
     if (this.#avoided.length === 0 || this.#findKept().length >= this.#wanted) return;
     // A degraded node is better than none, and it can step in at once if it has followed.
@@ -350,6 +375,10 @@ export class CopySet {
     // A complete copy is asked once more before all others. The same holds if the disk of this node is at fault.
     const isOwnDisk = isDiskError(error) && error.node === undefined;
     if (copy.stage !== 'complete' && !isOwnDisk) this.#choice.noteFailure(copy.name, error.code);
+    if (copy.name === this.#move?.to) {
+      this.#move = undefined;
+      this.#movesAgainAtMs = this.#parts.clock.now() + moveAgainMs[isDiskError(error) ? 'disk' : 'other'];
+    }
     this.#resting.add('adding');
     this.#lose(copy, error);
     this.#review();

@@ -1,6 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
+import { partitionOf } from '../keeping.js';
 import { isSpare, type StreamPlace } from '../stream-directory.js';
 import { ReplicatedLeader } from './replicated-leader.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
@@ -210,7 +211,8 @@ export class StreamReplica {
     const { topics } = this.row.definition;
     if (this.#isEnded || this.#session === undefined || topics === undefined) throw this.#refusal();
     this.#standby?.stop();
-    this.#standby = new Standby(request, topics, this.#parts);
+    const stream = partitionOf(this.row.definition)?.group ?? request.stream;
+    this.#standby = new Standby({ ...request, stream }, topics, this.#parts);
     await this.#standby.ready();
   }
 

@@ -1,0 +1,74 @@
+import type { Bypassed } from '../../cluster/bus/bypass.js';
+import { TopicTrie } from '../../cluster/bus/machine/topic-trie.js';
+import { findTopicPartition, type Partition } from '../../core/partition.js';
+import { parsePattern, type TopicPattern } from '../../core/topic.js';
+import { type SinkEntry, subscriptionId } from './sink-entry.js';
+
+/** The sinks of one topic. */
+export interface TopicSinks extends Bypassed {
+  readonly sinks: readonly SinkEntry[];
+}
+
+/** The partitions of one stream that have the same patterns. They are one value of the trie, so a topic costs one match and one hash. */
+interface PartitionSinks {
+  readonly key: Partition;
+  readonly byIndex: Map<number, SinkEntry>;
+}
+
+/** Finds the sinks of a topic. */
+export class SinkIndex {
+  readonly #trie = new TopicTrie(toTopicSinks);
+  readonly #partitioned = new Map<string, PartitionSinks>();
+
+  /** Throws `invalid-topic`. */
+  find(topic: string): TopicSinks {
+    return this.#trie.find(topic).match;
+  }
+
+  add(entry: SinkEntry): void {
+    const value = entry.partition === undefined ? entry : this.#addPartition(entry, entry.partition);
+    for (const pattern of patternsOf(entry)) this.#trie.add(pattern, value);
+  }
+
+  remove(entry: SinkEntry): void {
+    const value = entry.partition === undefined ? entry : this.#removePartition(entry, entry.partition);
+    if (value !== undefined) for (const pattern of patternsOf(entry)) this.#trie.remove(pattern, value);
+  }
+
+  #addPartition(entry: SinkEntry, partition: Partition): PartitionSinks {
+    const sinks = this.#partitioned.get(groupText(entry)) ?? { key: partition, byIndex: new Map() };
+    this.#partitioned.set(groupText(entry), sinks);
+    sinks.byIndex.set(partition.index, entry);
+    this.#trie.touch();
+    return sinks;
+  }
+
+  /** Returns the value of the trie if this was its last partition. */
+  #removePartition(entry: SinkEntry, { index }: Partition): PartitionSinks | undefined {
+    const sinks = this.#partitioned.get(groupText(entry));
+    sinks?.byIndex.delete(index);
+    this.#trie.touch();
+    if (sinks?.byIndex.size !== 0) return undefined;
+    this.#partitioned.delete(groupText(entry));
+    return sinks;
+  }
+}
+
+function groupText({ partition, patterns }: SinkEntry): string {
+  return JSON.stringify([partition?.group, partition?.count, partition?.keyLevels, patterns]);
+}
+
+function patternsOf({ patterns }: SinkEntry): readonly TopicPattern[] {
+  return patterns.flatMap((text) => parsePattern(text));
+}
+
+function toTopicSinks(values: readonly (SinkEntry | PartitionSinks)[], topic = ''): TopicSinks {
+  const sinks = values.flatMap((value) => {
+    return 'byIndex' in value ? (value.byIndex.get(findTopicPartition(topic, value.key)) ?? []) : value;
+  });
+  return {
+    sinks,
+    groups: sinks.flatMap(({ group }) => group ?? []),
+    subscriptions: sinks.flatMap((sink) => (sink.group === undefined ? [subscriptionId(sink)] : [])),
+  };
+}

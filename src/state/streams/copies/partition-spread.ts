@@ -1,0 +1,60 @@
+import { partitionOf } from '../keeping.js';
+import { findPartitionMove, type PartitionMove } from '../machine/partition-moves.js';
+import type { CopyParts } from './copy-context.js';
+import type { StreamReplica } from './stream-replica.js';
+
+/** Also the pause between two moves. */
+const lookMs = 2000;
+/** The nodes must be the same for this time before anything moves, so that a rolling restart is evened out once, at its end. */
+const settleMs = 30_000;
+
+/** Gives each partition that this node leads its part in the next move of its stream; see `findPartitionMove`. */
+export class PartitionSpread {
+  readonly #parts: CopyParts;
+  #nodesText = '';
+  #settledAtMs = 0;
+  #looksAtMs = 0;
+
+  constructor(parts: CopyParts) {
+    this.#parts = parts;
+  }
+
+  look(replicas: ReadonlyMap<string, StreamReplica>): void {
+    const { clock, directory } = this.#parts;
+    if (clock.now() < this.#looksAtMs) return;
+    this.#looksAtMs = clock.now() + lookMs;
+    const groups = new Set([...replicas.values()].flatMap(({ row }) => partitionOf(row.definition)?.group ?? []));
+    if (groups.size === 0) return;
+    const nodes = this.#findSettledNodes();
+    for (const group of groups) {
+      const move = nodes && this.#findMove(group, nodes);
+      for (const { name, partition } of directory.findPartitions(group)) {
+        void replicas.get(name)?.leader?.copies.plan(partition.index === move?.index ? move : undefined);
+      }
+    }
+  }
+
+  /** The nodes that should have partitions; `undefined` while they change. */
+  #findSettledNodes(): readonly string[] | undefined {
+    const { self, clock, dataNodes, degraded } = this.#parts;
+    const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
+    const all = [self, ...others.map(({ name }) => name)].toSorted();
+    const avoided = degraded.findAvoided(() => all);
+    const text = JSON.stringify([others.map(({ name, epoch }) => `${name} ${epoch}`).toSorted(), avoided.toSorted()]);
+    if (text !== this.#nodesText) this.#settledAtMs = clock.now() + settleMs;
+    this.#nodesText = text;
+    return clock.now() < this.#settledAtMs ? undefined : all.filter((name) => !avoided.includes(name));
+  }
+
+  /** Nothing moves while a partition lacks its leader or a replica. */
+  #findMove(group: string, nodes: readonly string[]): PartitionMove | undefined {
+    const { self, directory, hostOf, zoneOf } = this.#parts;
+    const known = directory.findPartitions(group);
+    const whole = known.flatMap(({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
+      if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
+      const wishes = [...directory.findWishes(name), ...(directory.hasWish(name) ? [self] : [])];
+      return { leader, followers, heirs: followers.filter((node) => wishes.length === 0 || wishes.includes(node)) };
+    });
+    return whole.length === known[0]?.partition.count ? findPartitionMove(whole, nodes, [hostOf, zoneOf]) : undefined;
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Spreads the partitions of one stream over the nodes. All leaders find the same next move in the same directory, so only one partition moves at a
+ * time, and nobody coordinates them. Each move lowers the sum of the squared counts, or shortens the way to such a move. So the moves end.
+ */
+
+/** Where a partition is. */
+export interface PartitionReplicas {
+  readonly leader: string;
+  readonly followers: readonly string[];
+  /** The followers that may become its leader. */
+  readonly heirs: readonly string[];
+}
+
+/** The node `to` gets the replica of the follower `from`. Without `from`, it is a follower and becomes the leader. */
+export interface PartitionMove {
+  readonly index: number;
+  readonly to: string;
+  readonly from?: string;
+}
+
+/** The zone or the host of a node. */
+type DomainOf = (node: string) => string | undefined;
+
+/** The next move between these nodes, which are sorted. Leaders go first, because they move without copying records. */
+export function findPartitionMove(
+  partitions: readonly PartitionReplicas[],
+  nodes: readonly string[],
+  domains: readonly DomainOf[],
+): PartitionMove | undefined {
+  return findLeaderMove(partitions, nodes) ?? findFollowerMove(partitions, nodes, domains);
+}
+
+/** A breadth-first search for an augmenting path, from a node that leads many partitions to one that leads two fewer. Its last step is made first. */
+function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonly string[]): PartitionMove | undefined {
+  const counts = countByNode(nodes, (node) => partitions.filter(({ leader }) => leader === node).length);
+  for (const [start, most] of counts) {
+    const reached = new Set([start]);
+    for (const node of reached) {
+      const steps = partitions.flatMap(({ leader, heirs }, index) => {
+        return leader === node ? heirs.flatMap((to) => (counts.has(to) ? { index, to } : [])) : [];
+      });
+      const [best] = steps.toSorted((one, other) => (counts.get(one.to) ?? 0) - (counts.get(other.to) ?? 0));
+      if (best !== undefined && (counts.get(best.to) ?? 0) <= most - 2) return best;
+      for (const { to } of steps) reached.add(to);
+    }
+  }
+  return undefined;
+}
+
+/** No partition gives up a zone or a host. Otherwise its leader would choose another replica again. */
+function findFollowerMove(
+  partitions: readonly PartitionReplicas[],
+  nodes: readonly string[],
+  domains: readonly DomainOf[],
+): PartitionMove | undefined {
+  const replicas = partitions.map(({ leader, followers }) => [leader, ...followers]);
+  const counts = [...countByNode(nodes, (node) => replicas.filter((names) => names.includes(node)).length)];
+  for (const [from, most] of counts) {
+    for (const [to] of counts.filter(([, count]) => count <= most - 2).toReversed()) {
+      const index = replicas.findIndex((before) => {
+        if (before.indexOf(from) < 1 || before.includes(to)) return false;
+        const after = before.with(before.indexOf(from), to);
+        return domains.every((domainOf) => countDomains(after, domainOf) >= countDomains(before, domainOf));
+      });
+      if (index !== -1) return { index, from, to };
+    }
+  }
+  return undefined;
+}
+
+/** The highest count comes first. */
+function countByNode(nodes: readonly string[], count: (node: string) => number): ReadonlyMap<string, number> {
+  return new Map(nodes.map((node) => [node, count(node)] as const).toSorted((one, other) => other[1] - one[1]));
+}
+
+function countDomains(nodes: readonly string[], domainOf: DomainOf): number {
+  return new Set(nodes.flatMap((node) => domainOf(node) ?? [])).size;
+}

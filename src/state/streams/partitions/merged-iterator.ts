@@ -1,0 +1,79 @@
+/** How `MergedIterator` treats the items that it has taken from its sources. */
+export interface MergeRules<Item> {
+  /** With it, each step waits for all sources and gives the item with the lowest rank. Otherwise items come as they arrive. */
+  readonly rankOf?: ((item: Item) => number) | undefined;
+  /** An item begins to wait. The result is called when that ends; `isTaken` is false if the iterator was closed before. */
+  readonly hold?: (item: Item) => (isTaken: boolean) => Promise<void> | undefined;
+}
+
+interface Waiting<Item> {
+  readonly item: Item;
+  readonly source: AsyncIterator<Item>;
+  readonly release: ((isTaken: boolean) => Promise<void> | undefined) | undefined;
+}
+
+/** The items of several iterators, each in its order. It holds one item of each at most, and ends with the first error. */
+export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
+  readonly #sources: readonly AsyncIterator<Item>[];
+  readonly #rules: MergeRules<Item>;
+  readonly #idle: AsyncIterator<Item>[];
+  readonly #waiting: Waiting<Item>[] = [];
+  #askedCount = 0;
+  #failure: { readonly error: unknown } | undefined;
+  #isClosed = false;
+  #wake: (() => void) | undefined;
+
+  constructor(sources: readonly AsyncIterator<Item>[], rules: MergeRules<Item>) {
+    this.#sources = sources;
+    this.#rules = rules;
+    this.#idle = [...sources];
+  }
+
+  async next(): Promise<IteratorResult<Item, undefined>> {
+    for (const source of this.#idle.splice(0)) void this.#ask(source);
+    while (this.#mustWait) await new Promise<void>((resolve) => (this.#wake = resolve));
+    const failure = this.#isClosed ? undefined : this.#failure;
+    if (failure !== undefined) {
+      await this.return();
+      throw failure.error;
+    }
+    const first = this.#waiting.shift();
+    if (first === undefined) return { done: true, value: undefined };
+    void first.release?.(true);
+    this.#idle.push(first.source);
+    return { done: false, value: first.item };
+  }
+
+  async return(): Promise<IteratorResult<Item, undefined>> {
+    this.#isClosed = true;
+    this.#idle.length = 0;
+    this.#wake?.();
+    await Promise.all(this.#waiting.splice(0).map(async ({ release }) => release?.(false)));
+    await Promise.all(this.#sources.map(async (source) => source.return?.()));
+    return { done: true, value: undefined };
+  }
+
+  get #mustWait(): boolean {
+    if (this.#isClosed || this.#failure !== undefined || this.#askedCount === 0) return false;
+    return this.#waiting.length === 0 || this.#rules.rankOf !== undefined;
+  }
+
+  async #ask(source: AsyncIterator<Item>): Promise<void> {
+    this.#askedCount += 1;
+    try {
+      const next = await source.next();
+      if (next.done !== true) this.#add({ item: next.value, source, release: this.#rules.hold?.(next.value) });
+    } catch (error) {
+      this.#failure ??= { error };
+    }
+    this.#askedCount -= 1;
+    this.#wake?.();
+  }
+
+  #add(waiting: Waiting<Item>): void {
+    if (this.#isClosed) return void waiting.release?.(false);
+    const { rankOf } = this.#rules;
+    const at = rankOf === undefined ? -1 : this.#waiting.findIndex(({ item }) => rankOf(item) > rankOf(waiting.item));
+    this.#waiting.splice(at === -1 ? this.#waiting.length : at, 0, waiting);
+  }
+}

@@ -1,0 +1,51 @@
+/** A partitioned stream has no sequences of its own. Where an ordinary stream shows one, it shows a count of the records of all partitions, plus 1. */
+import { ClusterError, readField } from '../../../core/errors.js';
+import { partitionName } from '../../../core/partition.js';
+import type { ConsumerInfo, StreamInfo } from '../api.js';
+
+/** The error for a sequence that is given for a whole stream. */
+export function sequenceError(stream: string, option: string): ClusterError {
+  const remedy = `name one, such as the stream ${partitionName(stream, 0)}`;
+  return new ClusterError('invalid-options', `${option}: each partition of ${stream} has its own sequences: ${remedy}`);
+}
+
+/** Throws `invalid-options` for `{ sequence }`. */
+export function checkNoSequence(stream: string, from: unknown): void {
+  if (readField(from, 'sequence') !== undefined) throw sequenceError(stream, 'from');
+}
+
+/** The state of a stream from those of all its partitions. */
+export function sumStreams(name: string, partitions: readonly StreamInfo[]): StreamInfo {
+  const away = partitions.find(({ available }) => !available);
+  const { home = '', definition = {} } = partitions.find((one) => one.home !== '') ?? {};
+  if (away !== undefined) return { name, home: away.home, available: false, definition, partitions };
+  const all = partitions.flatMap(({ consumers = [] }) => consumers);
+  const consumers = Array.from(new Set(all.map((one) => one.name)), (consumer) => {
+    return sumConsumers(
+      consumer,
+      all.filter((one) => one.name === consumer),
+    );
+  });
+  const first = 1 + sum(partitions, (one) => (one.first ?? 1) - 1);
+  const next = 1 + sum(partitions, (one) => (one.next ?? 1) - 1);
+  const bytes = sum(partitions, (one) => one.bytes ?? 0);
+  return { name, home, available: true, definition, first, next, bytes, consumers, partitions };
+}
+
+/** The state of a consumer from those in the partitions. */
+export function sumConsumers(name: string, all: readonly ConsumerInfo[]): ConsumerInfo {
+  return {
+    name,
+    position: 1 + sum(all, ({ position }) => position - 1),
+    pending: sum(all, ({ pending }) => pending),
+    inFlight: sum(all, ({ inFlight }) => inFlight),
+    oldestMs: Math.max(...all.map(({ oldestMs }) => oldestMs)),
+    redelivered: sum(all, ({ redelivered }) => redelivered),
+    deadLettered: sum(all, ({ deadLettered }) => deadLettered),
+    members: Math.max(...all.map(({ members }) => members)),
+  };
+}
+
+function sum<Item>(all: readonly Item[], valueOf: (item: Item) => number): number {
+  return all.reduce((total, item) => total + valueOf(item), 0);
+}

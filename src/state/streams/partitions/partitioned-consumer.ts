@@ -1,0 +1,101 @@
+import { closeOnUnsubscribe } from '../../../core/closable-items.js';
+import type { Clock } from '../../../core/clock.js';
+import { type ClusterError, readField } from '../../../core/errors.js';
+import { checkFunction, checkInteger } from '../../../core/option-checks.js';
+import { createSerializer } from '../../../core/time/serializer.js';
+import type { ConsumerInfo, Delivery, HandledEvent, HandleOptions, ReadOptions, StreamConsumer } from '../api.js';
+import { ConsumedEvent } from '../consumers/consumed-event.js';
+import { MergedIterator } from './merged-iterator.js';
+import { checkNoSequence, sequenceError, sumConsumers } from './partition-sums.js';
+
+/** What the consumer of a partitioned stream is made of. */
+export interface PartitionedConsumerParts {
+  readonly stream: string;
+  /** The consumer of the same name in each partition. */
+  readonly partitions: readonly StreamConsumer[];
+  readonly ackWaitMs: number;
+  readonly clock: Clock;
+}
+
+/** The consumers of all partitions as one. */
+export class PartitionedConsumer implements StreamConsumer {
+  readonly name: string;
+  readonly #parts: PartitionedConsumerParts;
+
+  constructor(name: string, parts: PartitionedConsumerParts) {
+    this.name = name;
+    this.#parts = parts;
+    closeOnUnsubscribe(this);
+  }
+
+  /** Each partition gets its part of `concurrencyMax`. If that is less than one, partitions take turns. */
+  handle(handle: (event: HandledEvent) => unknown, options: HandleOptions = {}): () => Promise<void> {
+    const { concurrencyMax = 64, onError } = options;
+    if (onError !== undefined) checkFunction('onError', onError);
+    checkFunction('the handler of a consumer', handle);
+    checkInteger('concurrencyMax', concurrencyMax, 1, 100_000);
+    const { partitions } = this.#parts;
+    const turns = Array.from({ length: concurrencyMax < partitions.length ? concurrencyMax : 0 }, createSerializer);
+    let hasEnded = false;
+    const tellOnce = (error: ClusterError): unknown => (hasEnded ? undefined : ((hasEnded = true), onError?.(error)));
+    const stops = partitions.map((consumer, partition) => {
+      const inTurn = turns[partition % turns.length];
+      const run = (event: HandledEvent): unknown => {
+        Object.assign(event, { partition });
+        if (inTurn === undefined) return handle(event);
+        const release = this.#hold(event);
+        return inTurn(async () => {
+          void release(true);
+          await handle(event);
+        });
+      };
+      const own = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
+      return consumer.handle(run, { ...options, concurrencyMax: own, onError: tellOnce });
+    });
+    return async () => void (await Promise.all(stops.map((stop) => stop())));
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<Delivery, undefined> {
+    const sources = this.#parts.partitions.map((consumer, partition): AsyncIterator<Delivery> => {
+      const events = consumer[Symbol.asyncIterator]();
+      const next = async (): Promise<IteratorResult<Delivery>> => {
+        const result = await events.next();
+        if (result.done !== true) Object.assign(result.value, { partition });
+        return result;
+      };
+      return { next, return: async () => (await events.return?.()) ?? { done: true, value: undefined } };
+    });
+    return new MergedIterator(sources, { hold: (event) => this.#hold(event) });
+  }
+
+  acknowledge(): Promise<void> {
+    return Promise.reject(sequenceError(this.#parts.stream, 'upTo'));
+  }
+
+  async info(): Promise<ConsumerInfo> {
+    return sumConsumers(this.name, await Promise.all(this.#parts.partitions.map((consumer) => consumer.info())));
+  }
+
+  async reset(from: NonNullable<ReadOptions['from']>): Promise<void> {
+    checkNoSequence(this.#parts.stream, from);
+    await this.#changeAll((consumer) => consumer.reset(from));
+  }
+
+  remove(): Promise<void> {
+    return this.#changeAll((consumer) => consumer.remove());
+  }
+
+  /** Some partitions may lack the consumer, for example after a removal that has failed in the middle. */
+  async #changeAll(change: (consumer: StreamConsumer) => Promise<void>): Promise<void> {
+    const results = await Promise.allSettled(this.#parts.partitions.map(change));
+    const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+    for (const error of errors) if (readField(error, 'code') !== 'not-found') throw error;
+    if (errors.length === results.length) throw errors[0];
+  }
+
+  /** An event may wait for one of each other partition. */
+  #hold(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
+    const { clock, ackWaitMs, partitions } = this.#parts;
+    return ConsumedEvent.hold(event, clock, Math.min(ackWaitMs / 3, 1000), ackWaitMs * partitions.length);
+  }
+}

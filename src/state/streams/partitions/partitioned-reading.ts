@@ -1,0 +1,79 @@
+import { Observable } from 'rxjs/internal/Observable';
+import { CancelSource } from '../../../core/cancel.js';
+import { closableGenerator, closeOnUnsubscribe, readUntil } from '../../../core/closable-items.js';
+import { readField } from '../../../core/errors.js';
+import { sleep } from '../../../core/time/waiting.js';
+import type { EventStream, ReadOptions, StreamEvent, StreamGap, StreamReading } from '../api.js';
+import type { NodeStreamParts } from '../stream-context.js';
+import { MergedIterator } from './merged-iterator.js';
+
+/** A reader waits for the next leader of a partition for about as long as a writer does. */
+const retryMs = 100;
+const triesMax = 200;
+/** A try that has lasted this long had a leader. */
+const servedMs = 5000;
+const moveCodes: ReadonlySet<unknown> = new Set(['unavailable', 'link-lost', 'not-executed', 'no-responders']);
+
+/** Reads partitions, which are given by their index. The past alone comes by time. With what follows, events come as they arrive, because a quiet partition would hold all back. */
+export function readPartitions(
+  partitions: readonly (readonly [number, EventStream])[],
+  options: ReadOptions,
+  parts: NodeStreamParts,
+): StreamReading {
+  const rankOf = options.untilNow === true ? ({ timeMs }: StreamEvent): number => timeMs : undefined;
+  const open = (): MergedIterator<StreamEvent> => {
+    const sources = partitions.map(([index, stream]) => readPartition(stream, index, options, parts));
+    return new MergedIterator(sources, { rankOf });
+  };
+  const reading = { [Symbol.asyncIterator]: open, toObservable: () => toObservable(reading) };
+  return closeOnUnsubscribe(reading);
+}
+
+/** Partitions move without a failure, so the reading goes on at the next leader. */
+function readPartition(
+  stream: EventStream,
+  partition: number,
+  { from, after, onGap, ...rest }: ReadOptions,
+  { clock, hasCopies }: NodeStreamParts,
+): AsyncIterator<StreamEvent> {
+  // The next leader reports the gaps behind the last event again.
+  const gaps = new Map<string, number>();
+  const tellOnce = (gap: StreamGap): void => {
+    const text = JSON.stringify(gap);
+    if (!gaps.has(text)) onGap?.({ ...gap, partition });
+    gaps.set(text, gap.from);
+  };
+  const options = { ...rest, ...(onGap && { onGap: tellOnce }) };
+  return closableGenerator(async function* (closed) {
+    let [start, last] = [from ?? 'start', after];
+    for (let tries = 1; !closed.cancelled; tries += 1) {
+      const startMs = clock.now();
+      try {
+        if (start === 'new') start = { sequence: (await stream.info()).next ?? 1 };
+        const events = stream.read({ ...options, ...(last === undefined ? { from: start } : { after: last }) });
+        for await (const event of readUntil(closed, events)) {
+          [last, tries] = [event, 0];
+          if (gaps.size > 0) for (const [text, sequence] of gaps) if (sequence < event.sequence) gaps.delete(text);
+          yield Object.assign(event, { partition });
+        }
+        return;
+      } catch (error) {
+        if (clock.now() - startMs > servedMs) tries = 0;
+        if (tries >= triesMax || !moveCodes.has(readField(error, 'code')) || !hasCopies(stream.name)) throw error;
+      }
+      await sleep(clock, retryMs);
+    }
+  });
+}
+
+function toObservable(events: AsyncIterable<StreamEvent>): Observable<StreamEvent> {
+  return new Observable((subscriber) => {
+    const closed = new CancelSource();
+    const pass = async (): Promise<void> => {
+      for await (const event of readUntil(closed, events)) subscriber.next(event);
+      subscriber.complete();
+    };
+    pass().catch((error: unknown) => subscriber.error(error));
+    return () => closed.cancel();
+  });
+}

@@ -1,0 +1,96 @@
+import { must } from '../../../core/assert.js';
+import { ClusterError } from '../../../core/errors.js';
+import { checkInteger } from '../../../core/option-checks.js';
+import { findKeyPartition, findTopicPartition, listPartitions, type Partition } from '../../../core/partition.js';
+import { normalizeTopic } from '../../../core/topic.js';
+import type {
+  AppendOptions,
+  AppendReceipt,
+  ConsumerOptions,
+  EventStream,
+  ReadOptions,
+  StreamConsumer,
+  StreamInfo,
+  StreamReading,
+} from '../api.js';
+import { checkAppendOptions } from '../append-options.js';
+import { toRules, toSettings } from '../consumers/consumer-options.js';
+import type { NodeStreamParts } from '../stream-context.js';
+import { checkNoSequence, sequenceError, sumStreams } from './partition-sums.js';
+import { PartitionedConsumer } from './partitioned-consumer.js';
+import { readPartitions } from './partitioned-reading.js';
+
+/** The ordinary streams of a node. */
+export interface PartitionAccess {
+  use(name: string): EventStream;
+  /** Also answers while the leader is away. */
+  infoOf(name: string): Promise<StreamInfo>;
+}
+
+/** A partitioned stream as a program on any node uses it. */
+export class PartitionedStream implements EventStream {
+  readonly name: string;
+  readonly #key: Partition;
+  readonly #parts: NodeStreamParts;
+  readonly #access: PartitionAccess;
+  readonly #partitions: readonly EventStream[];
+  #isReplaced = false;
+
+  constructor(key: Partition, parts: NodeStreamParts, access: PartitionAccess) {
+    this.name = key.group;
+    this.#key = key;
+    this.#parts = parts;
+    this.#access = access;
+    this.#partitions = listPartitions(key.group, key.count).map((name) => access.use(name));
+  }
+
+  /** Returns false if a stream of this name has other partitions now. This object then appends nothing, because keys would lose their order. */
+  compare({ count, keyLevels }: Partition): boolean {
+    this.#isReplaced ||= count !== this.#key.count || keyLevels !== this.#key.keyLevels;
+    return !this.#isReplaced;
+  }
+
+  async append(value: unknown, options: AppendOptions = {}): Promise<AppendReceipt> {
+    checkAppendOptions(options);
+    const { topic = `/stream/${this.name}`, key, expect } = options;
+    if (this.#isReplaced) {
+      throw new ClusterError('not-found', `stream ${this.name} was removed and has other partitions now: open it again`);
+    }
+    if (key !== undefined && expect !== undefined) {
+      const why = `a key can bring the records of a topic to several partitions of ${this.name}`;
+      throw new ClusterError('invalid-options', `expect: give it without key, because ${why}`);
+    }
+    const partition =
+      key === undefined ? findTopicPartition(normalizeTopic(topic), this.#key) : findKeyPartition(key, this.#key.count);
+    const stream = must(this.#partitions[partition], 'the partition of a key');
+    return { ...(await stream.append(value, { ...options, topic })), partition };
+  }
+
+  read({ partition, ...options }: ReadOptions = {}): StreamReading {
+    if (partition !== undefined) checkInteger('partition', partition, 0, this.#key.count - 1);
+    else if (options.after === undefined) checkNoSequence(this.name, options.from);
+    else throw sequenceError(this.name, 'after');
+    // It throws for wrong options, and reads nothing yet.
+    this.#partitions[0]?.read(options);
+    const chosen = [...this.#partitions.entries()].filter(([index]) => index === (partition ?? index));
+    return readPartitions(chosen, options, this.#parts);
+  }
+
+  consumer(name: string, options: ConsumerOptions = {}): StreamConsumer {
+    const partitions = this.#partitions.map((stream) => stream.consumer(name, options));
+    checkNoSequence(this.name, options.from);
+    const { ackWaitMs } = toRules(toSettings(options));
+    return new PartitionedConsumer(name, { stream: this.name, partitions, ackWaitMs, clock: this.#parts.clock });
+  }
+
+  async info(): Promise<StreamInfo> {
+    const info = await this.sum();
+    if (info.definition.partitions === undefined) throw new ClusterError('not-found', `there is no stream ${this.name}`);
+    return info;
+  }
+
+  /** Like `info`, but it also answers for a stream that was removed. */
+  async sum(): Promise<StreamInfo> {
+    return sumStreams(this.name, await Promise.all(this.#partitions.map(({ name }) => this.#access.infoOf(name))));
+  }
+}
