@@ -14,6 +14,8 @@ export interface NodeSetup {
   readonly mqttPort: number;
   readonly data: string;
   readonly hasHistory: boolean;
+  /** Of the history and of the stream. */
+  readonly partitions: number;
 }
 
 const plant = `
@@ -36,7 +38,7 @@ topics: [/device/*/*/message/property/report]
 `;
 
 export const roles: Roles = {
-  node: async ({ index, ports, mqttPort, data, hasHistory }: NodeSetup): Promise<Actor> => {
+  node: async ({ index, ports, mqttPort, data, hasHistory, partitions }: NodeSetup): Promise<Actor> => {
     const scalebus = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
     const seeds = ports.map((port) => `127.0.0.1:${port}`);
     const cluster =
@@ -46,14 +48,14 @@ export const roles: Roles = {
       port: ports[index] ?? 0,
       seeds,
       data,
-      history: hasHistory,
+      history: hasHistory && { partitions },
       ...cluster,
     });
     await node.start();
     await scalebus.createMqttBroker(node, { listen: `127.0.0.1:${mqttPort}`, devices: true }).start();
     await node.startup.whenReady();
     const verbs = {
-      apply: () => apply(node),
+      apply: () => apply(node, partitions === 1 ? plant : `${plant}partitions: ${partitions}\nkeyLevels: 3\n`),
       leave: () => node.stop(),
       home: async () => (await (await node.streams.open('reports')).info()).home,
       liveBytes,
@@ -77,8 +79,8 @@ function liveBytes(): number {
   return heapUsed + external;
 }
 
-async function apply({ resources }: Scalebus.ClusterNode): Promise<void> {
-  const { revision } = await resources.apply([{ file: 'plant.yaml', text: plant }]);
+async function apply({ resources }: Scalebus.ClusterNode, text: string): Promise<void> {
+  const { revision } = await resources.apply([{ file: 'plant.yaml', text }]);
   const late = (await resources.wait(revision, 50_000)).filter(({ state }) => state !== 'ready');
   if (late.length > 0) throw new Error(`the plant is not ready: ${JSON.stringify(late)}`);
 }

@@ -1,4 +1,4 @@
-/** Which partition of an embedded history has a device, and how many a stored one has (decision 124). */
+/** Which partition of an embedded history has a device, and how many a stored one has (decision 125). */
 import { ClusterError } from '../../../core/errors.js';
 import { findTopicPartition } from '../../../core/partition.js';
 import { busRootOf, toOwnName } from '../../../core/tenant-names.js';
@@ -37,8 +37,10 @@ export function listStoredCounts({ parts: { directory } }: NodeStreams): Readonl
   const found = [...directory.names()].flatMap((stream) => {
     const name = readStreamName(stream);
     if (name === undefined || !/^(?:inbox|commits|young|days|hours)$/.test(name.part)) return [];
-    const { createdMs = 0, definition } = directory.find(stream) ?? {};
-    return [{ history: name.history, count: name.count ?? definition?.partition?.count ?? 1, createdMs }];
+    const whole = `history.${name.history}.${name.part}`;
+    const count = stream === whole ? 1 : (name.count ?? directory.findPartitions(whole)[0]?.partition.count ?? 1);
+    const createdMs = directory.find(stream)?.createdMs ?? 0;
+    return [{ history: name.history, count, createdMs }];
   });
   const newestFirst = found.toSorted((one, other) => other.createdMs - one.createdMs);
   return new Map(newestFirst.map(({ history, count }) => [history, count]));
