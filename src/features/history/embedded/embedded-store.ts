@@ -171,7 +171,7 @@ export class EmbeddedStore implements HistoryStore {
     const node = findLeader();
     if (node === self) return seat.leader?.expectDevices(names);
     try {
-      return await client.expectDevices(names, { node, instanceId: streams.history, timeoutMs: expectMs });
+      return await client.expectDevices(names, { node, instanceId: streams.id, timeoutMs: expectMs });
     } catch (error) {
       logger.debug('the devices of a write were not checked', { history: streams.history, error });
       return undefined;
@@ -227,7 +227,7 @@ export class EmbeddedStore implements HistoryStore {
       for (let hasBegun = false; ;) {
         try {
           const node = findLeader();
-          const options = { node, instanceId: streams.history, signal: abort.signal, timeoutMs: Infinity };
+          const options = { node, instanceId: streams.id, signal: abort.signal, timeoutMs: Infinity };
           for await (const item of node === self ? here(await seat.find()) : there(options)) {
             hasBegun = true;
             yield item;

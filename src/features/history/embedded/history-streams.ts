@@ -42,8 +42,10 @@ const startMs = 10_000;
 /** The streams of one embedded history or of one partition, wherever they live. */
 export class HistoryStreams {
   readonly streams: NodeStreams;
-  /** The name in messages and in calls of the leader, such as `meters` or `meters/part-0`. */
+  /** The name in messages, such as `meters` or `meters/part-0`. */
   readonly history: string;
+  /** The id with which nodes serve its leader. No name of a history begins like that of a partition. */
+  readonly id: string;
   readonly partition: HistoryPartition | undefined;
   readonly #name: string;
   #inbox = usual;
@@ -51,6 +53,7 @@ export class HistoryStreams {
   constructor(streams: NodeStreams, history: string, partition?: HistoryPartition) {
     this.streams = streams;
     this.history = partition === undefined ? history : `${history}/part-${partition.index}`;
+    this.id = partition === undefined ? history : `part-${partition.index}.${history}`;
     this.partition = partition;
     this.#name = history;
   }

@@ -20,7 +20,7 @@ export async function readHeadrooms(
   const ask = async (node: string): Promise<DiskHeadroom | undefined> => {
     if (node === host.name) return host.storage?.readHeadroom?.();
     // The work does not end with the call of `compact` that has begun it.
-    return outsideCalls(() => client.readRoom(undefined, { node, instanceId: history, timeoutMs: answerMs }));
+    return outsideCalls(() => client.readRoom(undefined, { node, instanceId: streams.id, timeoutMs: answerMs }));
   };
   const headrooms = streams.findReplicas().map(async (node) => {
     try {

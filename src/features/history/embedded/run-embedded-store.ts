@@ -39,7 +39,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings, partition?: 
   const { rpc } = host.clusterParts;
   const running = await host.use(streamsFeature);
   const streams = new HistoryStreams(running.streams, settings.name, partition);
-  const [name, count] = [streams.history, partition?.count ?? 1];
+  const [name, count] = [streams.id, partition?.count ?? 1];
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(leaderContract);
