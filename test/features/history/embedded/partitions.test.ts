@@ -124,7 +124,7 @@ async function live(partitions: number): Promise<unknown[]> {
     // No two devices have a summary of the same property and time, so all can be moved.
     const ownMs = timeMs + devices.indexOf(device);
     const properties = { x: random.below(1000) / 7, on: n % 2 === 0 };
-    if (n % 3 === 0) await site.ask(history.write([{ device, timeMs: ownMs, properties }]));
+    if (n % 3 === 0 && timeMs > site.todayMs + 6 * dayMs) await site.ask(history.write([{ device, timeMs: ownMs, properties }]));
     else bus.publish(n % 3 === 1 ? `/device/${path}/message/property/report` : `/history/${path}`, { timeMs: ownMs, properties });
     bus.publish(`/device/${path}/message/event/door`, { timeMs, data: n });
     if (n % 4 === 0) bus.publish(`/scalebus/history/${path}/command`, { timeMs, name: 'stop', value: { n } });
@@ -161,7 +161,8 @@ describe('an embedded history with partitions', function partitions() {
     await site.ask(site.history.compact());
     await site.ask(site.history.move({ device: one, target: two }));
     assert.deepEqual(await site.count({ to: site.todayMs + 2.5 * hourMs }), { [two]: 3 });
-    await site.write([two], 3);
+    site.node('a').bus.publish(`/history/${two}`, { timeMs: site.todayMs + 3 * hourMs, properties: { n: 3 } });
+    await site.pass(1000);
     await site.ask(site.history.compact());
     assert.deepEqual(await site.count(), { [two]: 4 });
   });
@@ -281,7 +282,7 @@ describe('an embedded history with partitions', function partitions() {
       assert.rejects(plant.commit(`{ kind: history, name: all, ${fields} }`), message);
     await refuse('partitions: 3', /stored with partitions: 2, and cannot get 3/);
     await refuse('partitions: 2, inboxMax: 100MiB', /64MiB for each of the 2 partitions/);
-    await refuse("partitions: 2, database: { type: postgresql, url: 'postgresql://db/x' }", /partitions: a database/);
+    await refuse("partitions: 2, database: { type: postgresql, server: 'postgres://localhost/x' }", /partitions: a database/);
     await refuse('partitions: 33', /partitions/);
   });
 
@@ -318,10 +319,10 @@ describe('an embedded history with partitions', function partitions() {
       const logs = new Set<string>();
       for (const name of plant.running) {
         const storage = must(hostOf(plant.node(name)).storage, 'a data folder');
-        for (const log of await plant.settle(storage.logs.list())) if (log.startsWith('stream/history')) logs.add(log);
+        for (const log of await plant.settle(storage.logs.list())) if (log.includes('history.')) logs.add(log);
       }
       assert.deepEqual([...logs].filter((log) => log.includes('.all.')), []);
-      assert.equal(logs.size, 10);
+      assert.equal(logs.size, 10, [...logs].join());
     });
   }
 
