@@ -17,7 +17,12 @@ import {
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
 import { groupAcksCapability } from '../cluster/bus/lanes/lane-load.js';
 import { clockCapability } from '../host/clock-watch.js';
-import { copiesCapability, folderCapability, objectHeadersCapability, partitionsCapability } from '../host/member-traits.js';
+import {
+  copiesCapability,
+  folderCapability,
+  objectHeadersCapability,
+  partitionsCapability,
+} from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
 import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/placement-rows.js';
 import { traceCapability } from '../cluster/rpc/call-metadata.js';

@@ -4,7 +4,10 @@ import { findKeyPartition, findTopicPartition } from '../../src/core/partition.j
 describe('the partition of a key', () => {
   it('is the same in every release', () => {
     const keys = ['', 'anna', '/device/boiler/b1', 'größe'];
-    assert.deepEqual(keys.map((key) => findKeyPartition(key, 64)), [11, 13, 44, 31]);
+    assert.deepEqual(
+      keys.map((key) => findKeyPartition(key, 64)),
+      [11, 13, 44, 31],
+    );
   });
 
   it('is that of the first levels of a topic, behind the root of a tenant', () => {

@@ -494,7 +494,8 @@ export class NodeStreams implements Streams {
   async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
     if (definition.sources === undefined) return;
     for (const { stream, edge } of definition.sources) {
-      if (edge === undefined && this.partitions.find(stream).length > 0) throw partitionedError('invalid-options', stream);
+      if (edge === undefined && this.partitions.find(stream).length > 0)
+        throw partitionedError('invalid-options', stream);
     }
     await this.#parts.checkSources?.(name, definition);
   }

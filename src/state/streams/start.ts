@@ -184,7 +184,10 @@ function createStreams(
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
   const isSilent = (node: string): boolean => links.watch.measureUnansweredMs(node) > 0;
   const asks = { isSilent, isGivenUp, findListedNode: findListed, findHost, servers, hasStartingPeer, checkSources };
-  const more = { heapLimitBytes: environment.readHeap?.().limitBytes, findEarlierMember: () => findEarlierMember(host) };
+  const more = {
+    heapLimitBytes: environment.readHeap?.().limitBytes,
+    findEarlierMember: () => findEarlierMember(host),
+  };
   const streams = new NodeStreams({ ...shared, ...asks, ...more, decoder, local, scheduler, contexts, metrics });
   return streams;
 }

@@ -25,7 +25,12 @@ export function checkTenantPatterns(topics: readonly string[] = []): void {
 const streamsMax = 200;
 
 /** Throws `too-large` unless the tenant has this stream, or capacity for it. A stream outlives its document, so the limit of resources is not enough. Each partition counts. */
-export function checkTenantStreamCount(name: string, tenant: string, names: ReadonlySet<string>, partitions?: number): void {
+export function checkTenantStreamCount(
+  name: string,
+  tenant: string,
+  names: ReadonlySet<string>,
+  partitions?: number,
+): void {
   const added = (partitions === undefined ? [name] : listPartitions(name, partitions)).filter((one) => !names.has(one));
   const count = [...names].filter((one) => findTenant(one) === tenant).length;
   if (added.length === 0 || count + added.length <= streamsMax) return;

@@ -45,7 +45,12 @@ export class ConsumedEvent implements Delivery {
    * Keeps an event that the program has not seen yet from using up its attempts, until the result is called or `maxMs` have passed. If the event is
    * not taken then, another member gets it.
    */
-  static hold(event: StreamEvent, clock: Clock, renewMs: number, maxMs: number): (isTaken: boolean) => Promise<void> | undefined {
+  static hold(
+    event: StreamEvent,
+    clock: Clock,
+    renewMs: number,
+    maxMs: number,
+  ): (isTaken: boolean) => Promise<void> | undefined {
     assert(#session in event, 'a consumer gives events that can be settled');
     const { sequence } = event;
     const untilMs = clock.now() + maxMs;

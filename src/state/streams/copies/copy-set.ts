@@ -155,7 +155,7 @@ export class CopySet {
       // A leader without free space would hand the stream back.
       await peer(move.to).tryDisk({ stream, id, needsRoom: true });
       await this.checkEntry();
-      this.#move = move;
+      if (!this.#isLeaving) this.#move = move;
     } catch (error) {
       logger.debug('a stream cannot move to its replica', { stream, error });
     }
@@ -261,7 +261,8 @@ export class CopySet {
   #findKept(): readonly Copy[] {
     const complete = this.#complete;
     const staying = this.#staying.filter((copy) => !this.#isSpared(copy));
-    const rank = ({ name }: Copy): number => (this.#wishes.nodes.includes(name) ? 0 : name === this.#move?.from ? 2 : 1);
+    const rank = ({ name }: Copy): number =>
+      this.#wishes.nodes.includes(name) ? 0 : name === this.#move?.from ? 2 : 1;
     const spread = this.#choice.spread(staying.length > 0 ? staying : complete);
     return spread.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.#wanted);
   }

@@ -54,7 +54,10 @@ export class PartitionedStream implements EventStream {
     checkAppendOptions(options);
     const { topic = `/stream/${this.name}`, key, expect } = options;
     if (this.#isReplaced) {
-      throw new ClusterError('not-found', `stream ${this.name} was removed and has other partitions now: open it again`);
+      throw new ClusterError(
+        'not-found',
+        `stream ${this.name} was removed and has other partitions now: open it again`,
+      );
     }
     if (key !== undefined && expect !== undefined) {
       const why = `a key can bring the records of a topic to several partitions of ${this.name}`;
@@ -85,7 +88,8 @@ export class PartitionedStream implements EventStream {
 
   async info(): Promise<StreamInfo> {
     const info = await this.sum();
-    if (info.definition.partitions === undefined) throw new ClusterError('not-found', `there is no stream ${this.name}`);
+    if (info.definition.partitions === undefined)
+      throw new ClusterError('not-found', `there is no stream ${this.name}`);
     return info;
   }
 

@@ -6,16 +6,18 @@ import { findPartitionMove } from '../../../../src/state/streams/machine/partiti
 /** The first letter of a node is its zone. */
 const zoneOf = (node: string): string => node.charAt(0);
 
-/** Makes all moves, and returns their number. The first replica of a partition is its leader. */
+/** Makes all moves, and returns how many have copied records. The first replica of a partition is its leader. */
 function spread(all: string[][], nodes: readonly string[], domains = [zoneOf]): number {
-  for (let count = 0; count < 1000; count += 1) {
+  for (let [count, copied] = [0, 0]; count < 1000; count += 1) {
     const places = all.map(([leader = '', ...followers]) => ({ leader, followers, heirs: followers }));
     const move = findPartitionMove(places, nodes, domains);
-    if (move === undefined) return count;
+    if (move === undefined) return copied;
     const { index, from, to } = move;
+    if (from !== undefined) copied += 1;
     const before = must(all[index], 'a partition');
     assert.equal(before.includes(to), from === undefined);
-    all[index] = from === undefined ? [to, ...before.filter((one) => one !== to)] : before.with(before.indexOf(from), to);
+    all[index] =
+      from === undefined ? [to, ...before.filter((one) => one !== to)] : before.with(before.indexOf(from), to);
   }
   return assert.fail('the moves do not end');
 }
@@ -37,15 +39,20 @@ describe('the moves of partitions', () => {
         return [...names];
       });
       spread(all, nodes);
-      assert.ok(measureGap(all.map(([leader]) => leader), nodes) <= 1, `leaders with seed ${seed}`);
+      assert.ok(
+        measureGap(
+          all.map(([leader]) => leader),
+          nodes,
+        ) <= 1,
+        `leaders with seed ${seed}`,
+      );
       assert.ok(measureGap(all.flat(), nodes) <= 2, `replicas with seed ${seed}`);
     }
   });
 
   it('copy only what a new node gets', () => {
     const all = Array.from({ length: 12 }, (_, at) => [...'abcab'].slice(at % 3, (at % 3) + 3));
-    // 9 of the 36 replicas, and 3 of the 12 leaders.
-    assert.equal(spread(all, [...'abcd']), 9 + 3);
+    assert.equal(spread(all, [...'abcd']), 36 / 4);
   });
 
   it('keep a replica in each zone', () => {
@@ -53,7 +60,13 @@ describe('the moves of partitions', () => {
     const all = Array.from({ length: 12 }, () => ['x1', 'y1', 'z1']);
     spread(all, nodes);
     assert.deepEqual(new Set(all.map((names) => names.map(zoneOf).toSorted().join(''))), new Set(['xyz']));
-    assert.equal(measureGap(all.map(([leader]) => leader), nodes), 0);
+    assert.equal(
+      measureGap(
+        all.map(([leader]) => leader),
+        nodes,
+      ),
+      0,
+    );
   });
 
   it('give nothing to a node that is left out, and no leader to a follower that is no heir', () => {

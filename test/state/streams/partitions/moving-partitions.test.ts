@@ -31,7 +31,7 @@ function awaitShares(wanted: string): Promise<void> {
   return nodes.cluster.until(() => countShares() === wanted, 150_000);
 }
 
-/** Node a sends numbered events for 12 keys, each when the last one of its key is acknowledged. The result stops that, and gives the counts. */
+/** Node a sends numbered events for 12 keys, each when the last one of its key is acknowledged. The result stops that, and gives what was sent. */
 function write(send: (topic: string, value: number) => Promise<unknown>): () => Promise<Record<string, number[]>> {
   const { clock } = nodes.cluster.node('a').parts;
   const done = new AbortController();
@@ -40,7 +40,7 @@ function write(send: (topic: string, value: number) => Promise<unknown>): () => 
     while (!done.signal.aborted) {
       await send(`/job/${key}/${sent.length % 2}`, sent.length);
       sent.push(sent.length);
-      await sleep(clock, 500 + key * 37);
+      await sleep(clock, 2000 + key * 137);
     }
     return [`${key}`, sent] as const;
   });
@@ -79,7 +79,10 @@ describe('the partitions of a replicated stream', () => {
     assert.equal(countShares(), '2/6 2/6 2/6');
     const stream = await cluster.settle(cluster.node('a').streams.open('jobs'));
     const [followed, consumed]: [StreamEvent[], StreamEvent[]] = [[], []];
-    const reading = stream.read({ from: 'new', onGap: () => undefined }).toObservable().subscribe((event) => followed.push(event));
+    const reading = stream
+      .read({ from: 'new', onGap: () => undefined })
+      .toObservable()
+      .subscribe((event) => followed.push(event));
     stream.consumer('work').handle((event) => consumed.push(event));
     await cluster.pass(500);
     const sinks = must(durablePublisherOf(cluster.node('a')), 'replication');

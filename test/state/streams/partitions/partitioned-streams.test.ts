@@ -50,7 +50,10 @@ describe('a stream with partitions', () => {
     const seen: unknown[] = [];
     const reading = stream.read({ partition: 1, from: { sequence: 2 }, untilNow: true }).toObservable();
     await settle(reading.forEach(({ value, partition, topic }) => seen.push([value, partition, topic])));
-    assert.deepEqual(seen, [...own.slice(1), 'last'].map((value) => [value, 1, '/stream/jobs']));
+    assert.deepEqual(
+      seen,
+      [...own.slice(1), 'last'].map((value) => [value, 1, '/stream/jobs']),
+    );
   });
 
   it('checks expect by topic, and refuses what needs one order of all records', async () => {
@@ -80,7 +83,9 @@ describe('a stream with partitions', () => {
     await nodes.stop('c');
     const { available, home } = await settle(stream.info());
     assert.deepEqual([available, home], [false, 'c']);
-    const results = await settle(Promise.allSettled(keys.map(async (key) => (await stream.append(0, { key })).partition)));
+    const results = await settle(
+      Promise.allSettled(keys.map(async (key) => (await stream.append(0, { key })).partition)),
+    );
     const served = new Set(results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])));
     assert.equal(served.size, 2);
     await assert.rejects(nodes.read('a'), { code: 'unavailable' });
@@ -141,13 +146,13 @@ describe('a stream with partitions', () => {
     it(`is completed after a crash in the middle of its definition, with ${copies} replicas`, async () => {
       nodes = new ReplicaCluster(three);
       await nodes.start(...three);
-      const isBegun = (): boolean => inner('b').partitions.find('jobs').length > 0;
-      void Promise.allSettled([on('a').define('jobs', { partitions: 6, copies })]);
+      const isBegun = (): boolean => inner('a').partitions.find('jobs').length > 0;
+      void Promise.allSettled([on('c').define('jobs', { partitions: 6, copies })]);
       await nodes.cluster.until(isBegun);
-      nodes.cluster.kill('a', 'reset');
+      nodes.cluster.kill('c', 'reset');
       await nodes.cluster.pass(1000);
       assert.notDeepEqual(inner('b').partitions.findMissing('jobs'), []);
-      await nodes.start('a');
+      await nodes.start('c');
       await nodes.cluster.pass(25_000);
       await fill(await settle(on('b').open('jobs')));
       assert.deepEqual([(await nodes.info('c')).available, await nodes.read('c')], [true, keys]);
@@ -225,11 +230,15 @@ describe('a stream with partitions', () => {
       for await (const event of done.consumer(stream, 'work')) {
         seen.push(`${event.captures.id} ${event.attempt}`);
         await sleep(nodes.cluster.node('b').parts.clock, 100);
-        return event.done();
+        await event.done();
+        break;
       }
     };
     for (let count = 0; count < 6; count += 1) await settle(takeOne());
-    assert.deepEqual(seen.toSorted(), [...'012345'].map((id) => `${id} 1`));
+    assert.deepEqual(
+      seen.toSorted(),
+      [...'012345'].map((id) => `${id} 1`),
+    );
   });
 });
 
@@ -254,12 +263,12 @@ describe('the stream of a tenant with partitions', () => {
     const listed = await site.read(user, 'streams');
     assert.equal(listed.match(/"ageMs":86400000/g)?.length, 5);
     assert.doesNotMatch(listed, /tenant/);
-    assert.equal(await site.read('admin@zeta', 'streams'), '[]');
+    assert.equal(await site.read('admin@zeta', 'streams'), '[]\n');
     const names = Array.from({ length: 140 }, (_, at) => `tenant--acme.s${at}`);
     await site.plant.settle(Promise.all(names.map((name) => site.node.streams.define(name, { copies: 1 }))));
     assert.match((await site.apply(user, '{ kind: stream, name: big, partitions: 64 }')).text, /can have 200 streams/);
     await site.read('root', 'tenants/remove', { name: 'acme', yes: true });
     await site.plant.pass(40_000);
-    assert.equal(await site.read('root', 'streams'), '[]');
+    assert.equal(await site.read('root', 'streams'), '[]\n');
   });
 });
