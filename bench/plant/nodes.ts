@@ -25,13 +25,24 @@ const settlePollMs = 250;
 
 /** The crew ends them. */
 export async function startNodes(
-  { count, hasHistory, partitions = 1 }: { readonly count: number; readonly hasHistory: boolean; readonly partitions?: number },
+  {
+    count,
+    hasHistory,
+    partitions = 1,
+  }: { readonly count: number; readonly hasHistory: boolean; readonly partitions?: number },
   { crew, folder }: { readonly crew: Crew; readonly folder: string },
 ): Promise<Nodes> {
   const [ports, mqttPorts] = [await freePorts(count), await freePorts(count)];
   const add = async (index: number): Promise<Agent> => {
     const name = `n${index}`;
-    const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name), hasHistory, partitions };
+    const options: NodeSetup = {
+      index,
+      ports,
+      mqttPort: mqttPorts[index] ?? 0,
+      data: join(folder, name),
+      hasHistory,
+      partitions,
+    };
     const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
     return (await crew.add(spec)).agent;
   };

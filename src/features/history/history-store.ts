@@ -83,7 +83,11 @@ export interface HistoryStore {
    * Called before a question, whose lists get the result as `promised`. Such a list MUST have all that was called complete, or reject
    * with `unavailable`. `devices` is given if the question reads no others.
    */
-  catchUp(range: Pick<StoreRange, 'fromMs' | 'toMs'>, cancel: CancelToken, devices?: readonly string[]): Promise<StoreCompleteness>;
+  catchUp(
+    range: Pick<StoreRange, 'fromMs' | 'toMs'>,
+    cancel: CancelToken,
+    devices?: readonly string[],
+  ): Promise<StoreCompleteness>;
   /** The names of the devices that have a history, also of those that the directory has forgotten. Sorted. */
   listDevices(
     product: string | undefined,

@@ -45,7 +45,10 @@ export const documentKinds: Record<string, DocumentKind> = {
   },
 };
 
-async function checkStreams(host: FeatureHost, { name, tenant, settings: { partitions } }: HistoryDefinition): Promise<void> {
+async function checkStreams(
+  host: FeatureHost,
+  { name, tenant, settings: { partitions } }: HistoryDefinition,
+): Promise<void> {
   const running = await host.use(streams);
   checkPartitionCount(running.streams, name, partitions);
   const stored = listStoredCounts(running.streams);

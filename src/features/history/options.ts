@@ -51,8 +51,13 @@ export function findSummariesFault({ keepMs, keepSummariesMs }: Resolved<typeof 
 }
 
 /** Says what to give if the inbox is too small for its partitions. */
-export function findInboxFault({ inboxBytesMax = usualInboxBytes, partitions = 1 }: Resolved<typeof historyFields>): string | undefined {
-  return inboxBytesMax < partitions * inboxBytesMin ? `give at least 64MiB for each of the ${partitions} partitions` : undefined;
+export function findInboxFault({
+  inboxBytesMax = usualInboxBytes,
+  partitions = 1,
+}: Resolved<typeof historyFields>): string | undefined {
+  return inboxBytesMax < partitions * inboxBytesMin
+    ? `give at least 64MiB for each of the ${partitions} partitions`
+    : undefined;
 }
 
 /** A bare number is refused, because seconds that are read as milliseconds would delete readings early. */

@@ -326,7 +326,10 @@ export class Compactor {
     const { streams } = partitionAt(index);
     const { manifest } = await Ledger.load(streams, clock);
     if (manifest.rank !== rank) {
-      throw new ClusterError('overloaded', `history ${streams.history} has another leader, so nothing was moved: try again`);
+      throw new ClusterError(
+        'overloaded',
+        `history ${streams.history} has another leader, so nothing was moved: try again`,
+      );
     }
     const pages = new PageStore({
       streams,

@@ -191,7 +191,10 @@ export class HistoryLeader {
     const { next } = await streams.checkedEnds('inbox');
     // Partitions that move devices to each other would wait for each other.
     if (rewrite.from !== undefined && this.#movesOut > 0) {
-      throw new ClusterError('overloaded', `history ${streams.history} moves another device, so nothing was moved: try again`);
+      throw new ClusterError(
+        'overloaded',
+        `history ${streams.history} moves another device, so nothing was moved: try again`,
+      );
     }
     const movesOut = rewrite.to === undefined ? 0 : 1;
     this.#movesOut += movesOut;

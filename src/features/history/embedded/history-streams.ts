@@ -73,7 +73,10 @@ export class HistoryStreams {
 
   /** Lets the other streams of a partition follow its inbox to this node, until the result is called. */
   wishForLeaders(): Unlisten {
-    const parts = this.partition === undefined || this.streams.local === undefined ? [] : historyParts.filter((part) => part !== 'inbox');
+    const parts =
+      this.partition === undefined || this.streams.local === undefined
+        ? []
+        : historyParts.filter((part) => part !== 'inbox');
     const ends = parts.map((part) => this.streams.parts.directory.wishForLeader(this.nameOf(part)));
     return () => {
       for (const end of ends) end();
@@ -89,7 +92,8 @@ export class HistoryStreams {
     const base = { ...usual, ...(this.partition && { ...deviceKey, partitions: this.partition.count }) };
     this.#inbox = topics.length === 0 ? base : { ...base, retention, topics, sources: all };
     const { streams } = this;
-    const isOther = streams.definitionOf(this.nameOf('inbox')) !== undefined && !streams.hasDefinition(name, this.#inbox);
+    const isOther =
+      streams.definitionOf(this.nameOf('inbox')) !== undefined && !streams.hasDefinition(name, this.#inbox);
     await (isOther ? streams.update(name, this.#inbox) : streams.join(name, this.#inbox));
   }
 

@@ -55,7 +55,10 @@ export function checkGoneDays({ view, nowMs, keepMs }: JobParts, { goneBeforeDay
     space === 'readings' && first.day < goneBeforeDay && (shelf === 'young' || isStillKept);
   if (goneBeforeDay <= view.manifest.goneBeforeDay || !view.manifest.tables.some(isNeeded)) return;
   const why = `only the partition of the target has single readings before ${timeToText(goneBeforeDay * dayMs)}`;
-  throw new ClusterError('overloaded', `${why}, so nothing was moved: try again when they are deleted, or export and import`);
+  throw new ClusterError(
+    'overloaded',
+    `${why}, so nothing was moved: try again when they are deleted, or export and import`,
+  );
 }
 
 /** Writes the tables for a commit with the next rank. No flush and no job may run meanwhile. */
@@ -70,7 +73,10 @@ export class DeviceRewriter {
     const { source, target } = rewrite;
     this.#rewrite = rewrite;
     this.#parts = parts;
-    this.#inputs = [...(source === undefined ? [] : [{ device: source, view: sourceView }]), { device: target, view: parts.view }];
+    this.#inputs = [
+      ...(source === undefined ? [] : [{ device: source, view: sourceView }]),
+      { device: target, view: parts.view },
+    ];
   }
 
   /** Rejects with `invalid-options` if the range cuts an hour of which only the summary is left, or if two such summaries overlap. */
@@ -136,9 +142,7 @@ export class DeviceRewriter {
       const { device, view } = input;
       const { goneBeforeDay, goneRank = 0 } = view.manifest;
       const aboveRank = shelf === 'days' && day < goneBeforeDay ? goneRank : -1;
-      const cursors = openCursors(input, 'readings', shelf, day).filter(
-        ({ table }) => (table?.rank ?? 0) > aboveRank,
-      );
+      const cursors = openCursors(input, 'readings', shelf, day).filter(({ table }) => (table?.rank ?? 0) > aboveRank);
       layers.push(...(await view.readingLayers(cursors, { day, device })));
     }
     for await (const columns of evenPieces(readingsShape, mergeLayers(readingsShape, layers, pause))) {
@@ -166,7 +170,10 @@ export class DeviceRewriter {
   async #findHours(day: number): Promise<readonly Uint8Array[]> {
     const blocks: Uint8Array[] = [];
     for (const input of this.#inputs) {
-      const block = await input.view.findHours(openCursors(input, 'hours', 'hours', day), { day, device: input.device });
+      const block = await input.view.findHours(openCursors(input, 'hours', 'hours', day), {
+        day,
+        device: input.device,
+      });
       if (block !== undefined) blocks.push(block.bytes);
     }
     return blocks;

@@ -29,11 +29,19 @@ export interface RunningEmbeddedStore {
 interface PartitionParts extends HistoryPartition, Pick<LeaderParts, 'metrics' | 'partitionAt'> {}
 
 /** Defines the inbox, and lets this node lead the history while it is the leader of the inbox. */
-export function runEmbeddedStore(host: FeatureHost, settings: EmbeddedSettings, partition?: PartitionParts): Promise<RunningEmbeddedStore> {
+export function runEmbeddedStore(
+  host: FeatureHost,
+  settings: EmbeddedSettings,
+  partition?: PartitionParts,
+): Promise<RunningEmbeddedStore> {
   return outsideCalls(() => start(host, settings, partition));
 }
 
-async function start(host: FeatureHost, settings: EmbeddedSettings, partition?: PartitionParts): Promise<RunningEmbeddedStore> {
+async function start(
+  host: FeatureHost,
+  settings: EmbeddedSettings,
+  partition?: PartitionParts,
+): Promise<RunningEmbeddedStore> {
   const { topics, sources = [], keepMs, keepSummariesMs, inboxBytesMax, take } = settings;
   const { clock, logger, metrics, readHeap } = host.environment;
   const { rpc } = host.clusterParts;

@@ -1,4 +1,9 @@
-import { neverCancelled, runSimHistory, runSimPartitions, smallSizes } from '../../../../src/features/history/sim/sim-history.js';
+import {
+  neverCancelled,
+  runSimHistory,
+  runSimPartitions,
+  smallSizes,
+} from '../../../../src/features/history/sim/sim-history.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { describeHistoryStore } from '../store-contract.js';

@@ -64,7 +64,9 @@ class Site extends SimCluster {
   async listLeaders(count: number): Promise<string[]> {
     const { directory } = await hostOf(this.node(must(this.running[0], 'a node'))).use(streams);
     return Array.from({ length: count }, (_, index) => {
-      const names = [...directory.names()].filter((name) => new RegExp(`\\.(part-${index}|${index}-of-\\d)$`).test(name));
+      const names = [...directory.names()].filter((name) =>
+        new RegExp(`\\.(part-${index}|${index}-of-\\d)$`).test(name),
+      );
       assert.equal(names.length, 5);
       return [...new Set(names.map((name) => directory.find(name)?.home))].join('+');
     });
@@ -73,7 +75,7 @@ class Site extends SimCluster {
 
 async function listPages<Item>(site: Site, ask: (after: string) => Promise<HistoryPage<Item>>): Promise<unknown> {
   const pages: unknown[] = [];
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const { items, next }: HistoryPage<Item> = await site.ask(ask(after));
     pages.push({ items, next });
     after = next;
@@ -124,8 +126,13 @@ async function live(partitions: number): Promise<unknown[]> {
     // No two devices have a summary of the same property and time, so all can be moved.
     const ownMs = timeMs + devices.indexOf(device);
     const properties = { x: random.below(1000) / 7, on: n % 2 === 0 };
-    if (n % 3 === 0 && timeMs > site.todayMs + 6 * dayMs) await site.ask(history.write([{ device, timeMs: ownMs, properties }]));
-    else bus.publish(n % 3 === 1 ? `/device/${path}/message/property/report` : `/history/${path}`, { timeMs: ownMs, properties });
+    if (n % 3 === 0 && timeMs > site.todayMs + 6 * dayMs)
+      await site.ask(history.write([{ device, timeMs: ownMs, properties }]));
+    else
+      bus.publish(n % 3 === 1 ? `/device/${path}/message/property/report` : `/history/${path}`, {
+        timeMs: ownMs,
+        properties,
+      });
     bus.publish(`/device/${path}/message/event/door`, { timeMs, data: n });
     if (n % 4 === 0) bus.publish(`/scalebus/history/${path}/command`, { timeMs, name: 'stop', value: { n } });
     if (n % 9 === 0) bus.publish('/scalebus/history/alarm', { timeMs, name: 'hot', value: { n } });
@@ -258,7 +265,9 @@ describe('an embedded history with partitions', function partitions() {
       await site.write([one, two], 0);
       await site.ask(site.stop('a'));
       await site.add({ partitions: other });
-      const messages = concernsOf(site.node('a')).list().map(({ message }) => message);
+      const messages = concernsOf(site.node('a'))
+        .list()
+        .map(({ message }) => message);
       assert.match(messages.join(), new RegExp(`stored with partitions: ${stored}, .* export the readings`));
       await assert.rejects(site.count(), /does not run/);
       site.node('a').bus.publish(`/history/${two}`, { timeMs: site.todayMs + 1, properties: { n: 1 } });
@@ -282,7 +291,10 @@ describe('an embedded history with partitions', function partitions() {
       assert.rejects(plant.commit(`{ kind: history, name: all, ${fields} }`), message);
     await refuse('partitions: 3', /stored with partitions: 2, and cannot get 3/);
     await refuse('partitions: 2, inboxMax: 100MiB', /64MiB for each of the 2 partitions/);
-    await refuse("partitions: 2, database: { type: postgresql, server: 'postgres://localhost/x' }", /partitions: a database/);
+    await refuse(
+      "partitions: 2, database: { type: postgresql, server: 'postgres://localhost/x' }",
+      /partitions: a database/,
+    );
     await refuse('partitions: 33', /partitions/);
   });
 
@@ -321,7 +333,10 @@ describe('an embedded history with partitions', function partitions() {
         const storage = must(hostOf(plant.node(name)).storage, 'a data folder');
         for (const log of await plant.settle(storage.logs.list())) if (log.includes('history.')) logs.add(log);
       }
-      assert.deepEqual([...logs].filter((log) => log.includes('.all.')), []);
+      assert.deepEqual(
+        [...logs].filter((log) => log.includes('.all.')),
+        [],
+      );
       assert.equal(logs.size, 10, [...logs].join());
     });
   }
