@@ -2,7 +2,7 @@ import type { Resolved } from '../../config/field.js';
 import { read, readDocument } from '../../config/read.js';
 import { durationToText } from '../../config/units.js';
 import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
+import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import { findTenant, toClusterName, toOwnName } from '../../core/tenant-names.js';
 import type { ResourceDocument } from '../../host/resource-kind.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
@@ -78,6 +78,7 @@ function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
   const inboxFault = findInboxFault(given);
   if (inboxFault !== undefined) throw optionError('inboxMax', inboxFault, inboxBytesMax);
   const fault = findSummariesFault(given);
-  if (fault === undefined) return { keepMs, keepSummariesMs, inboxBytesMax, partitions: given.partitions ?? 1 };
+  if (fault === undefined)
+    return { keepMs, keepSummariesMs, inboxBytesMax, ...withoutUndefined({ partitions: given.partitions }) };
   throw optionError('keepSummaries', fault, durationToText(keepSummariesMs));
 }

@@ -47,7 +47,7 @@ export const documentKinds: Record<string, DocumentKind> = {
 
 async function checkStreams(
   host: FeatureHost,
-  { name, tenant, settings: { partitions } }: HistoryDefinition,
+  { name, tenant, settings: { partitions = 1 } }: HistoryDefinition,
 ): Promise<void> {
   const running = await host.use(streams);
   checkPartitionCount(running.streams, name, partitions);

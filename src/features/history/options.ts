@@ -91,5 +91,4 @@ export type NodeHistoryOption = Resolved<typeof historyField> | undefined;
 export interface HistorySettings extends Resolved<typeof historyFields> {
   readonly keepSummariesMs: number;
   readonly inboxBytesMax: number;
-  readonly partitions: number;
 }

@@ -11,7 +11,7 @@ export async function runStore(host: FeatureHost, context: StoreContext): Promis
     return (await import('./databases/run-database-store.js')).runDatabaseStore(host, context);
   }
   await stopCollectingEdges(host, context.name);
-  const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions);
+  const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
   const left = leftBridgesOf(host);
   await left.get(context.name)?.stop(true);
   left.delete(context.name);

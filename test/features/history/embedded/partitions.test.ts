@@ -114,7 +114,7 @@ async function askEverything(site: Site): Promise<unknown[]> {
 
 /** Sends the same readings and entries in every way that there is, corrects them, and asks after each step. */
 async function live(partitions: number): Promise<unknown[]> {
-  const options = { keep: '4d', partitions };
+  const options = { keep: '4d', partitions } as const;
   const [site, random] = [await new Site(1, ['a']).add(options), new SeededRandom(7)];
   const { bus, history } = site.node('a');
   site.setDay(9);
@@ -326,18 +326,18 @@ describe('an embedded history with partitions', function partitions() {
       for (const device of pumps) site.node.bus.publish(`/$tenant/acme/history/${device}`, report);
       await plant.pass(1000);
       assert.equal(JSON.parse(await site.read('admin@acme', 'readings')).items.length, pumps.length);
+      await site.loading(site.node.history.compact());
+      const countLogs = async (): Promise<number> => {
+        const stores = plant.running.map((name) => must(hostOf(plant.node(name)).storage, 'a data folder').logs);
+        const logs = await plant.settle(Promise.all(stores.map((store) => store.list())));
+        return logs.flat().filter((log) => log.includes('.all.')).length;
+      };
+      assert.ok((await countLogs()) >= 12);
       await site.read('root', 'tenants/remove', { name: 'acme', yes: true });
       await plant.pass(60_000);
-      const logs = new Set<string>();
-      for (const name of plant.running) {
-        const storage = must(hostOf(plant.node(name)).storage, 'a data folder');
-        for (const log of await plant.settle(storage.logs.list())) if (log.includes('history.')) logs.add(log);
-      }
-      assert.deepEqual(
-        [...logs].filter((log) => log.includes('.all.')),
-        [],
-      );
-      assert.equal(logs.size, 10, [...logs].join());
+      const names = (await plant.settle(site.node.streams.list())).map(({ name }) => name);
+      // The operator's history, whose name begins like those of the tenant, has an inbox and twice four other streams.
+      assert.deepEqual([await countLogs(), names.filter((name) => name.startsWith('history.')).length], [0, 9]);
     });
   }
 
