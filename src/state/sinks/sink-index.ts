@@ -63,9 +63,11 @@ function patternsOf({ patterns }: SinkEntry): readonly TopicPattern[] {
 }
 
 function toTopicSinks(values: readonly (SinkEntry | PartitionSinks)[], topic = ''): TopicSinks {
-  const sinks = values.flatMap((value) => {
-    return 'byIndex' in value ? (value.byIndex.get(findTopicPartition(topic, value.key)) ?? []) : value;
-  });
+  const sinks: SinkEntry[] = [];
+  for (const value of values) {
+    const sink = 'byIndex' in value ? value.byIndex.get(findTopicPartition(topic, value.key)) : value;
+    if (sink !== undefined) sinks.push(sink);
+  }
   return {
     sinks,
     groups: sinks.flatMap(({ group }) => group ?? []),

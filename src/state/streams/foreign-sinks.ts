@@ -84,9 +84,13 @@ export class ForeignSinks {
       this.#claims.delete(name);
       return;
     }
-    const partition = partitionOf(place?.definition ?? {});
+    this.#claim(name, patterns);
+  }
+
+  #claim(name: string, patterns: readonly string[]): void {
+    const partition = partitionOf(this.#directory.find(name)?.definition ?? {});
     const topics = JSON.stringify([patterns, partition]);
-    if (known?.topics === topics) return;
+    if (this.#claims.get(name)?.topics === topics) return;
     this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns, partition }) });
   }
 }

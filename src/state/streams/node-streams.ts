@@ -23,14 +23,17 @@ import { mergeSources } from './reading/merge-sources.js';
 import { ReadingCapacity } from './reading/reading-capacity.js';
 import { NodeStream } from './node-stream.js';
 import { PartitionedStream } from './partitions/partitioned-stream.js';
-import { chooseFirstLeader, PartitionedStreams } from './partitions/partitioned-streams.js';
+import { chooseFirstLeader, PartitionedStreams, type PartitionParts } from './partitions/partitioned-streams.js';
 import type { LocalStreamsParts, NodeStreamParts } from './stream-context.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 /** What the streams of a node are built on. */
 export interface NodeStreamsParts
-  extends Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isSilent'>, Pick<LocalStreamsParts, 'usualCopies'> {
+  extends
+    Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isSilent'>,
+    Pick<LocalStreamsParts, 'usualCopies'>,
+    Pick<PartitionParts, 'findEarlierMember'> {
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
@@ -44,8 +47,6 @@ export interface NodeStreamsParts
   readonly servers?: () => readonly string[];
   /** True while a member with a data folder does not serve its streams yet, and so cannot be asked. */
   readonly hasStartingPeer?: () => boolean;
-  /** A member whose release knows no partitions. */
-  readonly findEarlierMember?: () => string | undefined;
   /** True if all nodes that the registry lists for a strict stream are declared lost. */
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
   /** A node that the registry lists for a strict stream, and that is not declared lost. */
@@ -494,8 +495,9 @@ export class NodeStreams implements Streams {
   async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
     if (definition.sources === undefined) return;
     for (const { stream, edge } of definition.sources) {
-      if (edge === undefined && this.partitions.find(stream).length > 0)
+      if (edge === undefined && this.partitions.find(stream).length > 0) {
         throw partitionedError('invalid-options', stream);
+      }
     }
     await this.#parts.checkSources?.(name, definition);
   }

@@ -184,8 +184,8 @@ export const operations = [
       }),
       send: (input, { toValue }) => ({ ...input, value: toValue(input.value) }),
       show: ({ print }, { sequence, repeated, partition }) => {
-        const text = `stored ${repeated ? 'before ' : ''}as record ${sequence}${ofPartition(partition)}`;
-        print({ sequence, repeated, ...withoutUndefined({ partition }) }, text);
+        const line = `stored ${repeated ? 'before ' : ''}as record ${sequence}${ofPartition(partition)}`;
+        print({ sequence, repeated, ...withoutUndefined({ partition }) }, line);
       },
     },
     differs: '`topic` needs the right `publish`',

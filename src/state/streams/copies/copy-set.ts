@@ -262,7 +262,7 @@ export class CopySet {
     const complete = this.#complete;
     const staying = this.#staying.filter((copy) => !this.#isSpared(copy));
     const rank = ({ name }: Copy): number =>
-      this.#wishes.nodes.includes(name) ? 0 : name === this.#move?.from ? 2 : 1;
+      this.#wishes.nodes.includes(name) ? 0 : 1 + Number(name === this.#move?.from);
     const spread = this.#choice.spread(staying.length > 0 ? staying : complete);
     return spread.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.#wanted);
   }

@@ -8,8 +8,19 @@ import type { StreamDefinition } from '../api.js';
 import { isDiskError } from '../copies/disk-trouble.js';
 import { checkGroupName, checkPartitioned, checkSameKey } from '../definition.js';
 import { type KeptDefinition, partitionOf } from '../keeping.js';
-import type { NodeStreamsParts } from '../node-streams.js';
+import type { LocalStreams } from '../local-streams.js';
+import type { LocalStreamsParts } from '../stream-context.js';
 import type { PlacedPartition } from '../stream-directory.js';
+
+/** What the partitioned streams of a node are built on. */
+export interface PartitionParts extends Pick<
+  LocalStreamsParts,
+  'self' | 'edge' | 'directory' | 'clock' | 'logger' | 'concerns'
+> {
+  readonly local: LocalStreams | undefined;
+  /** A member whose release knows no partitions. */
+  readonly findEarlierMember?: () => string | undefined;
+}
 
 /** What a node does with one ordinary stream. */
 export interface SingleStreams {
@@ -28,14 +39,14 @@ const repairMs = 10_000;
  * says which others are missing. A removal first marks one partition and deletes that one last, so that its rest is never taken for a half-made stream.
  */
 export class PartitionedStreams {
-  readonly #parts: NodeStreamsParts;
+  readonly #parts: PartitionParts;
   readonly #single: SingleStreams;
   /** What clears the concern of each stream whose repair has failed. */
   readonly #concerns = new Map<string, () => void>();
   #unlisten: Unlisten | undefined;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(parts: NodeStreamsParts, single: SingleStreams) {
+  constructor(parts: PartitionParts, single: SingleStreams) {
     this.#parts = parts;
     this.#single = single;
   }

@@ -31,7 +31,7 @@ describe('the moves of partitions', () => {
   it('end with an even spread, wherever they begin', () => {
     for (let seed = 1; seed <= 200; seed += 1) {
       const random = new SeededRandom(seed);
-      const nodes = [...'abcdefgh'].slice(0, 3 + random.below(6));
+      const nodes = 'abcdefgh'.split('').slice(0, 3 + random.below(6));
       const [used, copies] = [nodes.slice(0, 3 + random.below(nodes.length - 2)), 2 + random.below(2)];
       const all = Array.from({ length: 2 + random.below(23) }, () => {
         const names = new Set<string>();
@@ -51,8 +51,8 @@ describe('the moves of partitions', () => {
   });
 
   it('copy only what a new node gets', () => {
-    const all = Array.from({ length: 12 }, (_, at) => [...'abcab'].slice(at % 3, (at % 3) + 3));
-    assert.equal(spread(all, [...'abcd']), 36 / 4);
+    const all = Array.from({ length: 12 }, (_, at) => 'abcab'.split('').slice(at % 3, (at % 3) + 3));
+    assert.equal(spread(all, 'abcd'.split('')), 36 / 4);
   });
 
   it('keep a replica in each zone', () => {

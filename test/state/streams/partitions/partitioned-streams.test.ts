@@ -170,6 +170,12 @@ describe('a stream with partitions', () => {
     });
   }
 
+  it('is refused at an edge', async () => {
+    nodes = new ReplicaCluster(['a'], { edge: { hub: ['hub:7700'], key: 'k'.repeat(32) } });
+    await nodes.start('a');
+    await assert.rejects(settle(on('a').define('jobs', { partitions: 2 })), { code: 'incompatible', message: /edge/ });
+  });
+
   it('finishes a removal when the node of a partition is back', async () => {
     await begin();
     await nodes.stop('c');
@@ -237,7 +243,7 @@ describe('a stream with partitions', () => {
     for (let count = 0; count < 6; count += 1) await settle(takeOne());
     assert.deepEqual(
       seen.toSorted(),
-      [...'012345'].map((id) => `${id} 1`),
+      '012345'.split('').map((id) => `${id} 1`),
     );
   });
 });
