@@ -38,8 +38,9 @@ export function readDefinition(given: StreamSettings): StreamDefinition {
 
 /** Throws `invalid-options` for what a partitioned stream cannot have. */
 export function checkPartitioned({ sources = [] }: StreamDefinition): void {
-  if (sources.length > 0)
+  if (sources.length > 0) {
     throw new ClusterError('invalid-options', 'sources: a stream with partitions has only topics');
+  }
 }
 
 /** Throws `invalid-options` unless the partitions of a stream can be named after it. */

@@ -50,8 +50,9 @@ function partitionsToLine(name: string, partitions: readonly StreamInfo[]): stri
   const records = served.reduce((sum, { first = 0, next = 0 }) => sum + next - first, 0);
   const bytes = served.reduce((sum, one) => sum + (one.bytes ?? 0), 0);
   const head = `${pc.cyan(name)} in ${partitions.length} partitions`;
-  if (served.length < partitions.length)
+  if (served.length < partitions.length) {
     return `${head}: ${pc.yellow(`${partitions.length - served.length} unavailable`)}`;
+  }
   return `${head} at ${leaders}: ${records} records, ${bytes} bytes`;
 }
 

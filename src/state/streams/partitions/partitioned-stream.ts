@@ -88,8 +88,9 @@ export class PartitionedStream implements EventStream {
 
   async info(): Promise<StreamInfo> {
     const info = await this.sum();
-    if (info.definition.partitions === undefined)
+    if (info.definition.partitions === undefined) {
       throw new ClusterError('not-found', `there is no stream ${this.name}`);
+    }
     return info;
   }
 
