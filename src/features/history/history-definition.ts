@@ -78,7 +78,8 @@ function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
   const inboxFault = findInboxFault(given);
   if (inboxFault !== undefined) throw optionError('inboxMax', inboxFault, inboxBytesMax);
   const fault = findSummariesFault(given);
-  if (fault === undefined)
+  if (fault === undefined) {
     return { keepMs, keepSummariesMs, inboxBytesMax, ...withoutUndefined({ partitions: given.partitions }) };
+  }
   throw optionError('keepSummaries', fault, durationToText(keepSummariesMs));
 }

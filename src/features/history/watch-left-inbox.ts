@@ -24,8 +24,9 @@ export function watchLeftInbox(host: FeatureHost): void {
   };
   const check = (): void => {
     const leaders = host.clusterParts.rpc.instances('scalebus.history-keeper');
-    if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`))
+    if (!isRecording() || leaders.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)) {
       return clear?.();
+    }
     clear = concernsOf(host).raise({
       kind: 'stopped',
       subject: `stream ${inbox}`,

@@ -84,17 +84,9 @@ async function start(
   const watching = rpc.instances$(leaderContract).subscribe(chooseOutside);
   choose();
   const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / count), clock, concernsOf(host));
+  const parts = { self: host.name, streams, seat, client, findLeader, clock, logger };
   return {
-    store: new EmbeddedStore({
-      self: host.name,
-      streams,
-      seat,
-      client,
-      findLeader,
-      hasOlderNode: older.isRunning,
-      clock,
-      logger,
-    }),
+    store: new EmbeddedStore({ ...parts, hasOlderNode: older.isRunning }),
     streams,
     trouble: () => seat.trouble,
     stop: async (reason) => {

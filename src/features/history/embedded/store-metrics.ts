@@ -30,18 +30,19 @@ export function createStoreMetrics(metrics: Metrics, history: string): StoreMetr
 
 /** Each call of the result gives the metrics for one partition. A gauge shows the sum of all. */
 export function shareMetrics(whole: StoreMetrics): () => StoreMetrics {
-  const share = (gauge: Gauge): (() => Gauge) => {
-    const values: number[] = [];
-    return () => {
-      const index = values.push(0) - 1;
-      return {
-        set: (value) => {
-          values[index] = value;
-          gauge.set(values.reduce((sum, one) => sum + one));
-        },
-      };
-    };
-  };
   const [stored, fresh, behind] = [share(whole.storedBytes), share(whole.freshBytes), share(whole.behind)];
   return () => ({ ...whole, storedBytes: stored(), freshBytes: fresh(), behind: behind() });
+}
+
+function share(gauge: Gauge): () => Gauge {
+  const values: number[] = [];
+  return () => {
+    const index = values.push(0) - 1;
+    return {
+      set: (value) => {
+        values[index] = value;
+        gauge.set(values.reduce((sum, one) => sum + one));
+      },
+    };
+  };
 }

@@ -62,8 +62,7 @@ export class HistoryIntake {
     const { topic, value } = event;
     const meaning = this.#meanings.get(topic) ?? this.#learn(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
-    if (meaning.product !== '' && this.#options.hasProduct?.(meaning.product) === false) return nothing;
-    if (hasDevice?.(meaning.device) === false) return nothing;
+    if (this.#isForeign(meaning) || hasDevice?.(meaning.device) === false) return nothing;
     if (!hasFields(value)) return this.#drop(topic, 'its value is no object');
     const { kind, device } = meaning;
     if (kind === 'points') return this.#takePoints(topic, device, value['points']);
@@ -76,6 +75,10 @@ export class HistoryIntake {
         ? this.#takeReport(topic, device, timeMs, value)
         : this.#takeEntry(topic, { ...meaning, kind }, timeMs, value);
     return given === undefined && times !== undefined ? this.#giveOwnTime(taken, event, times) : taken;
+  }
+
+  #isForeign({ product }: TopicMeaning): boolean {
+    return product !== '' && this.#options.hasProduct?.(product) === false;
   }
 
   /** The store still gets it, because the clock that has recorded it may be the wrong one. */

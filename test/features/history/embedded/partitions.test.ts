@@ -126,13 +126,14 @@ async function live(partitions: number): Promise<unknown[]> {
     // No two devices have a summary of the same property and time, so all can be moved.
     const ownMs = timeMs + devices.indexOf(device);
     const properties = { x: random.below(1000) / 7, on: n % 2 === 0 };
-    if (n % 3 === 0 && timeMs > site.todayMs + 6 * dayMs)
+    if (n % 3 === 0 && timeMs > site.todayMs + 6 * dayMs) {
       await site.ask(history.write([{ device, timeMs: ownMs, properties }]));
-    else
+    } else {
       bus.publish(n % 3 === 1 ? `/device/${path}/message/property/report` : `/history/${path}`, {
         timeMs: ownMs,
         properties,
       });
+    }
     bus.publish(`/device/${path}/message/event/door`, { timeMs, data: n });
     if (n % 4 === 0) bus.publish(`/scalebus/history/${path}/command`, { timeMs, name: 'stop', value: { n } });
     if (n % 9 === 0) bus.publish('/scalebus/history/alarm', { timeMs, name: 'hot', value: { n } });
@@ -340,6 +341,11 @@ describe('an embedded history with partitions', function partitions() {
       assert.deepEqual([await countLogs(), names.filter((name) => name.startsWith('history.')).length], [0, 9]);
     });
   }
+
+  it('finds each device where stored histories have it', () => {
+    const found = ['pump/1', 'pump/2', 'valve/a/b*', ''].map((device) => findDevicePartition(undefined, device, 32));
+    assert.deepEqual(found, [10, 13, 9, 0]);
+  });
 
   it('shows the sum of the partitions of a node in a gauge', () => {
     const counts = new SimHistoryCounts();
