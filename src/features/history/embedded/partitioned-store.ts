@@ -11,7 +11,7 @@ import type {
   StoreRange,
   StoreSelection,
 } from '../history-store.js';
-import { mergeBatches } from '../machine/merge-batches.js';
+import { mergeBatches } from './merge-batches.js';
 import type { EmbeddedStore } from './embedded-store.js';
 import { compareEntries } from './shapes.js';
 

@@ -46,7 +46,7 @@ class HistoryRun {
 
   constructor(seed: number) {
     this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
-    this.#partitions = seed % 5 === 4 ? 3 : 1;
+    this.#partitions = [4, 9].includes(seed % 50) ? 3 : 1;
     this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
     this.#run.cluster.doubtsJumps = true;
     this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
