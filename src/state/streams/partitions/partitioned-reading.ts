@@ -43,6 +43,9 @@ function readPartition(
     if (!gaps.has(text)) onGap?.({ ...gap, partition });
     gaps.set(text, gap.from);
   };
+  const forgetGaps = ({ sequence }: StreamEvent): void => {
+    for (const [text, first] of gaps) if (first < sequence) gaps.delete(text);
+  };
   const options = { ...rest, ...(onGap && { onGap: tellOnce }) };
   return closableGenerator(async function* (closed) {
     let [start, last] = [from ?? 'start', after];
@@ -53,7 +56,7 @@ function readPartition(
         const events = stream.read({ ...options, ...(last === undefined ? { from: start } : { after: last }) });
         for await (const event of readUntil(closed, events)) {
           [last, tries] = [event, 0];
-          if (gaps.size > 0) for (const [text, sequence] of gaps) if (sequence < event.sequence) gaps.delete(text);
+          forgetGaps(event);
           yield Object.assign(event, { partition });
         }
         return;
