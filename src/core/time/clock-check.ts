@@ -2,13 +2,15 @@ import type { Clock } from '../clock.js';
 
 /** Clocks that are closer than this agree, and a smaller step is no jump. */
 const toleranceMs = 60_000;
+/** By this much the delay of an answer can falsify a vote on a healthy network. */
+const voteDelayMs = 1000;
 /** A clock that has jumped is believed when it has stayed for this long. The time of another machine counts as long after it was read. */
 export const probationMs = 3_600_000;
 /** The same while half of all clocks have not followed the jump: nobody knows which half is right, so the operator gets time. */
 const disputedProbationMs = 86_400_000;
 /** A longer time between two runs of a node counts as a jump. */
 const downtimeMsMax = 86_400_000;
-/** A clock that is further behind a better time does not give the stamps, and the time of a log goes back only by more than this. */
+/** A clock that is further from a better time does not give the stamps, and the time of a log goes back only by more than this. */
 export const lagMsMax = 86_400_000;
 /** A jump beyond this is hardly a suspend or a downtime. */
 export const farMs: number = 90 * 86_400_000;
@@ -60,8 +62,12 @@ export class ClockCheck {
   /** A jump whose probation runs. Later jumps ahead wait behind it, so that a machine that often sleeps still gets on. */
   #next: { readonly baseMs: number; readonly since: number } | undefined;
   #hasJumped = false;
+  /** The clock has jumped away from a time that another machine had too. */
+  #hasLeftShared = false;
+  /** The last wall time that a majority has confirmed, or else the end of the last run. A majority that is far before it has gone back. */
+  #reachedMs = -Infinity;
   #checkedAt: number;
-  /** The base of stamps. It is the own one, unless that is far behind. */
+  /** The base of stamps. It is the own one, unless that is far from a better one. */
   #stampMs: number;
   #leadMs = 0;
   /** For `toleranceMs` from this time of the machine on, the last check holds, which saves one for each event. */
@@ -104,14 +110,19 @@ export class ClockCheck {
     return isLater(this.#ownMs, earliestMs) ? this.#ownMs - earliestMs : 0;
   }
 
-  /** The time to stamp with, while the machine shows `machineMs`. It is never earlier. */
+  /** True while the time of `stampMs` may be more than `farMs` ahead of the true time. */
+  isFarAhead(): boolean {
+    return this.aheadMs() - Math.max(0, this.#ownMs - this.#stampMs) > farMs;
+  }
+
+  /** The time to stamp with, while the machine shows `machineMs`. */
   stampMs(machineMs: number): number {
     if (this.#isPlain(machineMs)) return machineMs;
     this.#check();
     return this.#stampMs === this.#ownMs ? machineMs : Math.round(this.#stampMs + this.#checkedAt);
   }
 
-  /** How far the clock, which shows `wallMs`, is ahead of a time on which most machines agree; never negative. */
+  /** How far the time of `stampMs`, which is `wallMs`, is ahead of a time on which most machines agree; never negative. */
   leadMs(wallMs: number): number {
     if (!this.#isPlain(wallMs)) this.#check();
     return this.#leadMs;
@@ -119,7 +130,7 @@ export class ClockCheck {
 
   /** By how much something with the time `sinceMs` may look older than it is, at the time of `stampMs`. */
   doubtMs(sinceMs: number): number {
-    const doubtMs = this.aheadMs() + (this.#stampMs - this.#ownMs);
+    const doubtMs = Math.max(0, this.aheadMs() + (this.#stampMs - this.#ownMs));
     // What got its time after the jump ages by the same clock.
     return isLater(sinceMs, this.#stampMs + this.#checkedAt - doubtMs) ? 0 : doubtMs;
   }
@@ -131,6 +142,7 @@ export class ClockCheck {
     // The downtime is unknown after a jump, so the old times go on from where they were.
     const shiftMs = (gapMs >= 0 && gapMs <= downtimeMsMax ? gapMs : 0) - now;
     this.#believedMs = believedMs + shiftMs;
+    this.#reachedMs = believedMs;
     this.#plainFromMs = Infinity;
     if (!differ(wallMs, believedMs)) return;
     // Downtime counts, or a program that runs for seconds would never get on. But one start alone ends no probation.
@@ -158,20 +170,41 @@ export class ClockCheck {
     const ownMs = this.#clock.wallMs() - now;
     const hasJumped = differ(ownMs, this.#ownMs);
     this.#hasJumped ||= hasJumped;
+    this.#hasLeftShared ||= hasJumped && this.#isShared();
     this.#ownMs = ownMs;
     this.#checkedAt = now;
     if (now >= this.#votesEndAt) this.#count();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const agreedMs = this.#findAgreed();
-    this.#leadMs = this.#findLeadMs(agreedMs);
-    // A clock that was ahead has been corrected.
-    if (ownMs < this.#believedMs && agreedMs !== undefined && !differ(ownMs, agreedMs)) this.#believedMs = ownMs;
+    const leadMs = this.#findLeadMs(agreedMs);
+    if (agreedMs !== undefined && !differ(ownMs, agreedMs)) {
+      this.#reachedMs = ownMs + now;
+      // A clock that was ahead has been corrected.
+      this.#believedMs = Math.min(this.#believedMs, ownMs);
+    }
     this.#believe(now);
-    const betterMs = agreedMs ?? this.#believedMs;
-    const isBehind = betterMs - ownMs > lagMsMax && !this.#isTimeFake();
-    this.#stampMs = isBehind ? betterMs : ownMs;
-    this.#plainFromMs = isBehind ? Infinity : ownMs + now;
+    this.#stampMs = this.#chooseStampMs(agreedMs, leadMs);
+    const isOwn = this.#stampMs === ownMs;
+    this.#leadMs = isOwn ? leadMs : 0;
+    this.#plainFromMs = isOwn ? ownMs + now : Infinity;
     if (hasJumped) this.#onJump();
+  }
+
+  #isShared(): boolean {
+    const own = this.#ownMs;
+    return !differ(own, this.#believedMs) && this.#bases.some((baseMs) => !differ(baseMs, own));
+  }
+
+  #chooseStampMs(agreedMs: number | undefined, leadMs: number): number {
+    const own = this.#ownMs;
+    const isBelieved = agreedMs === undefined || !differ(agreedMs, this.#believedMs);
+    // The believed time goes on smoothly, while each new vote has another delay. But after a restart it can lack the downtime.
+    const isClose = agreedMs === undefined || Math.abs(agreedMs - this.#believedMs) <= voteDelayMs;
+    const betterMs = isClose ? this.#believedMs : agreedMs;
+    // A stamp that is too early loses data, so setting it back needs other machines, and none that have lost their time in a reboot.
+    const isOutvoted = leadMs > lagMsMax && this.#reachedMs - (betterMs + this.#checkedAt) <= lagMsMax;
+    const isAhead = isOutvoted || (isBelieved && this.#hasLeftShared && own - betterMs > farMs);
+    return (isAhead || betterMs - own > lagMsMax) && !this.#isTimeFake() ? betterMs : own;
   }
 
   #count(): void {
@@ -218,7 +251,7 @@ export class ClockCheck {
     if (!differ(own, this.#believedMs) || this.#believedMs + now < unsetMs || this.#isTimeFake()) {
       this.#believedMs = own;
       this.#next = undefined;
-      this.#hasJumped = false;
+      this.#hasJumped = this.#hasLeftShared = false;
     } else this.#next ??= { baseMs: own, since: now };
   }
 }

@@ -82,23 +82,18 @@ export class MessageThrottle {
     const { context, tenant } = this.#deps;
     this.#skippedDeliveriesMax = deliveriesMax;
     if (this.#pause?.pass === undefined || tenant === undefined) return;
-    if (tenantTurnsOf(context.clock).isFull(tenant, deliveriesMax)) return;
+    if (tenantTurnsOf(context.clock).countOf(tenant) >= deliveriesMax) return;
     this.#pause.cancel();
     this.#pause.pass();
   }
 
-  /** Ends the wait, gives its part of the rate back, and reports the messages that are dropped. */
-  drop(packets: readonly { readonly bytes: Uint8Array }[]): void {
+  /** Ends the wait, and gives its part of the rate back. */
+  cancelWait(): void {
     if (this.#pause === undefined) return;
-    const { context, holding, clientId } = this.#deps;
+    const { holding } = this.#deps;
     this.#pause.cancel();
     this.#pause = undefined;
     holding.usage.spendMessage(holding.payer, -1);
-    const why =
-      'its connection ended while the message waited for messagesPerSecondMax, or for the time slice of its tenant';
-    for (const { bytes } of packets) {
-      if ((bytes[0] ?? 0) >> 4 === 3) context.reports.add('messagesRefused', clientId, why);
-    }
   }
 
   #wait(waitMs: number, onDue: () => void): void {
@@ -117,7 +112,7 @@ export class MessageThrottle {
     const { context, tenant } = this.#deps;
     if (tenant === undefined) return true;
     const turns = tenantTurnsOf(context.clock);
-    if (!turns.isUsedUp(tenant) || !turns.isFull(tenant, this.#skippedDeliveriesMax)) {
+    if (!turns.isUsedUp(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
       // A message without receivers counts too, or all that have waited would pass in one turn.
       turns.count(tenant, 1);
       return true;
