@@ -55,7 +55,7 @@ export class SinkIndex {
 }
 
 function groupText({ partition, patterns }: SinkEntry): string {
-  return JSON.stringify([partition?.group, partition?.count, partition?.keyLevels, patterns]);
+  return JSON.stringify([partition?.group, partition?.count, partition?.keyLevels, partition?.keyAfter, patterns]);
 }
 
 function patternsOf({ patterns }: SinkEntry): readonly TopicPattern[] {

@@ -113,8 +113,8 @@ function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinitio
 export function toShown(definition: KeptDefinition): StreamDefinition {
   const { copies, strict } = definition;
   const { partition, ...rest } = withoutKeeping(definition);
-  const { count: partitions, keyLevels } = partition ?? {};
-  return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
+  const { count: partitions, keyLevels, keyAfter } = partition ?? {};
+  return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels, keyAfter }) };
 }
 
 /** The definition that a program of an earlier release would give for this stream. Such a release knows no third replica and no defaults. */

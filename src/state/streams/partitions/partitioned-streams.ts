@@ -122,8 +122,10 @@ export class PartitionedStreams {
     if (taken !== undefined) {
       throw new ClusterError('invalid-options', `stream ${group} cannot have partitions: there is a stream ${taken}`);
     }
-    const { keyLevels } = given;
-    await this.#single.create(...toPartition(given, { group, index: 0, count, ...withoutUndefined({ keyLevels }) }));
+    const { keyLevels, keyAfter } = given;
+    await this.#single.create(
+      ...toPartition(given, { group, index: 0, count, ...withoutUndefined({ keyLevels, keyAfter }) }),
+    );
   }
 
   /** Makes the partitions that no node has. */
@@ -220,7 +222,7 @@ function isMarked({ partition }: PlacedPartition): boolean {
 }
 
 function toPartition(
-  { partitions: _partitions, keyLevels: _keyLevels, ...given }: StreamDefinition,
+  { partitions: _partitions, keyLevels: _keyLevels, keyAfter: _keyAfter, ...given }: StreamDefinition,
   partition: Partition,
 ): readonly [string, KeptDefinition] {
   return [partitionName(partition.group, partition.index), { ...given, partition }];
