@@ -3,6 +3,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { onGrid } from '../../core/time/grid.js';
 import type { Claim, Sinks } from '../sinks/api.js';
+import { partitionOf } from './keeping.js';
 import type { StreamDirectory, StreamPlace } from './stream-directory.js';
 
 const lookMs = 1000;
@@ -83,8 +84,13 @@ export class ForeignSinks {
       this.#claims.delete(name);
       return;
     }
-    const topics = JSON.stringify(patterns);
-    if (known?.topics === topics) return;
-    this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns }) });
+    this.#claim(name, patterns);
+  }
+
+  #claim(name: string, patterns: readonly string[]): void {
+    const partition = partitionOf(this.#directory.find(name)?.definition ?? {});
+    const topics = JSON.stringify([patterns, partition]);
+    if (this.#claims.get(name)?.topics === topics) return;
+    this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns, partition }) });
   }
 }

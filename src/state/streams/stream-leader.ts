@@ -6,6 +6,7 @@ import type { ReceivedRecord } from './machine/packed-records.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch, WriteTiming } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
+import { retentionOf } from './definition.js';
 import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
@@ -210,7 +211,7 @@ export class StreamLeader {
   hasCapacity(): boolean {
     const { whenFull, retention } = this.definition;
     if (whenFull !== 'refuse' || retention === undefined) return true;
-    const { events = Infinity, bytes = Infinity } = retention;
+    const { events = Infinity, bytes = Infinity } = retentionOf(this.definition);
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;
