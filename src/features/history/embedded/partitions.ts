@@ -1,4 +1,4 @@
-/** Which partition of an embedded history has a device, and how many a stored one has (decision 125). */
+/** Which partition of an embedded history has a device, and how many a stored one has (decision 127). */
 import { ClusterError } from '../../../core/errors.js';
 import { findTopicPartition } from '../../../core/partition.js';
 import { busRootOf, toOwnName } from '../../../core/tenant-names.js';
