@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
 import { type SimDevice, SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { beginDiskOutage } from '../../../../src/io/storage/sim/disk-outages.js';
 import { beginGrayFailure } from '../../../../src/testing/gray-failures.js';
@@ -101,6 +102,36 @@ describe('the log of latest values', function () {
       });
     }
   }
+
+  for (const fault of ['full', 'hanging'] as const) {
+    it(`does not make a node of 98126cf8 wait for a backup whose disk is ${fault} @slow`, async () => {
+      await begin();
+      const repair = beginDiskOutage(cluster.disk('b'), fault, cluster.simulator.random);
+      await cluster.pass(6000);
+      const { rpc, name, epoch } = cluster.node('c');
+      const contract = defineService('scalebus.device-values', { version: '1.0.0', methods: { hold: call<object>() } });
+      const news = [{ name: 'p/one', activity: { values: [['level', 1, 7]], log: [] } }];
+      const round = { node: name, epoch, news, stored: [], round: 1, endsEarlier: true };
+      await assert.doesNotReject(cluster.settle(rpc.client(contract).hold(round, { node: 'b', timeoutMs: 1000 })));
+      repair();
+    });
+  }
+
+  it('lets its node start when it is damaged @slow', async () => {
+    await begin();
+    const device = fleet.connect('a', 'p/one');
+    for (const level of [1, 2, 3]) await report(device, { level });
+    cluster.failPower(...names);
+    const files = cluster.disk('b').backUp();
+    const logs = [...files].flatMap(([path, bytes]) => (bytes && path.includes('latest-values') ? [bytes] : []));
+    const [log = new Uint8Array(0)] = logs;
+    const at = Buffer.from(log).indexOf('level');
+    assert.ok(at > 0);
+    log.fill(0, at, at + 5);
+    cluster.disk('b').restore(files);
+    await start();
+    assert.deepEqual(await read('one'), [{ level: 3 }]);
+  });
 
   it('does not keep a refused report @slow', async () => {
     await begin();

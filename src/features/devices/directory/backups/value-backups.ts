@@ -96,7 +96,8 @@ export class ValueBackups {
     rpc.register(
       backupContract,
       {
-        hold: (given) => held.hold({ ...given, news: encodeUpdates(held.wire, given.news) }),
+        // An earlier release gives up after a second and has no log of its own, so it must not wait for this disk.
+        hold: (given) => held.hold({ ...given, news: encodeUpdates(held.wire, given.news), skipsSync: true }),
         holdEncoded: (given) => held.hold(given),
         activity: (asked) => held.activityOf(asked.name, asked),
       },

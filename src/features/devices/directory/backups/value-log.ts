@@ -62,14 +62,14 @@ export class ValueLog {
       throw error;
     }
     reader.close();
-    if (values.#found.size > 0) values.#planCompaction();
     return values;
   }
 
-  /** What the log had at its opening, the oldest first. A second call gives nothing. */
+  /** What the log had at its opening, the oldest first. From now on only `listNeeded` keeps it there. A second call gives nothing. */
   takeFound(): readonly HeldUpdates[] {
     const found = [...this.#found.values()];
     this.#found.clear();
+    if (found.length > 0) this.#planCompaction();
     return found;
   }
 
