@@ -127,12 +127,17 @@ describe('the last values of acknowledged reports, in more slots than have their
   it('cost few writes of records, are read at once, and survive their node @slow', async () => {
     const { cluster } = await startPlant(256);
     const { report, readLevels } = await connectMeters(cluster);
-    const readBytes = (): number => cluster.disk('a').names.usedBytes;
+    // The records are in the state store. The stream and the backup of the values have logs of their own.
+    const { names } = cluster.disk('a');
+    const readBytes = (): number =>
+      names.filePaths
+        .filter((path) => path.includes('%24state/'))
+        .reduce((sum, path) => sum + names.file(path).size, 0);
     const before = readBytes();
     await report([2, 3, 4, 5, 6]);
     const bytes = (readBytes() - before) / 1500;
-    // Most are those of the stream. If each record is written after a second, they are 290.
-    assert.ok(bytes < 230, `${bytes} bytes on a disk for a report`);
+    // They are 57. If each record is written after a second, they are 174.
+    assert.ok(bytes > 0 && bytes < 100, `${bytes} bytes of records on a disk for a report`);
     assert.deepEqual(await readLevels(), [6]);
     cluster.kill('b', 'reset');
     await cluster.pass(6000);
