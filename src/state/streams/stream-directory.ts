@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/ids.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { partitionName, partitionsMax } from '../../core/partition.js';
-import type { Copies } from '../../host/copies.js';
+import type { CopiesOption } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
@@ -30,7 +30,7 @@ export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean
 /** What a node that can keep copies says about itself. */
 export interface DataOffer {
   /** Its option `copies`. */
-  readonly copies: Copies | undefined;
+  readonly copies: CopiesOption | undefined;
   /** It stops soon, and takes no new copy. */
   readonly isLeaving: boolean;
 }
@@ -284,7 +284,7 @@ function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
   const known = offers.get(row);
   if (known !== undefined) return known;
   const said = parse(row);
-  const copies = ([2, 3] as const).find((one) => one === readField(said, 'copies'));
+  const copies = ([1, 2, 3] as const).find((one) => one === readField(said, 'copies'));
   const offer = { copies, isLeaving: readField(said, 'isLeaving') === true, isCurrent: said !== undefined };
   offers.set(row, offer);
   return offer;
