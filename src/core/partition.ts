@@ -14,7 +14,7 @@ export interface Partition {
   readonly count: number;
   /** The first levels of a topic that are its key. All without it. */
   readonly keyLevels?: number;
-  /** The key begins behind the first of these prefixes that the topic has. */
+  /** The key begins behind the first of these prefixes that the topic has. Only features can give them. */
   readonly keyAfter?: readonly string[];
 }
 

@@ -52,7 +52,9 @@ export function Streams({ session }: ViewProps): VNode {
             </Card>
             <Consumers streams={streams} mayChange={session.manage.includes('streams')} />
             {partitions.length > 0 && <p class="muted">Choose a partition to see its records.</p>}
-            {partitions.length === 0 && session.mayFollow && named.map((one) => <Records key={name} info={one} />)}
+            {partitions.length === 0 &&
+              session.mayFollow &&
+              named.map((one) => <Records key={name} info={one} all={all} />)}
             {name !== '' && !session.mayFollow && (
               <p class="muted">The records are shown to an account with the right follow.</p>
             )}
@@ -106,10 +108,14 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
   );
 }
 
-function Records({ info: { name: stream, first = 1, next = 1 } }: { info: StreamInfo }): VNode {
+function Records({ info, all }: { info: StreamInfo; all: readonly StreamInfo[] }): VNode {
+  const { name, first = 1, next = 1 } = info;
+  // The right to follow names the whole stream.
+  const whole = all.find(({ partitions }) => partitions?.includes(info));
+  const source = { stream: whole?.name ?? name, partition: whole?.partitions?.indexOf(info) ?? '' };
   const from = parameter('from');
   const loaded: Loaded<Rows<{ readonly event?: StreamEvent; readonly gap?: StreamGap }>> = useApi(
-    address('streams/{stream}/events', { stream, from, last: from === '', limit: 50 }),
+    address('streams/{stream}/events', { ...source, from, last: from === '', limit: 50 }),
     0,
   );
   const shown = loaded.data?.rows.flatMap(({ event }) => event?.sequence ?? []) ?? [];

@@ -22,10 +22,10 @@ export function checkDefinition(given: StreamSettings): StreamDefinition {
 /** Like `checkDefinition`, but `copies` and `strict` stay as they are given. */
 export function readDefinition(given: StreamSettings): StreamDefinition {
   const checked = read(streamFields, given, { of: 'a stream' });
-  const { topics = [], sources = [], retention, whenFull, sync, partitions, keyLevels, keyAfter } = checked;
-  if (partitions !== undefined) checkPartitioned(checked);
-  else if (keyLevels !== undefined) throw optionError('keyLevels', 'give it only with partitions', keyLevels);
-  else if (keyAfter !== undefined) throw optionError('keyAfter', 'give it only with partitions', keyAfter);
+  const { topics = [], sources = [], retention, whenFull, sync, partitions, keyLevels } = checked;
+  if (partitions === undefined && keyLevels !== undefined) {
+    throw optionError('keyLevels', 'give it only with partitions', keyLevels);
+  }
   return {
     ...(topics.length === 0 ? undefined : { topics: topics.toSorted((left, right) => (left < right ? -1 : 1)) }),
     ...(sources.length === 0 ? undefined : { sources }),
@@ -33,13 +33,13 @@ export function readDefinition(given: StreamSettings): StreamDefinition {
     ...(whenFull === 'drop-oldest' ? undefined : { whenFull }),
     ...(sync === 'always' ? undefined : { sync }),
     ...checkCopies(checked),
-    ...withoutUndefined({ partitions, keyLevels, keyAfter }),
+    ...withoutUndefined({ partitions, keyLevels }),
   };
 }
 
-/** Throws `invalid-options` for what a partitioned stream cannot have. Each inbox of a history collects all records, and its reader selects. */
-export function checkPartitioned({ sources = [] }: StreamDefinition): void {
-  if (sources.some(({ stream }) => !/^history\..+\.inbox$/.test(stream))) {
+/** Throws `invalid-options` for what a partitioned stream cannot have. With `keyAfter`, each partition collects all records, and its reader selects. */
+export function checkPartitioned({ sources = [] }: StreamDefinition, keyAfter?: readonly string[]): void {
+  if (sources.length > 0 && keyAfter === undefined) {
     throw new ClusterError('invalid-options', 'sources: a stream with partitions has only topics');
   }
 }
@@ -52,11 +52,11 @@ export function checkGroupName(name: string): void {
 
 /** Throws `invalid-options` if a definition asks for other partitions than a stream has. `known` is one of them. */
 export function checkSameKey(stream: string, known: Partition | undefined, given: StreamDefinition): void {
-  const there = { partitions: known?.count, keyLevels: known?.keyLevels, keyAfter: known?.keyAfter };
-  for (const name of ['partitions', 'keyLevels', 'keyAfter'] as const) {
-    if (given[name] === undefined || textOf(given[name]) === textOf(there[name])) continue;
+  const there = { partitions: known?.count, keyLevels: known?.keyLevels };
+  for (const name of ['partitions', 'keyLevels'] as const) {
+    if (given[name] === undefined || given[name] === there[name]) continue;
     const text = `stream ${stream} exists with ${name} ${textOf(there[name])}, which is fixed when a stream is created`;
-    throw new ClusterError('invalid-options', `${text}: define a stream of another name for ${textOf(given[name])}`);
+    throw new ClusterError('invalid-options', `${text}: define a stream of another name for ${given[name]}`);
   }
 }
 

@@ -12,6 +12,8 @@ export interface KeptDefinition extends StreamDefinition {
   readonly inherited?: true;
   /** Set for a partition, in place of `partitions` and `keyLevels`. The other fields are those of the whole stream. */
   readonly partition?: KeptPartition;
+  /** Beside `partitions`, until the partitions are made; see `Partition.keyAfter`. */
+  readonly keyAfter?: readonly string[];
 }
 
 /** A partition as nodes store it. */
@@ -113,8 +115,8 @@ function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinitio
 export function toShown(definition: KeptDefinition): StreamDefinition {
   const { copies, strict } = definition;
   const { partition, ...rest } = withoutKeeping(definition);
-  const { count: partitions, keyLevels, keyAfter } = partition ?? {};
-  return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels, keyAfter }) };
+  const { count: partitions, keyLevels } = partition ?? {};
+  return { ...rest, ...withoutUndefined({ copies, strict, partitions, keyLevels }) };
 }
 
 /** The definition that a program of an earlier release would give for this stream. Such a release knows no third replica and no defaults. */

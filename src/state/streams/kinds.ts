@@ -2,7 +2,7 @@ import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { toClusterPatterns } from '../../cluster/access/tenant-bus.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { checkDefinition, checkGroupName, checkSameKey, checkStreamName } from './definition.js';
+import { checkDefinition, checkGroupName, checkPartitioned, checkSameKey, checkStreamName } from './definition.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
@@ -70,10 +70,13 @@ function readSettings({ parts }: FeatureHost, document: ResourceDocument): Strea
 }
 
 function checkStream(document: ResourceDocument): void {
-  if (document.tenant !== undefined) checkTenantStream(readDocument(streamFields, document));
+  const given = readDocument(streamFields, document);
+  if (document.tenant !== undefined) checkTenantStream(given);
   checkStreamName('name', document.name);
-  checkDefinition(readDocument(streamFields, document));
-  if (readDocument(streamFields, document).partitions !== undefined) checkGroupName(document.name);
+  checkDefinition(given);
+  if (given.partitions === undefined) return;
+  checkGroupName(document.name);
+  checkPartitioned(given);
 }
 
 /** What is known about the kind `stream` without a node. */

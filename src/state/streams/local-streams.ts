@@ -17,6 +17,7 @@ import {
   isBelow,
   isInherited,
   isKeptAlike,
+  partitionOf,
   resolveKeeping,
   withoutKeeping,
 } from './keeping.js';
@@ -454,11 +455,17 @@ export class LocalStreams implements StreamHost {
     const text = `stream ${name} is not open on node ${self} now`;
     const hasRecords = this.#hasRecords(name);
     if (this.#isStopped || isStarting?.() === true || hasRecords) throw new ClusterError('unavailable', text);
-    if (directory.find(name)?.term !== undefined) {
-      throw new ClusterError('unavailable', text, { details: { hasRecords: false } });
+    const place = directory.find(name);
+    // A node that has never seen this partition must not make it again. The registry knows the strict ones.
+    const isAway = place?.present === false && partitionOf(place.definition) !== undefined && !place.definition.strict;
+    const away = isAway ? { awayLeader: place.home } : undefined;
+    if (place?.term !== undefined) {
+      throw new ClusterError('unavailable', text, { details: { hasRecords: false, ...away } });
     }
-    const more = this.#hasPartitions(name) ? { details: { hasPartitions: true } } : {};
-    throw new ClusterError('not-found', `stream ${name} does not live on node ${self}`, more);
+    const details = this.#hasPartitions(name) ? { hasPartitions: true } : away;
+    throw new ClusterError('not-found', `stream ${name} does not live on node ${self}`, {
+      ...(details && { details }),
+    });
   }
 
   /** After a kill, no record of an empty stream says until when it recorded. */

@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
-import { checkOptionNames, optionError } from '../../core/option-checks.js';
+import { checkOptionNames, optionError, withoutUndefined } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { partitionName } from '../../core/partition.js';
@@ -17,7 +17,7 @@ import { createKeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
 import type { CopiedScheduler } from './copied-scheduler.js';
 import { LeaderConflicts } from './leader-conflicts.js';
-import { isKeptAlike, partitionOf, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
+import { isKeptAlike, type KeptDefinition, partitionOf, resolveKeeping, toShown, withoutKeeping } from './keeping.js';
 import { listOtherFields, raiseDefinition } from './raise-definition.js';
 import { mergeSources } from './reading/merge-sources.js';
 import { ReadingCapacity } from './reading/reading-capacity.js';
@@ -70,8 +70,8 @@ export interface Collector {
   readonly topics: readonly string[] | undefined;
 }
 
-/** What a node says of a stream. `remembers`: it has no records, and may have missed the removal too. `creates`: see `LocalStreams.announce`. */
-type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it' | 'has-partitions';
+/** What a node says of a stream. `remembers`: it has no records, and may have missed the removal too. `creates`: see `LocalStreams.announce`. `awayLeader`: it remembers the leader of a partition. */
+type Answer = 'none' | 'remembers' | 'creates' | 'may-have-it' | 'has-partitions' | { readonly awayLeader: string };
 
 /** How long a new leader waits until every peer knows of it. A peer that is slower learns it later. */
 const claimWaitMs = 2000;
@@ -129,6 +129,7 @@ export class NodeStreams implements Streams {
       change: (name, definition) => this.#change(name, definition),
       remove: (name) => this.#removeOne(name),
       forgetRemoved: (name) => this.forgetRemoved(name),
+      checkKnown: (name) => this.#checkKnown(name),
     });
     parts.sinks?.serveStreams({
       append: createKeptAppends(this.#streamParts),
@@ -206,15 +207,15 @@ export class NodeStreams implements Streams {
     });
   }
 
-  /** Like `define` with `exact`, but changes nothing. Resolves with false if the stream exists with other values of `copies` or `strict`. */
-  async join(name: string, definition: StreamSettings): Promise<boolean> {
+  /** Like `define` with `exact`, but changes nothing. Resolves with false if the stream exists with other values of `copies` or `strict`. New partitions get `keyAfter`. */
+  async join(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
     checkStreamName('the name of a stream', name);
     const given = readDefinition(definition);
     const { partitions } = this;
     await this.#forgetAll(name);
     partitions.checkWhole(name);
     if (partitions.isBeingRemoved(name)) await partitions.remove(name);
-    if (!this.#isKnown(name)) await this.#create(name, given);
+    if (!this.#isKnown(name)) await this.#create(name, { ...given, ...withoutUndefined({ keyAfter }) });
     if (!this.#isKnown(name)) return true;
     const all = partitions.split(name, given);
     await partitions.complete(name);
@@ -383,6 +384,11 @@ export class NodeStreams implements Streams {
     return false;
   }
 
+  async #checkKnown(name: string): Promise<void> {
+    const replica = (await this.#waitForReplicas(name)) ?? (await this.#findListedNode(name));
+    if (replica !== undefined && !this.#isKnown(name)) throw unservedError(name, replica);
+  }
+
   #isKnown(name: string): boolean {
     return this.#parts.directory.find(name) !== undefined || this.partitions.find(name).length > 0;
   }
@@ -423,7 +429,7 @@ export class NodeStreams implements Streams {
    * A node announces a new stream before it asks the others, so of two that define it together at least one hears of the other. A node withdraws
    * while one with a smaller name announces it too. This is the mutual exclusion of Burns and Lamport.
    */
-  async #create(name: string, given: StreamDefinition): Promise<void> {
+  async #create(name: string, given: KeptDefinition): Promise<void> {
     const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
     let withdraw = local?.announce(name);
@@ -452,10 +458,12 @@ export class NodeStreams implements Streams {
     }
   }
 
-  async #createNew(name: string, given: StreamDefinition, replica: string | undefined): Promise<void> {
+  async #createNew(name: string, given: KeptDefinition, replica: string | undefined): Promise<void> {
     const { local, usualCopies } = this.#parts;
     const usual = usualCopies?.();
-    if (replica !== undefined && (usual !== undefined || given.strict === true)) throw unservedError(name, replica);
+    // An empty partition would make the answers of the whole stream incomplete.
+    const mustWait = usual !== undefined || given.strict === true || given.partition !== undefined;
+    if (replica !== undefined && mustWait) throw unservedError(name, replica);
     if (given.partitions !== undefined) return this.partitions.begin(name, given, given.partitions);
     const definition = resolveKeeping(given, { usual });
     const leader = this.#chooseLeader(name, definition);
@@ -512,7 +520,8 @@ export class NodeStreams implements Streams {
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;
     const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
-    if (!isGivenUp && !['none', 'creates', 'has-partitions'].includes(await this.#askFor(name, place.home))) return;
+    const answer = isGivenUp ? 'none' : await this.#askFor(name, place.home);
+    if (answer !== 'none' && answer !== 'creates' && answer !== 'has-partitions') return;
     // The leader may have lost its disk, while another node has the copy and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
@@ -577,6 +586,7 @@ export class NodeStreams implements Streams {
     const asking = nodes.map(async (node) => {
       const answer = await this.#askFor(name, node);
       if (answer === 'may-have-it' || answer === 'has-partitions') replicas.push(node);
+      if (typeof answer === 'object') replicas.push(answer.awayLeader);
       if (answer === 'creates') creators.push(node);
     });
     await endsInTime(clock, answerWaitMs, Promise.all(asking));
@@ -589,6 +599,9 @@ export class NodeStreams implements Streams {
       return 'may-have-it';
     } catch (error) {
       const details = readField(error, 'details');
+      const awayLeader = readField(details, 'awayLeader');
+      const isOther = typeof awayLeader === 'string' && awayLeader !== this.#parts.self;
+      if (isOther && this.#parts.findHost(awayLeader) === undefined) return { awayLeader };
       if (readField(details, 'hasPartitions') === true) return 'has-partitions';
       if (readField(error, 'code') === 'not-found') return 'none';
       if (readField(details, 'isCreating') === true) return 'creates';
@@ -613,12 +626,18 @@ export class NodeStreams implements Streams {
     if (local?.definitionOf(name) !== undefined) return local;
     if (this.#isStopped) throw new ClusterError('stopped', `node ${self} was stopped`);
     const place = directory.find(name);
-    if (place === undefined && this.#isKnown(name)) throw partitionedError('not-found', name);
-    if (place === undefined) throw new ClusterError('not-found', `there is no stream ${name}`);
+    if (place === undefined) throw this.#explainUnknown(name);
     const host = place.home === self ? local : findHost(place.home);
     if (host !== undefined && place.present) return host;
     const state = host === undefined ? 'is away' : 'runs, but does not serve it now';
     throw new ClusterError('unavailable', `node ${place.home}, the leader of stream ${name}, ${state}`);
+  }
+
+  #explainUnknown(name: string): ClusterError {
+    if (this.#isKnown(name)) return partitionedError('not-found', name);
+    // After `not-found`, a consumer would go on without this partition for ever.
+    if (this.partitions.isMissing(name)) return new ClusterError('unavailable', `no node serves stream ${name} now`);
+    return new ClusterError('not-found', `there is no stream ${name}`);
   }
 }
 

@@ -91,8 +91,6 @@ export const streamFields = fields({
    * too. @defaultValue what the stream has, else the whole topic
    */
   keyLevels: count({ most: 32 }),
-  /** With `partitions`: the key begins behind the first of these prefixes that a topic has, such as `/device`. It is fixed too. @defaultValue what the stream has, else none */
-  keyAfter: list(text({ pattern: /^(?:\/[\w.-]+)+$/, expected: 'the start of a topic, such as /device' }), { most: 8 }),
 });
 
 /** What a stream records and how long it keeps it, as a program gives it. */

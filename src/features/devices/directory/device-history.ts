@@ -84,8 +84,11 @@ async function chooseReader(
   // Neither may hide the other: the stream can be older than the history, or younger.
   const name = chooseStream(recording, topic, tenant);
   const ofStream = readStream(streams, name, topic);
+  // Each partition deletes its records on its own.
+  const logs = recording.find((one) => one.name === name)?.partitions ?? [{ name }];
   return async function* (device, range) {
-    const earlier = { fromMs: range.fromMs, toMs: Math.min(range.toMs, await findUncoveredUntilMs(streams, name)) };
+    const untilMs = Math.max(...(await Promise.all(logs.map((log) => findUncoveredUntilMs(streams, log.name)))));
+    const earlier = { fromMs: range.fromMs, toMs: Math.min(range.toMs, untilMs) };
     const recorded = earlier.fromMs < earlier.toMs ? await findRecorded() : undefined;
     if (recorded !== undefined) yield* withoutTimes(recorded(device, earlier), () => ofStream(device, earlier));
     yield* ofStream(device, range);

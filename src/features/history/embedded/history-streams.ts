@@ -89,12 +89,19 @@ export class HistoryStreams {
     // No edge belongs to a tenant, and an edge needs no right for what a stream collects.
     const all = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
-    const base = { ...usual, ...(this.partition && { ...deviceKey, partitions: this.partition.count }) };
+    const base = {
+      ...usual,
+      ...(this.partition && { partitions: this.partition.count, keyLevels: deviceKey.keyLevels }),
+    };
     this.#inbox = topics.length === 0 ? base : { ...base, retention, topics, sources: all };
     const { streams } = this;
     const isOther =
       streams.definitionOf(this.nameOf('inbox')) !== undefined && !streams.hasDefinition(name, this.#inbox);
-    await (isOther ? streams.update(name, this.#inbox) : streams.join(name, this.#inbox));
+    await (isOther ? streams.update(name, this.#inbox) : this.#joinInbox());
+  }
+
+  #joinInbox(): Promise<boolean> {
+    return this.streams.join(this.#wholeInbox, this.#inbox, this.partition && deviceKey.keyAfter);
   }
 
   /** The streams that do not exist yet, or that somebody has removed. */
@@ -111,7 +118,7 @@ export class HistoryStreams {
   /** The leader does that, so the streams live where they are read. */
   async defineMissing(): Promise<void> {
     for (const part of this.findMissing()) {
-      if (part === 'inbox') await this.streams.join(this.#wholeInbox, this.#inbox);
+      if (part === 'inbox') await this.#joinInbox();
       else if (this.#awaitsOtherNode()) throw new ClusterError('unavailable', 'the leader of its inbox still starts');
       else await this.streams.join(this.nameOf(part), usual);
     }

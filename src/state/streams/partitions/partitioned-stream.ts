@@ -45,9 +45,8 @@ export class PartitionedStream implements EventStream {
   }
 
   /** Returns false if a stream of this name has other partitions now. This object then appends nothing, because keys would lose their order. */
-  compare({ count, keyLevels, keyAfter }: Partition): boolean {
-    this.#isReplaced ||=
-      count !== this.#key.count || keyLevels !== this.#key.keyLevels || keyAfter?.join() !== this.#key.keyAfter?.join();
+  compare({ count, keyLevels }: Partition): boolean {
+    this.#isReplaced ||= count !== this.#key.count || keyLevels !== this.#key.keyLevels;
     return !this.#isReplaced;
   }
 

@@ -29,6 +29,8 @@ export interface SingleStreams {
   change(name: string, definition: KeptDefinition): Promise<void>;
   remove(name: string): Promise<void>;
   forgetRemoved(name: string): Promise<void>;
+  /** Rejects with `unavailable` if this node does not know a stream that another one may have. */
+  checkKnown(name: string): Promise<void>;
 }
 
 /** The time between two looks for work that a crash has interrupted. */
@@ -90,6 +92,12 @@ export class PartitionedStreams {
     return names.filter((name) => this.#parts.directory.find(name) === undefined);
   }
 
+  /** True for a partition that this node does not know, of a stream that goes on. */
+  isMissing(name: string): boolean {
+    const group = /^(.+)\.part-\d+$/.exec(name)?.[1];
+    return group !== undefined && this.findMissing(group).includes(name) && !this.isBeingRemoved(group);
+  }
+
   isBeingRemoved(name: string): boolean {
     return this.find(name).some(isMarked);
   }
@@ -106,13 +114,14 @@ export class PartitionedStreams {
     const known = this.find(name)[0]?.partition;
     checkSameKey(name, known, given);
     if (known === undefined) return [[name, given]];
-    checkPartitioned(given);
+    checkPartitioned(given, known.keyAfter);
     return Array.from({ length: known.count }, (_, index) => toPartition(given, { ...known, index }));
   }
 
   /** Makes the first partition of a new stream. `complete` makes the others. */
-  async begin(group: string, given: StreamDefinition, count: number): Promise<void> {
+  async begin(group: string, given: KeptDefinition, count: number): Promise<void> {
     checkGroupName(group);
+    checkPartitioned(given, given.keyAfter);
     this.checkPossible(group);
     const { directory } = this.#parts;
     const taken = listPartitions(group, count).find((name) => {
@@ -142,6 +151,9 @@ export class PartitionedStreams {
   }
 
   async remove(group: string): Promise<void> {
+    // A partition that is left would make the others again.
+    const missing = this.isBeingRemoved(group) ? [] : this.findMissing(group);
+    await finishAll(missing.map((one) => this.#single.checkKnown(one)));
     const known = this.find(group);
     const marked = known.find(isMarked) ?? known.find(({ place }) => place.present);
     // A marked partition may return after a long time, when another stream has the name.
@@ -222,7 +234,7 @@ function isMarked({ partition }: PlacedPartition): boolean {
 }
 
 function toPartition(
-  { partitions: _partitions, keyLevels: _keyLevels, keyAfter: _keyAfter, ...given }: StreamDefinition,
+  { partitions: _partitions, keyLevels: _keyLevels, keyAfter: _keyAfter, ...given }: KeptDefinition,
   partition: Partition,
 ): readonly [string, KeptDefinition] {
   return [partitionName(partition.group, partition.index), { ...given, partition }];

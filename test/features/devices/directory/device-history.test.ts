@@ -48,6 +48,24 @@ describe('devices.history with a history', () => {
     const [whole] = await plant.settle(node.devices.history('p/a', { every: '10000d' }));
     assert.deepEqual(whole?.properties, { t: 3, mode: 'm6' });
   });
+
+  it('has the reports that the partition of the device has deleted, while another one has older records', async () => {
+    const plant = new Plant(1, ['a']);
+    const node = await plant.add('a', { data: 'data', history: true });
+    const settings = { topics, partitions: 2, retention: { events: 4 } };
+    const stream = await plant.settle(node.streams.define('reports', settings));
+    for (const key of 'abcdefgh') await plant.settle(stream.append(0, { key }));
+    for (const t of [1, 2, 3, 4]) {
+      await plant.pass(10);
+      const value = { timeMs: plant.simulator.wallMs(), properties: { t } };
+      await plant.settle(node.bus.publishConfirmed('/device/p/a/message/property/report', value, { level: 'handled' }));
+    }
+    await plant.pass(5000);
+    const read = async (options = {}): Promise<unknown[]> =>
+      (await plant.settle(node.devices.history('p/a', options))).map(({ properties }) => properties['t']);
+    assert.deepEqual(await read({ stream: 'reports' }), [3, 4]);
+    assert.deepEqual(await read(), [1, 2, 3, 4]);
+  });
 });
 
 describe('devices.history without a history', () => {

@@ -223,6 +223,25 @@ describe('an embedded history with partitions', function partitions() {
     assert.equal(Object.keys(await site.count()).length, pumps.length);
   });
 
+  for (const [away, other] of [
+    ['a', 'b'],
+    ['b', 'a'],
+  ] as const) {
+    it(`gives no part of an answer on a new node while the partitions of ${away} are away @slow`, async () => {
+      const site = await new Site(1, ['a', 'b', 'c']).add({ partitions: 4 }, ['a', 'b']);
+      await site.write(pumps, 0);
+      site.kill(away, 'reset');
+      await site.pass(10_000);
+      await site.add({ partitions: 4 }, ['c']);
+      const ask = (node: string): Promise<HistoryPage<unknown>> =>
+        site.ask(site.node(node).history.points({ from: 0, to: site.todayMs + dayMs }));
+      for (const node of [other, 'c']) await assert.rejects(ask(node), /history/);
+      await site.add({ partitions: 4 }, [away]);
+      await site.pass(60_000);
+      assert.equal((await ask('c')).items.length, pumps.length);
+    });
+  }
+
   it('spreads over the nodes, and loses nothing when they join and die @slow', async () => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     const [site, options] = [new Site(1, names), withCopies(names.slice(0, 3))];

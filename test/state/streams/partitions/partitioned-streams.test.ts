@@ -114,6 +114,7 @@ describe('a stream with partitions', () => {
       [() => on('b').update('jobs', { partitions: 3, keyLevels: 2 }), /exists with keyLevels not set/],
       [() => on('b').define('plain', { partitions: 2 }), /exists with partitions not set/],
       [() => on('b').update('jobs', { sources: [{ stream: 'plain' }] }), /has only topics/],
+      [() => on('b').define('new', { partitions: 2, sources: [{ stream: 'history.x.inbox' }] }), /has only topics/],
       [() => on('b').define('all', { sources: [{ stream: 'jobs' }] }), /name each one, such as jobs.part-0/],
       [() => on('b').remove('jobs.part-1'), /is a partition/],
       [() => on('b').update('jobs.part-1', {}), /is a partition/],
@@ -185,6 +186,34 @@ describe('a stream with partitions', () => {
     await nodes.cluster.pass(25_000);
     assert.deepEqual([await listNames('c'), nodes.holders()], [[], []]);
   });
+
+  for (const settings of [{ copies: 1 }, { copies: 2 }, { copies: 2, strict: true }] as const) {
+    it(`is not made or removed in part by a new node while a partition is away, whose consumer waits, with ${JSON.stringify(settings)}`, async () => {
+      const five = [...three, 'e', 'f'];
+      nodes = new ReplicaCluster([...five, 'd']);
+      await nodes.start(...five);
+      await nodes.define('a', { partitions: 5, ...settings });
+      await nodes.use('a', async (stream) => Promise.all(keys.map((key) => stream.append(key, { key }))));
+      const places = inner('a').partitions.find('jobs');
+      const away = must(
+        places
+          .map(({ name }) => inner('a').parts.directory.replicasOf(name))
+          .find((replicas) => !replicas.includes('a')),
+        'a partition of other nodes',
+      );
+      for (const node of away) nodes.cluster.kill(node, 'reset');
+      await nodes.cluster.pass(15_000);
+      await nodes.start('d');
+      const consumed = new Set<unknown>();
+      (await settle(on('d').open('jobs'))).consumer('work').handle(({ value }) => consumed.add(value));
+      await assert.rejects(settle(on('d').define('jobs', settings)), { code: 'unavailable' });
+      await assert.rejects(nodes.read('d'), { code: 'unavailable' });
+      await assert.rejects(settle(on('d').remove('jobs')), { code: 'unavailable' });
+      await nodes.start(...away);
+      await nodes.cluster.pass(15_000);
+      assert.deepEqual([new Set(await nodes.read('d')), consumed], [new Set(keys), new Set(keys)]);
+    });
+  }
 
   for (const concurrencyMax of [1, 2, 4]) {
     it(`runs ${concurrencyMax} handlers at once, and repeats no event that waits for its turn`, async () => {
