@@ -62,8 +62,8 @@ export class RuleSink {
       const { headers, source } = kept;
       const shared = new SharedEvent(kept.topic, kept.value, { headers, source, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;
+      if (kept.timeMs !== undefined) return this.#takeAt(event, kept.id, kept.timeMs, role !== undefined);
       if (role === undefined) return this.#takeOnce(event, kept.id);
-      if (kept.timeMs !== undefined) return this.#takeAt(event, kept.id, kept.timeMs);
       return this.#take(event, kept.id, isOwn) ?? undefined;
     };
     // With state, the owner of the key decides, so the way over another member would only be longer.
@@ -84,10 +84,10 @@ export class RuleSink {
     else claim.release();
   }
 
-  async #takeAt(event: BusEvent, id: string, timeMs: number): Promise<void> {
+  async #takeAt(event: BusEvent, id: string, timeMs: number, hasState: boolean): Promise<void> {
     this.#timesMs.set(id, timeMs);
     try {
-      await this.#take(event, id);
+      await (hasState ? this.#take(event, id) : this.#takeOnce(event, id));
     } finally {
       this.#timesMs.delete(id);
     }

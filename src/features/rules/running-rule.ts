@@ -521,7 +521,7 @@ export class RunningRule {
 
   #take(given: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     const { monitor, rule } = this;
-    if (this.#isPaused) return void (monitor.counters.paused += 1);
+    if (this.#isPaused) return this.#dropPaused(id);
     let event: RuleEvent | undefined;
     let verdict: Verdict | Promise<Verdict>;
     try {
@@ -535,6 +535,12 @@ export class RunningRule {
     }
     if (typeof verdict !== 'object') return this.#follow(verdict, event, id, isOwn);
     return this.#followLater(verdict, { given, event, id, isOwn });
+  }
+
+  /** Who pauses a rule expects to miss the next events, but perhaps not those that were acknowledged before. */
+  #dropPaused(id: string | undefined): void {
+    if (id === undefined || this.#sink?.findTimeMs(id) === undefined) this.monitor.counters.paused += 1;
+    else this.monitor.lost(1, 'it was paused while they waited in its backlog');
   }
 
   #followLater(verdict: Promise<Verdict>, { given, event, id, isOwn }: TakenEvent): Promise<void> {

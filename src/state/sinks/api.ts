@@ -78,16 +78,15 @@ export interface BacklogStreams {
   /** Those with events whose leader is this node. */
   listWaiting(): readonly string[];
   isFull(stream: string): boolean;
-  /** The first events that are not acknowledged. */
-  read(stream: string): Promise<BacklogBatch>;
-  acknowledge(stream: string, upTo: number): Promise<void>;
+  /** The first events that are not acknowledged; fewer if they are large. */
+  read(stream: string, eventsMax: number): Promise<BacklogBatch>;
 }
 
 /** Events of a backlog, in their order. */
 export interface BacklogBatch {
   readonly events: readonly BacklogEvent[];
-  /** The sequence to acknowledge; `undefined` if nothing was read. */
-  readonly last: number | undefined;
+  /** Says that the sink has all of them. */
+  readonly acknowledge: () => Promise<void>;
   /** The stream had no further event. */
   readonly isLast: boolean;
 }

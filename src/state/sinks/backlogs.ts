@@ -33,6 +33,8 @@ interface Drain {
   /** The events of the last reading that the sink lacks. Only these are repeated, because a sink forgets its ids. */
   batch?: BacklogBatch | undefined;
   cause?: string | undefined;
+  /** The size of the next reading. It doubles while the sink takes whole batches, or one batch at a time could stay behind the devices for ever. */
+  eventsMax: number;
   /** The senders have had time to append by then. */
   closesFromMs: number;
   isRunning: boolean;
@@ -43,6 +45,10 @@ interface Drain {
 const roundMs = 1000;
 const openMinMs = 2000;
 const openAgainMs = 1000;
+/** A rule forwards so many events in one call for each slot, which keeps their order while it refuses some. */
+const batchEventsMin = 250;
+/** A slot of a rule remembers at least so many ids, so the next leader can repeat a batch. */
+const batchEventsMax = 2000;
 
 /**
  * Keeps the events of a stuck rule or bridge in a stream, so that they can be acknowledged. The leader of that stream gives them to the sink.
@@ -135,7 +141,11 @@ export class Backlogs {
       return this.#write(id, undefined, list.revisionOf(backlogPath(id)));
     }
     if (!streams.isLeader(stream)) return;
-    const drain = this.#drains.get(id) ?? { closesFromMs: clock.now() + openMinMs, isRunning: false };
+    const drain = this.#drains.get(id) ?? {
+      closesFromMs: clock.now() + openMinMs,
+      eventsMax: batchEventsMin,
+      isRunning: false,
+    };
     this.#drains.set(id, drain);
     if (drain.isRunning) return;
     drain.isRunning = true;
@@ -170,15 +180,19 @@ export class Backlogs {
     const untilMs = clock.now() + roundMs;
     while (clock.now() < untilMs && this.#isCurrent(id, drain)) {
       const isNew = drain.batch === undefined;
-      const batch = drain.batch ?? (await streams.read(stream));
+      const batch = drain.batch ?? (await streams.read(stream, drain.eventsMax));
       const { indexes, cause } = await deliver(id, batch.events);
       const left = new Set(indexes);
       drain.cause = cause;
       drain.batch = left.size === 0 ? undefined : { ...batch, events: batch.events.filter((_, at) => left.has(at)) };
-      if (left.size > 0 && left.size === batch.events.length) return 'stuck';
+      if (left.size > 0 && left.size === batch.events.length) {
+        drain.eventsMax = batchEventsMin;
+        return 'stuck';
+      }
       if (left.size > 0) continue;
-      if (batch.last !== undefined) await streams.acknowledge(stream, batch.last);
+      await batch.acknowledge();
       if (isNew && batch.isLast) return 'caught-up';
+      if (isNew) drain.eventsMax = Math.min(2 * drain.eventsMax, batchEventsMax);
     }
     return 'behind';
   }
@@ -192,11 +206,12 @@ export class Backlogs {
     const [stream, silence] = [sinkIdToBacklog(id), explain(id)];
     const cause = silence === undefined ? 'no node runs it' : silence.isAway ? silence.cause : drain.cause;
     const effect = isFull ? 'It is full, so new reports are not acknowledged.' : 'New reports are acknowledged.';
+    const pause = id.startsWith('rule ') ? ' Do not pause it, because that drops them.' : '';
     drain.clearConcern = concerns.raise({
       kind: 'stopped',
       subject: `the backlog of ${id}`,
       message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,
-      remedy: `Start it, or repair what it waits for. It then gets them in their order. To give them up: scalebus stream remove ${stream}`,
+      remedy: `Start it, or repair what it waits for. It then gets them in their order.${pause} To give them up: scalebus stream remove ${stream}`,
     });
   }
 
@@ -206,12 +221,15 @@ export class Backlogs {
     const { salt } = list;
     if (salt === undefined) return;
     const path = backlogPath(id);
+    const conditions = [{ path, revision }];
+    if (revision === 0) {
+      // A new registry must not get the salt of the old one. The root would show that too, but then only one of many backlogs could change at a time.
+      const [entry] = list.entriesOf(id);
+      if (entry === undefined) return;
+      conditions.push({ path: entry[0], revision: list.revisionOf(entry[0]) });
+    }
     await registry().commit({
-      // A new registry must not get the salt of the old one.
-      conditions: [
-        { path, revision },
-        { path: sinksRoot, revision: list.revisionOf(sinksRoot) },
-      ],
+      conditions,
       writes: [
         value === undefined ? { type: 'delete', path } : { type: 'put', path, value },
         { type: 'put', path: sinksRoot, value: salt },

@@ -152,11 +152,13 @@ export class SinkQueue {
 
   #succeed(delivery: Delivery): void {
     this.#endTrouble();
-    if (delivery === this.#sample) {
-      this.#sample = this.#sampleSinceMs = undefined;
-      this.#isRefusing = false;
-    }
+    if (delivery === this.#sample) this.#endSample();
     this.#finish(delivery, undefined);
+  }
+
+  #endSample(): void {
+    this.#sample = this.#sampleSinceMs = undefined;
+    this.#isRefusing = false;
   }
 
   #endTrouble(): void {
@@ -200,6 +202,7 @@ export class SinkQueue {
 
   /** An open concern follows the nodes of the sink also while no event waits. */
   #tickIdle(nowMs: number): void {
+    this.#endSample();
     if (this.#clearConcern === undefined) {
       this.#cancelTimer?.();
       this.#cancelTimer = undefined;

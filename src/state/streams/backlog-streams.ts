@@ -21,9 +21,8 @@ const backlogConsumer = '$backlog';
 
 /** From this size on, reports are held back. The stream takes as much again of the outputs of rules. */
 const backlogBytesMax = 1024 * 1024 * 1024;
-/** A rule takes a batch in one turn, and forwards it in one call for each slot. */
-const batchEventsMax = 250;
-const batchBytesMax = 256 * 1024;
+/** What a batch may take of the heap for each event that was asked for. */
+const eventBytes = 1024;
 
 /** The streams that keep the backlogs of rules and bridges. */
 export function createBacklogStreams(streams: BacklogHost, append: BacklogStreams['append']): BacklogStreams {
@@ -47,9 +46,7 @@ export function createBacklogStreams(streams: BacklogHost, append: BacklogStream
       const bytesMax = streams.definitionOf(stream)?.retention?.bytes ?? Infinity;
       return log !== undefined && log.bytesFrom(log.first) >= bytesMax / 2;
     },
-    read: (stream) => readBatch(streams, stream),
-    acknowledge: (stream, upTo) =>
-      streams.hostOf(stream).acknowledge({ stream, consumer: backlogConsumer, settings: {} }, upTo),
+    read: (stream, eventsMax) => readBatch(streams, stream, eventsMax),
   };
 }
 
@@ -63,9 +60,9 @@ function hasRecords({ local }: BacklogHost, stream: string): boolean {
   return hosted !== undefined && findBacklogPosition(hosted) < hosted.leader.log.end;
 }
 
-async function readBatch(streams: BacklogHost, stream: string): Promise<BacklogBatch> {
+async function readBatch(streams: BacklogHost, stream: string, eventsMax: number): Promise<BacklogBatch> {
   const hosted = streams.local?.findHosted(stream);
-  if (hosted === undefined) throw new ClusterError('unavailable', `stream ${stream} has another leader`);
+  if (hosted === undefined) throw createMovedError(stream);
   const position = findBacklogPosition(hosted);
   const events: BacklogEvent[] = [];
   const gaps: StreamGap[] = [];
@@ -78,12 +75,22 @@ async function readBatch(streams: BacklogHost, stream: string): Promise<BacklogB
     },
   });
   let [bytes, last] = [0, position - 1];
+  const acknowledge = async (): Promise<void> => {
+    // A stream that was removed and defined again has other events at these sequences.
+    if (streams.local?.findHosted(stream) !== hosted) throw createMovedError(stream);
+    if (last < position) return;
+    await streams.hostOf(stream).acknowledge({ stream, consumer: backlogConsumer, settings: {} }, last);
+  };
   for await (const { topic, value, headers, source, key, timeMs, sequence, id = `${stream}/${sequence}` } of reading) {
     events.push({ topic, value, headers, source, id, key, timeMs });
     bytes += toHeapBytes(value);
     last = sequence;
-    if (events.length >= batchEventsMax || bytes >= batchBytesMax) return { events, last, isLast: false };
+    if (events.length >= eventsMax || bytes >= eventsMax * eventBytes) return { events, acknowledge, isLast: false };
   }
   last = Math.max(last, ...gaps.map(({ to }) => to - 1));
-  return { events, last: last < position ? undefined : last, isLast: true };
+  return { events, acknowledge, isLast: true };
+}
+
+function createMovedError(stream: string): ClusterError {
+  return new ClusterError('unavailable', `stream ${stream} has another leader`);
 }

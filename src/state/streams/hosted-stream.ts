@@ -317,11 +317,11 @@ export class HostedStream {
     };
   }
 
-  /** A consumer whose name begins with `$` only keeps records for a module, so it is not behind. Programs cannot give such a name. */
   findPosition(consumer: string): number | undefined {
     return this.#consumers.get(consumer)?.position;
   }
 
+  /** A consumer whose name begins with `$` only keeps records for a module, so it is not behind. Programs cannot give such a name. */
   consumerReadings(): readonly Reading<'stream' | 'consumer'>[] {
     return [...this.#consumers].flatMap(([name, consumer]) => (name.startsWith('$') ? [] : [consumer.reading()]));
   }

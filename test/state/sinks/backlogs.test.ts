@@ -96,13 +96,7 @@ describe('the backlog of a stuck rule or bridge', function () {
       }
       taken.push(event.value);
     };
-    const sink = { kind: 'rule', name: 'r', patterns: ['/in/**'], group: 'g', takesBacklog: true } as const;
-    cluster.node('a').bus.subscribe('/in/**', () => undefined, { group: { name: 'g', strategy: 'oldest' } });
-    await cluster.settle(
-      sinksOf('a')
-        .claim({ ...sink, take })
-        .known(),
-    );
+    await claim(take);
     const outcomes = await cluster.settle(Promise.all(upTo(600).map((n) => sinksOf('a').keep('/in/x', n))));
     assert.deepEqual(new Set(outcomes.map(({ kind }) => kind)), new Set(['kept']));
     await cluster.pass(10_000);
@@ -192,6 +186,62 @@ describe('the backlog of a stuck rule or bridge', function () {
     await endOfBacklog();
     assert.deepEqual(outputs, [0]);
   });
+
+  it('ends although more reports come during each answer of the sink than its first batch has @slow', async () => {
+    const taken: unknown[] = [];
+    let isStuck = true;
+    await claim((event) => {
+      if (isStuck) throw new ClusterError('overloaded', 'its outputs wait');
+      taken.push(event.value);
+      return sleep(cluster.node('a').parts.clock, 500);
+    });
+    assert.equal((await keep('a', 0)).kind, 'kept');
+    const outcomes: Promise<KeepOutcome>[] = [];
+    for (let turn = 0; (await keys()).length > 0; turn += 1) {
+      assert.ok(turn < 40, 'the backlog does not end');
+      for (const _ of upTo(175)) outcomes.push(sinksOf('a').keep('/in/x', outcomes.length + 1));
+      await cluster.pass(250);
+      isStuck = turn < 6;
+    }
+    assert.ok((await cluster.settle(Promise.all(outcomes))).every(({ kind }) => kind === 'kept'));
+    assert.deepEqual([...new Set(taken)], upTo(outcomes.length + 1));
+  });
+
+  it('begins and ends in time for all rules of a program at once @slow', async () => {
+    const text = upTo(40)
+      .map((n) => `{ name: r${n}, from: /in/**, to: /out }`)
+      .join('\n---\n');
+    await startRule('a', text);
+    cluster.kill('a', 'reset');
+    const sending = ['b', 'c'].map(async (name) => (await sinksOf(name).keep('/in/x', 0, { timeoutMs: 9000 })).kind);
+    assert.deepEqual(await cluster.settle(Promise.all(sending)), ['kept', 'kept']);
+    await startRule('c', text);
+    await cluster.pass(4000);
+    assert.deepEqual([await keys(), outputs.length], [[], 80]);
+  });
+
+  it('counts as lost when its rule is paused @slow', async () => {
+    await startRule('a', passOn);
+    cluster.kill('a', 'reset');
+    assert.equal((await keep('b', 0)).kind, 'kept');
+    const node = cluster.node('c');
+    const startPaused = async (): Promise<StartedRunner> => {
+      const started = await startRunner(node, textToRules(passOn, node.parts.clock));
+      started.runner.pause('r', true);
+      return started;
+    };
+    const { runner } = await cluster.settle(startPaused());
+    await endOfBacklog();
+    assert.equal((await keep('b', 1)).kind, 'kept');
+    const { lost, paused } = must(runner.stats()[0], 'a rule').counters;
+    assert.deepEqual([outputs, lost, paused], [[], 1, 1]);
+  });
+
+  async function claim(take: (event: KeptEvent) => Promise<unknown> | undefined): Promise<void> {
+    const sink = { kind: 'rule', name: 'r', patterns: ['/in/**'], group: 'g', takesBacklog: true, take } as const;
+    cluster.node('a').bus.subscribe('/in/**', () => undefined, { group: { name: 'g', strategy: 'oldest' } });
+    await cluster.settle(sinksOf('a').claim(sink).known());
+  }
 
   /** One device that waits for each acknowledgement, and changes its node with each report. */
   function sendReports(pauseMs: number, nodes = ['b', 'c']): { stop(): Promise<number> } {

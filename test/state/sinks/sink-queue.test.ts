@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { Concerns } from '../../../src/host/concerns.js';
 import { Delivery, SinkQueue } from '../../../src/state/sinks/sink-queue.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -32,6 +33,26 @@ describe('the queue to a sink', () => {
     isFull = false;
     await clock.runAsync(1000);
     assert.deepEqual(taken, ids);
+  });
+
+  it('does not take a sink for stuck because it was away when earlier events were given up', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let [isAway, stuckCount] = [true, 0];
+    const queue = new SinkQueue({
+      id: 'rule r',
+      explain: () => ({ cause: '', remedy: '', isAway }),
+      clock,
+      concerns: new Concerns(clock),
+      send: () => (isAway ? undefined : sleep(clock, 300)),
+      onStuck: () => void (stuckCount += 1),
+    });
+    const event = { topic: '/in', value: 0, headers: {}, source: 'a', id: '1' };
+    for (const waitMs of [60_000, 1000]) {
+      queue.add(new Delivery(event, undefined, clock.now() + 1000, () => undefined));
+      await clock.runAsync(waitMs);
+      isAway = false;
+    }
+    assert.equal(stuckCount, 0);
   });
 
   it('repeats only a few refused events with a window, and more when they are taken', async () => {
