@@ -171,6 +171,7 @@ function describeEffects({ kind, aheadMs }: ClockFault, clock: Clock): string {
     return kind === 'outvoted' ? effect : `${effect} for now. If this clock is right, restart the node`;
   }
   const deletions = 'Old data is deleted later, and the disk can fill';
+  if (wallMs - readMachineMs(clock) > lagMsMax) return `The node stamps and plans by the later time. ${deletions}`;
   if (aheadMs < 0) return `${deletions}. What the node stamps with its own time can expire too soon`;
   const stamps =
     'What it stamps is dated ahead: such readings are missing from queries up to now, and such tokens, messages and planned work end or run late';

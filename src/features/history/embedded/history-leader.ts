@@ -14,7 +14,7 @@ import { InboxFollower } from './inbox-follower.js';
 import type { LeaderParts } from './leader-parts.js';
 import { Ledger } from './ledger.js';
 import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes.js';
-import { dayOf, joinGaps } from './machine/manifest.js';
+import { dayOf, endGaps, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
 import { firstKeptDay, sumBytes } from './machine/plan-job.js';
 import type { Rewrite } from './rewrite-device.js';
@@ -104,7 +104,8 @@ export class HistoryLeader {
     const behind = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
     const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
     const open = { fromMs: recordedUntilMs, toMs: this.#parts.clock.wallMs() + 1, reason: 'not-recorded' } as const;
-    const gaps = failingSinceMs === undefined ? this.#compactor.gaps : joinGaps([...this.#compactor.gaps, open]);
+    const ended = endGaps(this.#compactor.gaps, this.#follower.recordedMs);
+    const gaps = failingSinceMs === undefined ? ended : joinGaps([...ended, open]);
     const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
       goneDaysToNotes({ firstKeptDay: firstKeptDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),

@@ -14,7 +14,7 @@ import type { Compactor } from './compactor.js';
 import { ownTopics } from './history-streams.js';
 import type { LeaderParts } from './leader-parts.js';
 import type { Ledger } from './ledger.js';
-import { dayOf } from './machine/manifest.js';
+import { dayMs, dayOf, endsTooLate } from './machine/manifest.js';
 
 const retryMs = 250;
 const fullWaitMs = 10_000;
@@ -133,8 +133,12 @@ export class InboxFollower {
       this.#takeGap(gap, (held ??= findHeldGaps(batch)).has(gap.from)),
     );
     this.#compactor.active.noteRecords(this.#parts.clock.now(), batch.kind === 'records' ? batch.body.length : 0);
-    if (batch.kind === 'records') this.#recordedMs = Math.max(this.#recordedMs, batch.timeMs);
     this.#position = batch.next;
+    if (batch.kind !== 'records') return;
+    // The own records of a log go back in time only when a clock that was far ahead returns. The flush ends the gaps that it has dated.
+    const hasReturned = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
+    this.#recordedMs = hasReturned ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
+    if (hasReturned && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
   }
 
   readonly #takeEvent = (event: StreamEvent): void => {

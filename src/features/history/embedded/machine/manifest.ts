@@ -152,6 +152,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
   const removals = new Map(manifest.removals);
   for (const device of flush?.removedDevices ?? []) removals.set(device, flush?.rank ?? 0);
   const purged = tables.reduce((least, table) => Math.min(least, table.purged), Infinity);
+  const allGaps = [...manifest.gaps, ...gaps].filter((gap) => change.restoresNames !== true || !isGapOfNames(gap));
   return {
     ...applyErasure(manifest, change),
     ...(flush && { rank: flush.rank, inboxNext: flush.inboxNext, recordedMs: flush.recordedMs }),
@@ -159,7 +160,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
     tables,
     removals: [...removals].filter(([, rank]) => rank > purged),
     ...(goneBeforeDay > manifest.goneBeforeDay && { goneBeforeDay, goneRank: manifest.rank }),
-    gaps: joinGaps([...manifest.gaps, ...gaps].filter((gap) => change.restoresNames !== true || !isGapOfNames(gap))),
+    gaps: joinGaps(flush === undefined ? allGaps : endGaps(allGaps, flush.recordedMs)),
   };
 }
 
@@ -190,6 +191,17 @@ export function joinGaps(gaps: readonly HistoryGap[]): readonly HistoryGap[] {
     else joined[joined.length - 1] = { ...before, toMs: Math.max(before.toMs, gap.toMs) };
   }
   return joined;
+}
+
+/** A history that has recorded at this time records again. So a gap in its recording that ends days later was dated by a clock that has returned since. */
+export function endsTooLate({ fromMs, toMs, reason }: HistoryGap, recordedMs: number): boolean {
+  const isOfRecording = reason === 'not-recorded' || reason === 'unacknowledged';
+  return isOfRecording && fromMs <= recordedMs && toMs > recordedMs + dayMs;
+}
+
+/** Ends the gaps that `endsTooLate` finds at this time. */
+export function endGaps(gaps: readonly HistoryGap[], recordedMs: number): readonly HistoryGap[] {
+  return gaps.map((gap) => (endsTooLate(gap, recordedMs) ? { ...gap, toMs: recordedMs + 1 } : gap));
 }
 
 /** The gap of whole days. */
