@@ -31,7 +31,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
         update: run,
         trouble: () => {
           const words = bridges.findTrouble(document.name);
-          return words === undefined ? undefined : `it cannot write, and its queue goes on filling: ${words}`;
+          return words === undefined ? undefined : `it cannot write, so its messages wait in its queue: ${words}`;
         },
         stop: async (reason) => {
           const { name } = document;

@@ -27,7 +27,7 @@ export function explainSilence(
 ): Silence {
   const running = nodes.filter(isMember);
   if (running.length === 0 || sink.isAwaited === true) {
-    return { cause: 'it is away', remedy: toRemedy(sink), isAway: true };
+    return { cause: 'it is away', remedy: toRemedy(sink), isAway: true, nodes };
   }
   const away = nodes.filter((node) => !running.includes(node));
   const start = away.length === 0 ? '' : ` Start the nodes that are away (${away.join(', ')}).`;

@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { endTurnWith } from '../../core/time/slices.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { BacklogEvent, KeptEvent } from './api.js';
 import { leaveAll } from './backlogs.js';
@@ -20,8 +21,10 @@ export interface BacklogBatchesDeps {
 
 /** Below the deadline of the call, so that the leader learns which events the sink has. */
 const answerMs = 2000;
+/** The events that a sink gets in one turn. */
+const sliceEventsMax = 500;
 
-/** Brings the events of a backlog to their sink. A node takes its events in one turn, so a sink that refuses one of them also refuses the later ones. */
+/** Brings the events of a backlog to their sink. A sink that refuses one event of a turn also refuses the later ones. */
 export class BacklogBatches {
   readonly #deps: BacklogBatchesDeps;
   /** The sinks that have not answered for all events of their last batch. */
@@ -48,8 +51,23 @@ export class BacklogBatches {
     return { indexes: answers.flatMap(({ indexes }) => indexes), cause };
   }
 
-  /** Gives events to a sink of this node. */
+  /** Gives events to a sink of this node. A refusal can come late, so a slice begins only when the sink has all of the one before it. */
   async take(id: string, events: readonly KeptEvent[]): Promise<LeftEvents> {
+    const { clock } = this.#deps;
+    const untilMs = clock.now() + answerMs;
+    for (let start = 0; ; start += sliceEventsMax) {
+      const leftMs = untilMs - clock.now();
+      const end = Math.min(start + sliceEventsMax, events.length);
+      const { indexes, cause } = await this.#takeSlice(id, events.slice(start, end), leftMs);
+      // The next slice must have as much time as this one took, or the sink would seem stuck.
+      if (end === events.length || indexes.length > 0 || untilMs - clock.now() <= leftMs / 2) {
+        return { indexes: [...indexes.map((at) => start + at), ...[...events.keys()].slice(end)], cause };
+      }
+      await new Promise<void>((resolve) => endTurnWith(clock, resolve));
+    }
+  }
+
+  async #takeSlice(id: string, events: readonly KeptEvent[], waitMs: number): Promise<LeftEvents> {
     const { clock, logger, takeHere } = this.#deps;
     let cause = 'it does not answer in time';
     // The repetitions of a batch that hangs would pile up.
@@ -67,7 +85,7 @@ export class BacklogBatches {
     });
     this.#busy.add(id);
     const ended = Promise.all(takes).finally(() => this.#busy.delete(id));
-    await endsInTime(clock, answerMs, ended);
+    await endsInTime(clock, Math.max(0, waitMs), ended);
     return { indexes: [...left], cause: left.size === 0 ? undefined : cause };
   }
 }

@@ -89,7 +89,8 @@ export class Backlogs {
     if (!this.#isOpen(id)) return undefined;
     // The outputs of rules have no deadline. They may pass the limit, or a rule that gets its own outputs could never go on.
     if (list.backlogs.get(id) === 'full' && untilMs !== Infinity) {
-      return Promise.reject(new ClusterError('disk-full', `its backlog, the stream ${stream}, is full`));
+      const details = { reason: 'backlog' };
+      return Promise.reject(new ClusterError('disk-full', `its backlog, the stream ${stream}, is full`, { details }));
     }
     return streams.append(stream, event, isOnBeat, key).then(() => {
       // The leader may have read the stream for the last time before it had this record.
@@ -207,11 +208,14 @@ export class Backlogs {
     const cause = silence === undefined ? 'no node runs it' : silence.isAway ? silence.cause : drain.cause;
     const effect = isFull ? 'It is full, so new reports are not acknowledged.' : 'New reports are acknowledged.';
     const pause = id.startsWith('rule ') ? ' Do not pause it, because that drops them.' : '';
+    const nodes = silence?.nodes?.join(', ') ?? '';
+    const start = `Start a node that runs ${id}${nodes === '' ? '' : ` (${nodes})`}.`;
+    const repair = cause === undefined ? 'Wait for it.' : `Repair what ${id} waits for.`;
     drain.clearConcern = concerns.raise({
       kind: 'stopped',
       subject: `the backlog of ${id}`,
       message: `${effect} Those that it has wait in the stream ${stream}: ${cause ?? 'it is catching up'}`,
-      remedy: `Start it, or repair what it waits for. It then gets them in their order.${pause} To give them up: scalebus stream remove ${stream}`,
+      remedy: `${silence?.isAway === false ? repair : start} It then gets them in their order.${pause} To give them up: scalebus stream remove ${stream}`,
     });
   }
 

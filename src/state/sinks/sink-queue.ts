@@ -36,6 +36,8 @@ export interface Silence {
   readonly remedy: string;
   /** None of its nodes is a member. */
   readonly isAway: boolean;
+  /** The nodes that run it or keep its data. */
+  readonly nodes?: readonly string[];
 }
 
 /** What a queue needs. */
@@ -57,6 +59,20 @@ const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['invalid-value', 
 /** True if the same event would fail again. */
 export function isFinal({ code }: ClusterError): boolean {
   return finalCodes.has(code);
+}
+
+/** A sink that refuses at a limit has answered, so its disk and its nodes are not the cause. */
+function findLimitRemedy(id: string, error: ClusterError | undefined): string | undefined {
+  const end = 'Reports then go on by themselves.';
+  if (readField(error?.details, 'isBackpressure') === true) {
+    return `Its outputs wait for a stream, bridge or rule that takes no more. Repair that one. ${end}`;
+  }
+  const reason = readField(error?.details, 'reason');
+  if (reason === 'backlog') return `Repair what it waits for, which the warning of its backlog names. ${end}`;
+  if (reason !== 'limit') return undefined;
+  return id.startsWith('bridge ')
+    ? `Its queue is full, and has whenFull: refuse. Repair the server that it sends to (see scalebus bridge ls), or raise the limit of its queue. ${end}`
+    : `It is full, and has whenFull: refuse. Repair the consumer or bridge that reads it, or raise its limit. ${end}`;
 }
 
 const retryMs = 100;
@@ -197,7 +213,8 @@ export class SinkQueue {
   #raise(silence: Silence): void {
     const { id, concerns } = this.#deps;
     const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(silence)}`;
-    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy: silence.remedy });
+    const remedy = (silence.isAway ? undefined : findLimitRemedy(id, this.#lastError)) ?? silence.remedy;
+    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy });
   }
 
   /** An open concern follows the nodes of the sink also while no event waits. */

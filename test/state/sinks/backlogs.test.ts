@@ -40,6 +40,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     const device = sendReports(1000);
     await cluster.pass(600_000);
     assert.match(concerns(), /the backlog of rule r: .*stream backlog\.rule\.r: it is away/);
+    assert.match(remedyOf('the backlog of rule r'), /^Start a node that runs rule r \(a\)\./);
     const reports = await cluster.settle(cluster.node('b').resources.status());
     assert.match(lagsToLines(reports).join(), /rule r: 5\d\d waiting, oldest 59\d s/);
     await start('a');
@@ -101,6 +102,7 @@ describe('the backlog of a stuck rule or bridge', function () {
     assert.deepEqual(new Set(outcomes.map(({ kind }) => kind)), new Set(['kept']));
     await cluster.pass(10_000);
     assert.match(concerns(), /the backlog of rule r: .* its outputs wait/);
+    assert.match(remedyOf('the backlog of rule r'), /^Repair what rule r waits for/);
     isSlow = false;
     await endOfBacklog();
     assert.deepEqual(taken, upTo(600));
@@ -139,6 +141,8 @@ describe('the backlog of a stuck rule or bridge', function () {
     }
     assert.match(concerns(), /bridge up: Reports on its topics are not acknowledged.* has reached its limit/);
     assert.match(concerns(), /rule r: Reports on its topics are not acknowledged/);
+    assert.match(remedyOf('bridge up'), /^Its queue is full.* Repair the server/);
+    assert.match(remedyOf('rule r'), /^Its outputs wait/);
     assert.deepEqual([await keys(), await lags()], [[], ['bridge up 1']]);
   });
 
@@ -205,6 +209,54 @@ describe('the backlog of a stuck rule or bridge', function () {
     }
     assert.ok((await cluster.settle(Promise.all(outcomes))).every(({ kind }) => kind === 'kept'));
     assert.deepEqual([...new Set(taken)], upTo(outcomes.length + 1));
+  });
+
+  it('gives a sink at most 500 events in one turn, and none behind one that it has refused @slow', async () => {
+    const taken: unknown[] = [];
+    const refused = new Set<unknown>();
+    let [isStuck, turnCount, turnCountMax] = [true, 0, 0];
+    await claim((event) => {
+      if (isStuck) throw new ClusterError('overloaded', 'its outputs wait');
+      const { clock } = cluster.node('a').parts;
+      if (turnCount === 0) clock.afterTurn(() => void (turnCount = 0));
+      turnCountMax = Math.max(turnCountMax, (turnCount += 1));
+      // Like a rule, it refuses the rest of a turn, and its answer comes later.
+      if (event.value === 1000 && refused.size === 0) refused.add(clock.now());
+      if (!refused.has(clock.now())) return void taken.push(event.value);
+      return sleep(clock, 50).then(() => Promise.reject(new ClusterError('overloaded', 'its outputs wait')));
+    });
+    await cluster.settle(Promise.all(upTo(3000).map((n) => sinksOf('a').keep('/in/x', n))));
+    isStuck = false;
+    await endOfBacklog();
+    assert.deepEqual([turnCountMax, refused.size, taken], [500, 1, upTo(3000)]);
+  });
+
+  it('does not count a report again that the rule had stored more than ten minutes before its backlog ended @slow', async () => {
+    const text = "{ name: r, from: '/in/{id}', each: id, select: '[value, previous]', to: /out }";
+    const send = async (value: number): Promise<void> => {
+      assert.equal((await cluster.settle(sinksOf('b').keep('/in/x', value, { id: `m${value}` }))).kind, 'kept');
+    };
+    await startRule('a', text);
+    await send(0);
+    await cluster.pass(2000);
+    cluster.kill('a', 'reset');
+    for (const value of [0, 1]) await send(value);
+    await cluster.pass(610_000);
+    await start('a');
+    await startRule('a', text);
+    await endOfBacklog();
+    for (const value of [0, 2]) await send(value);
+    await cluster.pass(610_000);
+    // After ten minutes of work it has forgotten the id.
+    for (const value of [3, 0]) await send(value);
+    await cluster.pass(1000);
+    assert.deepEqual(outputs, [
+      [0, null],
+      [1, 0],
+      [2, 1],
+      [3, 2],
+      [0, 3],
+    ]);
   });
 
   it('begins and ends in time for all rules of a program at once @slow', async () => {
@@ -287,6 +339,11 @@ describe('the backlog of a stuck rule or bridge', function () {
   function concerns(): string {
     const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list());
     return all.flatMap(({ kind, subject, message }) => (kind === 'stopped' ? `${subject}: ${message}` : [])).join('\n');
+  }
+
+  function remedyOf(subject: string): string {
+    const all = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list());
+    return all.find((one) => one.kind === 'stopped' && one.subject === subject)?.remedy ?? '';
   }
 
   async function leaderOf(stream: string): Promise<string | undefined> {

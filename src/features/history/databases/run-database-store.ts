@@ -107,7 +107,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
     store: new DatabaseStore({ clock, bridge, database, keepMs: settings.keepMs }),
     trouble: () => {
       const words = bridge.findTrouble();
-      if (words !== undefined) return `it cannot write, and its queue goes on filling: ${words}`;
+      if (words !== undefined) return `it cannot write, so its messages wait in its queue: ${words}`;
       const skip = `scalebus bridge skip ${name}.history gives up the oldest removal, and leaves its rows in the database`;
       for (const link of links) {
         const fault = link.removals.findFault();

@@ -486,9 +486,8 @@ export class KeyedRule {
     if (ids.length === 0) return;
     const { codec, quota } = this.#deps;
     const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;
-    slot.changes.push(
-      ...(slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock)).add(codec, ids, this.state.time.now(), idsMax),
-    );
+    slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock);
+    slot.changes.push(...slot.seen.add(codec, ids, this.state.time.now(), idsMax, this.state.hasBacklog));
   }
 
   #findRefusal(fillMax: number): string | undefined {

@@ -24,6 +24,8 @@ export class SeenIds {
   readonly #batches: Batch[] = [];
   #isSorted = true;
   #next = 0;
+  /** No id ages before this time. Its event may have waited for the rule while that did not run here, or had a backlog. */
+  #agesFromMs: number | undefined;
   readonly #account: MemoryAccount | undefined;
   readonly #clock: Clock | undefined;
 
@@ -52,7 +54,8 @@ export class SeenIds {
   }
 
   /** Returns the changes that store the ids, and that delete old ones. */
-  add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number): SlotChange[] {
+  add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number, hasBacklog: boolean): SlotChange[] {
+    if (hasBacklog || this.#agesFromMs === undefined) this.#agesFromMs = atMs;
     if (!this.#isSorted) this.#batches.sort((left, right) => left.number - right.number);
     this.#isSorted = true;
     const changes: SlotChange[] = [];
@@ -72,7 +75,8 @@ export class SeenIds {
     return changes;
   }
 
-  #isOld({ atMs }: Batch, nowMs: number): boolean {
+  #isOld(batch: Batch, nowMs: number): boolean {
+    const atMs = Math.max(batch.atMs, this.#agesFromMs ?? nowMs);
     const overMs = nowMs - atMs - keepMs;
     return overMs > 0 && (this.#clock === undefined || overMs > doubtMs(this.#clock, atMs));
   }
