@@ -487,7 +487,8 @@ export class KeyedRule {
     const { codec, quota } = this.#deps;
     const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;
     slot.seen ??= new SeenIds(quota?.ids, this.#deps.clock);
-    slot.changes.push(...slot.seen.add(codec, ids, this.state.time.now(), idsMax, this.state.hasBacklog));
+    if (this.state.hasBacklog) slot.seen.renew();
+    slot.changes.push(...slot.seen.add(codec, ids, this.state.time.now(), idsMax));
   }
 
   #findRefusal(fillMax: number): string | undefined {

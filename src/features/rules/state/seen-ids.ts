@@ -53,9 +53,14 @@ export class SeenIds {
     this.#isSorted = false;
   }
 
+  /** The time of all ids begins again with the next `add`. */
+  renew(): void {
+    this.#agesFromMs = undefined;
+  }
+
   /** Returns the changes that store the ids, and that delete old ones. */
-  add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number, hasBacklog: boolean): SlotChange[] {
-    if (hasBacklog || this.#agesFromMs === undefined) this.#agesFromMs = atMs;
+  add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number): SlotChange[] {
+    this.#agesFromMs ??= atMs;
     if (!this.#isSorted) this.#batches.sort((left, right) => left.number - right.number);
     this.#isSorted = true;
     const changes: SlotChange[] = [];
