@@ -246,16 +246,11 @@ describe('the backlog of a stuck rule or bridge', function () {
     await startRule('a', text);
     await endOfBacklog();
     for (const value of [0, 2]) await send(value);
-    await cluster.pass(610_000);
-    // After ten minutes of work it has forgotten the id.
-    for (const value of [3, 0]) await send(value);
     await cluster.pass(1000);
     assert.deepEqual(outputs, [
       [0, null],
       [1, 0],
       [2, 1],
-      [3, 2],
-      [0, 3],
     ]);
   });
 

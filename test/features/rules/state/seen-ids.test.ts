@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict';
+import { SeenIds } from '../../../../src/features/rules/state/seen-ids.js';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+
+describe('the ids that a rule has seen', () => {
+  it('are forgotten ten minutes after they were renewed', () => {
+    const [seen, codec] = [new SeenIds(), createMsgpackCodec()];
+    const hasFirstAt = (atMs: number): boolean => {
+      seen.add(codec, [`at ${atMs}`], atMs, 100);
+      return seen.findRecord('at 0') !== undefined;
+    };
+    assert.equal(hasFirstAt(0), true);
+    seen.renew();
+    assert.deepEqual([700_000, 1_300_000, 1_300_001].map(hasFirstAt), [true, true, false]);
+  });
+});
