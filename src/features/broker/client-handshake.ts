@@ -46,6 +46,7 @@ export class ClientHandshake implements PacketHandlers {
   #endCount: (() => void) | undefined;
   /** Made for a client that connects again while this connection has a backlog. */
   #ended: Pending | undefined;
+  #hasHungUp = false;
 
   constructor(context: BrokerContext, connection: PacketConnection, closed: ClosedConnections) {
     this.#context = context;
@@ -88,6 +89,7 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   onHangUp(): void {
+    this.#hasHungUp = true;
     if (this.#client !== undefined) this.#closed.set(toClosedKey(this.#client), this);
   }
 
@@ -294,6 +296,8 @@ export class ClientHandshake implements PacketHandlers {
         return false;
       }
       this.#client = client;
+      // Before its CONNACK, it could not be listed among the closed connections.
+      if (this.#hasHungUp) this.onHangUp();
       // It would keep everything that the opening has needed for as long as the connection lasts.
       this.#abandon = undefined;
       context.counters.connected += 1;

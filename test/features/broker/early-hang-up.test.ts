@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { generate, type Packet } from 'mqtt-packet';
+import { Pending } from '../../../src/core/pending.js';
+import type { BrokerAdmission } from '../../../src/features/broker/access.js';
+import { BrokerFixture, message, subscribed } from './broker-fixture.js';
+import { connectPacket } from './gateway/mqtt-fixture.js';
+
+describe('a client that hangs up before its CONNACK', () => {
+  it('loses no message and gets no will when it connects again', async () => {
+    const login = new Pending<BrokerAdmission>();
+    const fixture = await new BrokerFixture({
+      authenticate: ({ clientId }) => (clientId === 'sensor' ? login.promise : { kind: 'admitted' }),
+      packetsPerSecondMax: 10,
+    }).start();
+    const watcher = await subscribed(fixture, 'watcher', { topic: '#', qos: 0 });
+    const payloads = Array.from({ length: 15 }, (_, at) => String(at));
+    const packets: Packet[] = [
+      connectPacket({ protocolVersion: 5, clientId: 'sensor', will: { topic: 'will', payload: Buffer.from('x') } }),
+      ...payloads.map((payload) => message('level', payload, 0)),
+      { cmd: 'disconnect' },
+    ];
+    const first = await fixture.dial();
+    first.bytes(Buffer.concat(packets.map((packet) => generate(packet, { protocolVersion: 5 }))));
+    first.connection.end();
+    await first.turn();
+    login.resolve({ kind: 'admitted' });
+    await first.turn();
+    const second = await fixture.greet('sensor');
+    await second.turn(1000);
+    assert.deepEqual(
+      [watcher.take(), second.take()],
+      [payloads.map((payload) => `publish level q0 ${payload}`), ['connack 0x0']],
+    );
+  });
+});
