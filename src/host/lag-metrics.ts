@@ -8,7 +8,7 @@ import type { Lag } from './lag.js';
 const lagMetrics = {
   /** `rule`, `bridge`, `history`, `consumer`. A node has series for its 100 longest queues, and none for an empty one. */
   waiting: declareGauge<'kind' | 'name'>('scalebus_lag_waiting', 'Events that wait at this node, by kind'),
-  oldest: declareGauge<'kind' | 'name'>('scalebus_lag_oldest_ms', 'Age of the oldest event that waits'),
+  oldest: declareGauge<'kind' | 'name'>('scalebus_lag_oldest_seconds', 'Age of the oldest event that waits'),
 };
 
 const periodMs = 5000;
@@ -20,7 +20,7 @@ export function showLags(metrics: Metrics, clock: Clock, list: () => Promise<rea
   let isStopped = false;
   const set = ({ kind, name, waiting, oldestMs }: Lag): void => {
     lagMetrics.waiting.in(metrics, { kind, name }).set(waiting);
-    lagMetrics.oldest.in(metrics, { kind, name }).set(oldestMs);
+    lagMetrics.oldest.in(metrics, { kind, name }).set(oldestMs / 1000);
   };
   const show = (lags: readonly Lag[]): void => {
     for (const { kind, name } of shown) {

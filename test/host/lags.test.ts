@@ -22,8 +22,8 @@ describe('the lags of a node', () => {
       { kind: 'bridge', name: 'b', waiting: 1, findOldestMs: () => new Promise(() => undefined) },
     ]);
     await clock.runAsync(6000);
-    const ofBridge = { 'scalebus_lag_waiting b': 1, 'scalebus_lag_oldest_ms b': 0 };
-    const ofRule = { 'scalebus_lag_waiting r': 6, 'scalebus_lag_oldest_ms r': 70 };
+    const ofBridge = { 'scalebus_lag_waiting b': 1, 'scalebus_lag_oldest_seconds b': 0 };
+    const ofRule = { 'scalebus_lag_waiting r': 6, 'scalebus_lag_oldest_seconds r': 0.07 };
     assert.deepEqual(Object.fromEntries(series), { ...ofRule, ...ofBridge });
     waiting = 0;
     await clock.runAsync(6000);

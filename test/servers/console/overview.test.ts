@@ -139,7 +139,7 @@ describe('the Overview in Chromium', function inChromium() {
     await change('eve@acme');
     await tab.see('0 of 4 done');
     await figure('Devices online', /^0 of 0/);
-    await figure('Waiting messages', /^0for/);
+    await figure('Waiting messages', /^0in all queues/);
     assert.deepEqual(await names(), [
       'Active alarms',
       'Devices online',
