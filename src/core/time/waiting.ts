@@ -31,7 +31,8 @@ export function within<Value>(
         typeof late === 'string' ? new ClusterError('deadline-exceeded', `${late} within ${timeoutMs} ms`) : late(),
       ),
     );
-    work.finally(cancel).then(resolve, reject);
+    work.then(cancel, cancel);
+    work.then(resolve, reject);
   });
 }
 
@@ -39,7 +40,8 @@ export function within<Value>(
 export function endsInTime(clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const cancel = clock.setTimer(after(clock.now(), timeoutMs), () => resolve(false));
-    work.finally(cancel).then(() => resolve(true), reject);
+    work.then(cancel, cancel);
+    work.then(() => resolve(true), reject);
   });
 }
 

@@ -111,28 +111,31 @@ class NodeFile implements OpenFile {
   }
 
   write(parts: readonly Uint8Array[], at: number): Promise<void> {
-    return attempt(this.#path, async () => {
-      const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-      const { bytesWritten } = await this.#handle.writev([...parts], at);
-      if (bytesWritten < bytes) await this.#writeRest(parts, at, bytesWritten);
-    });
+    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+    const finish = ({ bytesWritten }: { readonly bytesWritten: number }): Promise<void> | undefined =>
+      bytesWritten < bytes ? attempt(this.#path, () => this.#writeRest(parts, at, bytesWritten)) : undefined;
+    return this.#handle.writev([...parts], at).then(finish, this.#fail);
   }
 
   sync(): Promise<void> {
-    return attempt(this.#path, () => this.#handle.datasync());
+    return this.#handle.datasync().catch(this.#fail);
   }
 
   size(): Promise<number> {
-    return attempt(this.#path, async () => (await this.#handle.stat()).size);
+    return this.#handle.stat().then(({ size }) => size, this.#fail);
   }
 
   isRemoved(): Promise<boolean> {
-    return attempt(this.#path, async () => (await this.#handle.stat()).nlink === 0);
+    return this.#handle.stat().then(({ nlink }) => nlink === 0, this.#fail);
   }
 
   close(): Promise<void> {
-    return attempt(this.#path, () => this.#handle.close());
+    return this.#handle.close().catch(this.#fail);
   }
+
+  readonly #fail = (cause: unknown): never => {
+    throw toFileError(this.#path, cause);
+  };
 
   /** The system may write less than it was asked to, say just before the disk is full; the next write tells why. */
   async #writeRest(parts: readonly Uint8Array[], at: number, written: number): Promise<void> {
@@ -151,11 +154,14 @@ async function attempt<T>(path: string, call: () => Promise<T>): Promise<T> {
   try {
     return await call();
   } catch (cause) {
-    if (cause instanceof ClusterError) throw cause;
-    throw new ClusterError(codeOf(cause), `${path}: ${cause instanceof Error ? cause.message : String(cause)}`, {
-      cause,
-    });
+    throw toFileError(path, cause);
   }
+}
+
+function toFileError(path: string, cause: unknown): ClusterError {
+  if (cause instanceof ClusterError) return cause;
+  const text = cause instanceof Error ? cause.message : String(cause);
+  return new ClusterError(codeOf(cause), `${path}: ${text}`, { cause });
 }
 
 function codeOf(cause: unknown): ErrorCode {
