@@ -9,7 +9,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { Secrets } from '../../core/secrets.js';
-import { createSerializer } from '../../core/time/serializer.js';
+import { createSerializer, type Serializer } from '../../core/time/serializer.js';
 import { within } from '../../core/time/waiting.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
@@ -71,7 +71,7 @@ export class ApiTokens {
   /** A token is stored before anybody has it, so a stranger who repeats an id need not cost another read. */
   readonly #missing = new BoundedMap<string, true>(20_000);
   /** By owner. Requests that come together would all find capacity. */
-  readonly #turns = new BoundedMap<string, ReturnType<typeof createSerializer>>(1000);
+  readonly #turns = new BoundedMap<string, Serializer>(1000);
   readonly #revocations = new Revocations();
   /** The tokens that were revoked while the registry did not answer. Each console that has heard of one deletes it as soon as it can. */
   readonly #ended = new BoundedMap<string, true>(10_000);

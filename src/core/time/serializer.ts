@@ -1,5 +1,8 @@
+/** Runs a task when those before it have ended. */
+export type Serializer = <T>(task: () => Promise<T>) => Promise<T>;
+
 /** Returns a function that runs tasks one after the other. A task that fails does not stop the later ones. */
-export function createSerializer(): <T>(task: () => Promise<T>) => Promise<T> {
+export function createSerializer(): Serializer {
   let last: Promise<unknown> = Promise.resolve();
   return (task) => {
     const result = last.then(task);

@@ -1,4 +1,5 @@
 import { CancelSource, type CancelToken } from '../../core/cancel.js';
+import type { Serializer } from '../../core/time/serializer.js';
 import { waitFor, within } from '../../core/time/waiting.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
@@ -18,14 +19,16 @@ export class LeftSessions {
   readonly #file: BridgeFile;
   readonly #parts: BridgeParts;
   readonly #end: EndSession;
+  readonly #inTurn: Serializer;
   /** At first all, because nothing says where an earlier process was connected. */
   readonly #open: Set<number>;
   readonly #used = new Set<number>();
 
-  constructor(file: BridgeFile, parts: BridgeParts, end: EndSession) {
+  constructor(file: BridgeFile, parts: BridgeParts, end: EndSession, inTurn: Serializer) {
     this.#file = file;
     this.#parts = parts;
     this.#end = end;
+    this.#inTurn = inTurn;
     this.#open = new Set(file.servers.keys());
   }
 
@@ -42,10 +45,11 @@ export class LeftSessions {
   }
 
   async #tryEach(servers: readonly number[], active: number, link: CancelToken): Promise<void> {
-    for (const server of servers) if (!link.cancelled) await this.#try(server, active, link);
+    for (const server of servers) await this.#inTurn(() => this.#try(server, active, link));
   }
 
   async #try(left: number, active: number, link: CancelToken): Promise<void> {
+    if (link.cancelled) return;
     const { clock, logger, name: bridge } = this.#parts;
     const { servers, connectTimeoutMs, secrets } = this.#file;
     const facts = { bridge, server: servers[left]?.label };

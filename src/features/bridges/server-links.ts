@@ -3,6 +3,7 @@ import { CancelSource, type CancelToken } from '../../core/cancel.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { Alarm } from '../../core/time/alarm.js';
+import { createSerializer, type Serializer } from '../../core/time/serializer.js';
 import { within } from '../../core/time/waiting.js';
 import { Failover, type FailoverEffects } from './machine/failover.js';
 import type {
@@ -65,10 +66,11 @@ export class ServerLinks {
   readonly #alarm: Alarm;
   readonly #log: LimitedLog;
   readonly #leftSessions: LeftSessions;
+  readonly #inTurn: Serializer;
   readonly #stopped = new CancelSource();
   readonly #effects: FailoverEffects = {
     connect: (server) => void this.#connect(server),
-    probe: (server) => void this.#probe(server),
+    probe: (server) => void this.#inTurn(() => this.#probe(server)),
     leave: () => void this.#leave(this.#file.sendTimeoutMs),
   };
   #attempt: Attempt | undefined;
@@ -83,7 +85,8 @@ export class ServerLinks {
     this.#user = user;
     this.failover = new Failover(file.servers.length, file.failover, parts.random);
     this.#log = new LimitedLog(parts.logger, parts.clock, 2 * file.servers.length);
-    this.#leftSessions = new LeftSessions(file, parts, (...given) => this.#endSession(...given));
+    this.#inTurn = file.connector.probesInTurn === true ? createSerializer() : (task) => task();
+    this.#leftSessions = new LeftSessions(file, parts, (...given) => this.#endSession(...given), this.#inTurn);
     this.#alarm = new Alarm(parts.clock, () => this.#tick());
     this.#tick();
   }
@@ -225,6 +228,7 @@ export class ServerLinks {
   }
 
   async #probe(index: number): Promise<void> {
+    if (this.#stopped.cancelled) return;
     const { connector, connectTimeoutMs, secrets } = this.#file;
     const { clock } = this.#parts;
     const cancel = new CancelSource();

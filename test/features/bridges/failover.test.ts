@@ -117,3 +117,21 @@ describe('the failover of a bridge @slow', function () {
     assert.deepEqual(findArrivalFaults(lab.arrivals, lab.published, true), []);
   });
 });
+
+describe('the probes of a bridge', function () {
+  this.timeout(120_000);
+
+  for (const fault of ['stopped', 'unreachable'] as const) {
+    it(`find the first server again while the second one is ${fault}`, async () => {
+      const lab = new BridgeLab();
+      const { cluster, targets } = lab;
+      targets[0].set('refuses');
+      targets[1].set(fault);
+      await lab.open({ probe: { every: '200ms', over: '0s' } });
+      assert.equal((await lab.info()).state, 'backup');
+      targets[0].set();
+      await cluster.pass(10_000);
+      assert.equal((await lab.info()).state, 'connected');
+    });
+  }
+});

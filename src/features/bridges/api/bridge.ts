@@ -67,6 +67,8 @@ export interface BridgeConnector {
   connect(server: BridgeServer, context: BridgeContext): Promise<BridgeLink>;
   /** Checks a server while another one is in use, and MUST NOT disturb that link. @defaultValue `connect`, then `close` */
   probe?(server: BridgeServer, context: BridgeContext): Promise<void>;
+  /** Calls of `probe` and `endSession` would disturb each other. So a part makes one at a time, and the wait for that does not count as a timeout. */
+  readonly probesInTurn?: boolean;
   /**
    * Tries a server for a bridge that is not applied. It MUST NOT write there, or disturb a running bridge with the same fields. Resolves with what
    * the user should know, if there is something. @defaultValue `probe`

@@ -1,5 +1,4 @@
 import { textToBytes } from '../../../core/text.js';
-import { createSerializer } from '../../../core/time/serializer.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeConnector, BridgeContext, BridgeEnd, BridgePlan, BridgeServer } from '../api/bridge.js';
 import { MqttLink } from './mqtt-link.js';
@@ -23,6 +22,8 @@ function configure(plan: BridgePlan): BridgeConnector {
   const connector: BridgeConnector = {
     connect: (server, context) => client.connect(server, context),
     probe: (server, context) => client.probe(server, context),
+    // They share a client id, and a probe would end the session by which `endSession` tests whether two servers are one cluster.
+    probesInTurn: true,
     test: (server, context) => client.test(server, context),
     selectRetained: (filters) => selectRetained(settings, filters),
   };
@@ -35,9 +36,7 @@ function configure(plan: BridgePlan): BridgeConnector {
 /** What one part keeps from one connection to the next. */
 interface Part {
   readonly history: LinkHistory;
-  /** A probe would end the session by which `endSession` tests whether two servers are one cluster. */
-  readonly inTurn: ReturnType<typeof createSerializer>;
-  /** How often in a row the link in use has ended during that test. */
+  /** How often in a row the link in use has ended while `endSession` tested whether two servers are one cluster. */
   lostLinks: number;
 }
 
@@ -57,7 +56,7 @@ class MqttClient {
   }
 
   async probe(server: BridgeServer, context: BridgeContext): Promise<void> {
-    await this.#partOf(context).inTurn(() => this.#visit(server, context, this.#probeIdOf(context), 'end'));
+    await this.#visit(server, context, this.#probeIdOf(context), 'end');
   }
 
   /** The id of the bridge, and that of its probes, may have a session that the running bridge needs. */
@@ -68,21 +67,18 @@ class MqttClient {
   }
 
   /** Servers of one cluster have one session, and that one is in use. */
-  endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
+  async endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const [ownId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
-    const part = this.#partOf(context);
-    return part.inTurn(async () => {
-      if (part.lostLinks >= lostLinksMax) return false;
-      const isShared = await this.#shareSessions(left, active, context);
-      // A session that was there may be the one in use, because some servers take the user for the client id.
-      if (!isShared) await this.#visit(active, context, probeId, 'end');
-      const keepsSessions = !isShared && (await this.#visit(left, context, probeId, 'keep'));
-      await this.#visit(left, context, probeId, 'end');
-      if (!keepsSessions) return false;
-      const wasThere = await this.#visit(left, context, ownId, 'keep');
-      await this.#visit(left, context, ownId, 'end');
-      return wasThere;
-    });
+    if (this.#partOf(context).lostLinks >= lostLinksMax) return false;
+    const isShared = await this.#shareSessions(left, active, context);
+    // A session that was there may be the one in use, because some servers take the user for the client id.
+    if (!isShared) await this.#visit(active, context, probeId, 'end');
+    const keepsSessions = !isShared && (await this.#visit(left, context, probeId, 'keep'));
+    await this.#visit(left, context, probeId, 'end');
+    if (!keepsSessions) return false;
+    const wasThere = await this.#visit(left, context, ownId, 'keep');
+    await this.#visit(left, context, ownId, 'end');
+    return wasThere;
   }
 
   /** Leaves a session of the probe at both servers. */
@@ -149,6 +145,6 @@ class MqttClient {
   }
 
   #partOf({ part }: BridgeContext): Part {
-    return (this.#parts[part] ??= { history: new LinkHistory(), inTurn: createSerializer(), lostLinks: 0 });
+    return (this.#parts[part] ??= { history: new LinkHistory(), lostLinks: 0 });
   }
 }
