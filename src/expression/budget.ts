@@ -108,7 +108,7 @@ export class Budget {
       if (!this.isLowFor(what)) return;
       this.#refusedAtMs[what] = nowMs;
     }
-    this.#busy ??= new ClusterError('overloaded', 'the rules of the tenant are busy');
+    this.#busy ??= new ClusterError('overloaded', busyText);
     throw this.#busy;
   }
 
@@ -151,6 +151,12 @@ export class Budget {
   }
 }
 
+/** True for the refusal of `checkCapacity`. Other nodes send only its text. */
+export function isBusyRefusal({ code, message }: ClusterError): boolean {
+  return code === 'overloaded' && message.endsWith(busyText);
+}
+
+const busyText = 'the rules of the tenant are busy';
 const tooManySteps = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
 const quotaIsUsed = `the rules of the tenant need more than ${quotaStepsMax} steps at once, or ${quotaStepsPerSecond} in a second`;
 

@@ -18,8 +18,11 @@ export const remoteDeliveriesMax = 2000;
 /** A delivery that waits for its acknowledgement counts as this many, because it has promises and an id. */
 export const keptDeliveryWeight = 10;
 
-/** A node that answers nothing holds the senders back for this long. Then they get another turn. */
-const remoteWaitMs = 1000;
+/** The deliveries of one tenant that may wait on a node until their sinks have them. One stuck sink seldom has so many. */
+export const openDeliveriesMax = 50_000;
+
+/** A node or a sink that answers nothing holds the senders back for this long. Then they get another turn. */
+const waitMsMax = 1000;
 
 /** What a tenant has used of the present turn. */
 interface TimeSlice {
@@ -27,22 +30,26 @@ interface TimeSlice {
   readonly sinceMs: number;
 }
 
-/** The deliveries of a tenant that other nodes have not answered. */
-interface RemoteDeliveries {
+/** Deliveries of a tenant that have no answer yet. */
+interface Unanswered {
   count: number;
   /** Set while they hold the senders back. Only the end of a turn clears it. */
   cancelWait: CancelTimer | undefined;
-  /** They have held the senders back for `remoteWaitMs`. The end of the turn forgets them, and their late answers change nothing. */
+  /** They have held the senders back for `waitMsMax`. */
   isOverdue: boolean;
 }
 
 /**
  * Counts the deliveries of each tenant in the present turn of the event loop. A tenant chooses how many rules a message meets, and the bus cannot pause
- * between them, so the senders wait. They also wait while other nodes have many of their deliveries unanswered. See docs/decisions/0071-share-of-rules.md.
+ * between them, so the senders wait. They also wait while other nodes have many of their deliveries unanswered, and while their sinks are behind.
+ * See docs/decisions/0071-share-of-rules.md.
  */
 export class TenantTurns {
   readonly #clock: Clock;
-  readonly #remote = new Map<string, RemoteDeliveries>();
+  /** The end of a turn forgets overdue ones, and their late answers change nothing. */
+  readonly #remote = new Map<string, Unanswered>();
+  /** They end by their own deadlines, so none is forgotten. */
+  readonly #open = new Map<string, Unanswered>();
   readonly #slices = new Map<string, TimeSlice>();
   /** Senders wait only while the turn of their tenant is used up, so a new one cannot overtake them. */
   readonly #waiting = new Map<string, Set<() => void>>();
@@ -70,14 +77,17 @@ export class TenantTurns {
 
   /** Counts deliveries that another node or a sink has to answer. Returns what MUST be called once, when it has answered or never will. */
   countRemote(tenant: string, deliveries: number): () => void {
-    const remote = this.#remote.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
-    this.#remote.set(tenant, remote);
-    remote.count += deliveries;
-    if (remote.count >= remoteDeliveriesMax) remote.cancelWait ??= this.#limitWait(tenant, remote);
-    return () => {
-      remote.count -= deliveries;
-      if (remote.count === 0 || remote.cancelWait !== undefined) this.count(tenant, 0);
-    };
+    return this.#countUnanswered(this.#remote, remoteDeliveriesMax, tenant, deliveries);
+  }
+
+  /** Counts deliveries through all their attempts, until their sinks have them. Returns what MUST be called once, at their end. */
+  countOpen(tenant: string, deliveries: number): () => void {
+    return this.#countUnanswered(this.#open, openDeliveriesMax, tenant, deliveries);
+  }
+
+  /** The senders wait for the sinks of their tenant. */
+  isBehind(tenant: string): boolean {
+    return this.#open.get(tenant)?.cancelWait !== undefined;
   }
 
   /** This turn has no capacity left. */
@@ -89,7 +99,7 @@ export class TenantTurns {
 
   /** The senders must wait. */
   isUsedUp(tenant: string): boolean {
-    return this.isFull(tenant) || this.#remote.get(tenant)?.cancelWait !== undefined;
+    return this.isFull(tenant) || this.#remote.get(tenant)?.cancelWait !== undefined || this.isBehind(tenant);
   }
 
   /** Calls `proceed` in a later turn that has capacity, after those that have waited longer. Call it only while `isUsedUp`. */
@@ -121,9 +131,20 @@ export class TenantTurns {
     else work();
   }
 
-  #limitWait(tenant: string, remote: RemoteDeliveries): CancelTimer {
-    return setSharedTimer(this.#clock, after(this.#clock.now(), remoteWaitMs), () => {
-      remote.isOverdue = true;
+  #countUnanswered(all: Map<string, Unanswered>, max: number, tenant: string, deliveries: number): () => void {
+    const own = all.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
+    all.set(tenant, own);
+    own.count += deliveries;
+    if (own.count >= max) this.#holdBack(tenant, own);
+    return () => {
+      own.count -= deliveries;
+      if (own.count === 0 || own.cancelWait !== undefined) this.count(tenant, 0);
+    };
+  }
+
+  #holdBack(tenant: string, own: Unanswered): void {
+    own.cancelWait ??= setSharedTimer(this.#clock, after(this.#clock.now(), waitMsMax), () => {
+      own.isOverdue = true;
       this.count(tenant, 0);
     });
   }
@@ -135,16 +156,28 @@ export class TenantTurns {
     if (this.#hasSkipped) return endTurnWith(this.#clock, this.#renew);
     this.#slices.clear();
     for (const [tenant, remote] of this.#remote) {
-      if (remote.count >= remoteDeliveriesMax && !remote.isOverdue) continue;
-      remote.cancelWait?.();
-      remote.cancelWait = undefined;
-      if (remote.count === 0 || remote.isOverdue) this.#remote.delete(tenant);
+      if (endWait(remote, remoteDeliveriesMax) || remote.count === 0) this.#remote.delete(tenant);
+    }
+    for (const [tenant, open] of this.#open) {
+      endWait(open, openDeliveriesMax);
+      if (open.count === 0) this.#open.delete(tenant);
     }
     this.#areWorksFirst = !this.#areWorksFirst;
     if (this.#areWorksFirst) runWaiting(this.#works, (tenant) => this.isFull(tenant));
     runWaiting(this.#waiting, (tenant) => this.isUsedUp(tenant));
     runWaiting(this.#works, (tenant) => this.isFull(tenant));
+    for (const [tenant, open] of this.#open) if (open.count >= openDeliveriesMax) this.#holdBack(tenant, open);
   };
+}
+
+/** Lets the senders go on if the deliveries are few enough, or overdue. Returns true if they were overdue. */
+function endWait(own: Unanswered, max: number): boolean {
+  const { isOverdue } = own;
+  if (own.count >= max && !isOverdue) return false;
+  own.cancelWait?.();
+  own.cancelWait = undefined;
+  own.isOverdue = false;
+  return isOverdue;
 }
 
 function runWaiting(byTenant: Map<string, Set<() => void>>, mustWait: (tenant: string) => boolean): void {

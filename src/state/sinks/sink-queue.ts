@@ -2,6 +2,7 @@ import type { CancelTimer, Clock } from '../../core/clock.js';
 import { type Live, LiveList } from '../../core/collections/live-list.js';
 import { ClusterError, type ErrorCode, readField, withoutCode } from '../../core/errors.js';
 import { onGrid } from '../../core/time/grid.js';
+import { isBusyRefusal } from '../../expression/budget.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { KeptEvent } from './api.js';
 
@@ -48,6 +49,8 @@ export interface SinkQueueDeps {
   readonly concerns: Concerns;
   /** A tick repeats only twice as many events as the sink has accepted of the last ones. A tenant has many rules, which all refuse while its quota is low. */
   readonly hasWindow?: boolean;
+  /** Called when the rules of a tenant lack steps. Holds its senders back until the result is called. */
+  readonly holdSenders?: () => () => void;
   /** Gives the event to the sink. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
   readonly send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined;
   /** Called in each tick while an event has waited for `stuckAfterMs`, and the sink is away or has no capacity. */
@@ -112,6 +115,8 @@ export class SinkQueue {
   /** The last repetitions, less the failures since. */
   #acceptedCount = 0;
   #clearConcern: (() => void) | undefined;
+  /** Set until no event waits for a repetition. */
+  #releaseSenders: (() => void) | undefined;
 
   constructor(deps: SinkQueueDeps) {
     this.#deps = deps;
@@ -195,12 +200,19 @@ export class SinkQueue {
     this.#lastError = error;
     this.#isRefusing = error.code === 'overloaded' && readField(error.details, 'isBackpressure') !== true;
     this.#acceptedCount -= 1;
-    if (delivery.isLive) this.#unsent.add(delivery);
+    if (!delivery.isLive) return false;
+    this.#unsent.add(delivery);
+    // More events would share the same steps, until none of them reaches all its rules in time.
+    if (isBusyRefusal(error)) this.#releaseSenders ??= this.#deps.holdSenders?.();
     return false;
   }
 
   #finish(delivery: Delivery, error: ClusterError | undefined): void {
     this.#unsent.delete(delivery);
+    if (this.#releaseSenders !== undefined && this.#unsent.size === 0) {
+      this.#releaseSenders();
+      this.#releaseSenders = undefined;
+    }
     if (!delivery.isLive) return;
     this.#open.delete(delivery);
     delivery.done(error);

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { generate } from 'mqtt-packet';
 import { laneDeliveryWeight } from '../../../src/cluster/bus/lanes/lane-load.js';
 import { keptDeliveryWeight, remoteDeliveriesMax, tenantTurnsOf } from '../../../src/cluster/bus/tenant-turns.js';
@@ -99,6 +100,23 @@ describe('the work that a client of a tenant causes for the rules of another nod
       await site.plant.pass(5000);
       assert.deepEqual(out, numbers(60).map(String));
       assert.ok(work.sum > 60 * ruleCount && work.turnMax <= (qos === 0 ? 600 : 60), JSON.stringify(work));
+    });
+  }
+
+  for (const at of ['a', 'c']) {
+    it(`does not pile up while the rules lack steps, if many clients of ${at} send`, async () => {
+      await start({ copies: 3 });
+      const [taken, out] = [watch(at, '/mqtt/in'), watch('a', '/out')];
+      const clients: RawClient[] = [];
+      for (const n of numbers(10)) clients.push(await site.connect(user, `c${n}`, {}, `${at}:1883`));
+      const isLow = mock.method(Budget.of(site.node.parts.clock, 'acme'), 'isLowFor', () => true);
+      for (const client of clients) flood(client, 1, 10);
+      await site.plant.pass(2500);
+      assert.ok(taken.length <= messagesMax + 3, `${taken.length} messages`);
+      isLow.mock.restore();
+      await site.plant.pass(5000);
+      const acknowledged = clients.flatMap((client) => client.take()).filter((text) => text.startsWith('puback'));
+      assert.deepEqual([out.length, acknowledged.length], [100, 100]);
     });
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import {
+  openDeliveriesMax,
   remoteDeliveriesMax,
   tenantSliceMs,
   TenantTurns,
@@ -82,5 +83,23 @@ describe('the turns of tenants', () => {
     assert.equal(hasPassed, false);
     await clock.runAsync(5000);
     assert.deepEqual([hasPassed, turns.isUsedUp('acme')], [true, false]);
+  });
+
+  it('give one turn each second while too many deliveries are open, and all turns again at their end', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const turns = new TenantTurns(clock);
+    let passedCount = 0;
+    const end = turns.countOpen('acme', openDeliveriesMax);
+    for (let left = 5; left > 0; left -= 1) {
+      turns.wait('acme', () => {
+        passedCount += 1;
+        turns.count('acme', turnDeliveriesMax);
+      });
+    }
+    await clock.runAsync(2500);
+    assert.deepEqual([passedCount, turns.isUsedUp('acme'), turns.isUsedUp('zeta')], [2, true, false]);
+    end();
+    await clock.runAsync(100);
+    assert.deepEqual([passedCount, turns.isUsedUp('acme')], [5, false]);
   });
 });

@@ -12,6 +12,7 @@ export interface ThrottleDeps {
   readonly tenant: string | undefined;
 }
 
+const behindText = 'the rules of its tenant need more steps than it has, or many of its reports wait for their sinks';
 const joinedPausesMax = 16;
 /** A pause of this length is never put off. */
 const joinedPauseMs = 100;
@@ -109,7 +110,7 @@ export class MessageThrottle {
 
   /** Returns false if the packet must wait for `onDue`. */
   #takeTurn(onDue: () => void): boolean {
-    const { context, tenant } = this.#deps;
+    const { context, tenant, clientId } = this.#deps;
     if (tenant === undefined) return true;
     const turns = tenantTurnsOf(context.clock);
     if (!turns.isUsedUp(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
@@ -117,6 +118,7 @@ export class MessageThrottle {
       turns.count(tenant, 1);
       return true;
     }
+    if (turns.isBehind(tenant)) context.reports.add('throttled', clientId, behindText);
     const pass = (): void => {
       this.#pause = undefined;
       turns.count(tenant, 1);
