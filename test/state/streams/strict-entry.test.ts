@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/core/errors.js';
+import type { LogFields } from '../../../src/core/logger.js';
 import type { CopyParts } from '../../../src/state/streams/copies/copy-context.js';
 import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
 import { StrictEntry } from '../../../src/state/streams/copies/strict-entry.js';
+import { ReplicaCluster } from './replica-cluster.js';
 
 const replicas = [
   { name: 'a', holder: 'disk of a' },
@@ -39,5 +41,26 @@ describe('the first list of a new leader, if the entry has changed since the tak
     const { value } = stored;
     assert.equal(await entry.list('first', replicas), false);
     assert.equal(stored.value, value);
+  });
+});
+
+describe('two slow replicas of a strict stream whose leader has died', () => {
+  it('do not depose each other', async () => {
+    const leaders: unknown[] = [];
+    const note = (text: string, fields?: LogFields): void => {
+      if (text === 'this node is the leader of a stream now') leaders.push(fields?.['nodeName']);
+    };
+    const nodes = new ReplicaCluster(['a', 'b', 'c'], { logger: { debug: note, info: note, warn: note, error: note } });
+    const { cluster } = nodes;
+    await nodes.start('a', 'b', 'c');
+    await nodes.define('a', { copies: 3, strict: true });
+    await nodes.append('b', 'first');
+    for (const name of ['b', 'c']) cluster.disk(name).faults.delayMaxMs = 1200;
+    cluster.kill('a', 'reset');
+    await cluster.pass(30_000);
+    for (const name of ['b', 'c']) cluster.disk(name).faults.delayMaxMs = 2;
+    await nodes.append('b', 'second');
+    assert.deepEqual([leaders.length, await nodes.read('c')], [2, ['first', 'second']], leaders.join());
+    nodes.killAll();
   });
 });

@@ -391,6 +391,7 @@ export class StreamReplica {
 
   #endVacancy(): void {
     this.#vacantSinceMs = this.#successor = undefined;
+    this.#entry.endVacancy();
   }
 
   #giveUp(): void {
