@@ -138,9 +138,12 @@ export class Holders {
     return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
   }
 
-  /** Asks each node that can for a page of its records. */
+  /** Asks each node that can for its part of a page. The slots spread the names evenly, so three standard deviations more nearly always fill the page. */
   list(input: NodeCalls['list'][0]): readonly Promise<NodeCalls['list'][1]>[] {
-    return this.#nodesWith('list').map((node) => this.#client.list(input, { node }));
+    const nodes = this.#nodesWith('list');
+    const mean = input.limit / nodes.length;
+    const limit = Math.min(input.limit, Math.ceil(mean + 3 * Math.sqrt(mean)));
+    return nodes.map((node) => this.#client.list({ ...input, limit }, { node }));
   }
 
   /** Asks each node that can for the counts of its records. */

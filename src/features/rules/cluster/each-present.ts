@@ -37,7 +37,7 @@ export async function* eachPresent(
   if (ofDevices.length > 0 && hasDirectory(node)) {
     const selectors = [...new Set(ofDevices.map(toSelector))];
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
-    for await (const page of eachSelected(node, scope, 200)) {
+    for await (const page of eachSelected(node, scope, 1000)) {
       const gone = await findGoneParents(node, below('device-state').length > 0 ? page : []);
       yield* page.flatMap((info) => toTopics(node, tenant, info, gone)).filter(isWanted);
     }

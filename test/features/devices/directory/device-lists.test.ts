@@ -76,6 +76,20 @@ describe('the list of devices', () => {
     assert.deepEqual(calls, ['list', 'list', 'list', 'count', 'count', 'count']);
   });
 
+  it('reads few devices that do not fit into its page', async () => {
+    let readCount = 0;
+    for (const own of queries) {
+      const listOwned = own.listOwned.bind(own);
+      own.listOwned = async (input) => {
+        const answer = await listOwned(input);
+        readCount += answer.items.length;
+        return answer;
+      };
+    }
+    const { devices } = await site.cluster.settle(site.devices.list({ limit: 40 }));
+    assert.ok(devices.length === 40 && readCount < 2 * 40, `${readCount} devices`);
+  });
+
   it('is complete when a node cannot answer for all its slots at once', async () => {
     const older = must(queries[1], 'a second node');
     older.listOwned = older.countOwned = (): Promise<never> => Promise.reject(new Error('unknown method'));
