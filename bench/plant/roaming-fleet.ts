@@ -33,13 +33,18 @@ interface Pace {
 const retryMs = 500;
 const connectsAtOnce = 200;
 const pollMs = 50;
+/** Several processes share a fleet. Waking each of them every millisecond would take CPU time from the nodes. */
+const tickMs = 5;
 
 export const roles: Roles = {
   fleet: async (setup: RoamingSetup): Promise<Actor> => {
     const { devices: count, shard = { index: 0, count: 1 } } = setup;
     const progress: Progress = { sent: 0, resent: 0, reconnects: 0, broken: 0 };
     const devices = new Map<number, Device>();
-    const isSettled = (): boolean => [...devices.values()].every((device) => device.isSettled);
+    const isSettled = (): boolean => {
+      for (const device of devices.values()) if (!device.isSettled) return false;
+      return true;
+    };
     for (let index = shard.index; index < count; index += shard.count) {
       devices.set(index, new Device(index, setup, progress));
       if (devices.size % connectsAtOnce === 0 || index + shard.count >= count) {
@@ -77,7 +82,7 @@ export const roles: Roles = {
     const report = async ({ rate, seconds, firstHot = 0 }: Load): Promise<number[]> => {
       const [first, waitsMs] = [progress.sent, new Array<number>()];
       for (const device of devices.values()) Object.assign(device, { firstHot, waitsMs });
-      for (const startMs = performance.now(); progress.sent < first + Math.round(rate * seconds); await pause(1)) {
+      for (const startMs = performance.now(); progress.sent < first + Math.round(rate * seconds); await pause(tickMs)) {
         const due = first + Math.round(rate * Math.min(seconds, (performance.now() - startMs) / 1000));
         for (; progress.sent < due; progress.sent += 1) devices.get(progress.sent % count)?.report(progress.sent);
       }
