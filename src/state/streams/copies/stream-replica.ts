@@ -35,6 +35,8 @@ import { giveUpTail } from './tail.js';
 const partnerWaitMs = 10_000;
 /** How long a replica of a strict stream lets another one go first although it has all confirmed records itself. */
 const patienceMs = 2000;
+/** How long it lets one begin that the registry names already. It is shorter than the wait of `#mayDrop`. */
+const enteredWaitMs = 15_000;
 
 /** The leader whose updates this node takes. */
 interface Session {
@@ -369,8 +371,9 @@ export class StreamReplica {
     const { isProven, stoppedRun, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
     if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
+    const awaitsEntered = clock.now() < sinceMs + enteredWaitMs;
     try {
-      await this.#takeOver({ others, isOlder, isPatient, isProven, stoppedRun, history, found });
+      await this.#takeOver({ others, isOlder, isPatient, awaitsEntered, isProven, stoppedRun, history, found });
     } catch (error) {
       // The others must not wait for this one. After a restart they go on as if it were away, which needs two of them.
       if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#giveUp();
@@ -391,7 +394,6 @@ export class StreamReplica {
 
   #endVacancy(): void {
     this.#vacantSinceMs = this.#successor = undefined;
-    this.#entry.endVacancy();
   }
 
   #giveUp(): void {

@@ -39,9 +39,6 @@ export interface FoundEntry {
 /** How long a new leader goes by the entry that it has written. In a new registry, another entry could have the same revision. */
 const enteredMs = 1000;
 
-/** How long a replica that has entered itself may need to begin. Busy nodes would otherwise depose each other again and again. */
-const beginMsMax = 15_000;
-
 /** A replica with the name of its node. */
 interface NamedReplica {
   readonly name: string;
@@ -62,6 +59,8 @@ export interface Succession {
   readonly stoppedRun: string | undefined;
   /** It still lets a replica go first that is only as good. */
   readonly isPatient: boolean;
+  /** It still lets a replica begin that has entered itself as the leader. */
+  readonly awaitsEntered: boolean;
   /** See `StrictEntry.readAhead`. The write fails if the entry has changed since. */
   readonly found: Promise<FoundEntry> | undefined;
 }
@@ -87,8 +86,6 @@ export class StrictEntry {
   #reportedIds = '';
   /** What `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
   #entered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
-  /** Another replica that has entered itself since the stream lost its leader. */
-  #awaited: { readonly node: string; readonly untilMs: number } | undefined;
 
   constructor(stream: string, parts: CopyParts) {
     this.#parts = parts;
@@ -125,11 +122,6 @@ export class StrictEntry {
     this.clearConcern();
     const isDoubtful = this.#reportDoubts(lost, entry, succession);
     return { number: Math.max(base + written, last + 1), isDoubtful };
-  }
-
-  /** The stream has a leader again. */
-  endVacancy(): void {
-    this.#awaited = undefined;
   }
 
   /** Reads the entry while the caller asks other nodes, because writers wait for both. Only a caller that awaits the result gets its error. */
@@ -238,16 +230,12 @@ export class StrictEntry {
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
   }
 
-  /** True while another replica that has entered itself still has time to begin as the leader. */
-  #isBeginning({ terms }: HeldRow, entry: Entry | undefined, { others }: Succession): boolean {
-    if (entry === undefined || terms.some(({ id }) => id === entry.term)) return false;
-    const isReplica = others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
+  /** True while another replica that has entered itself still has time to begin. Busy nodes would otherwise depose each other again and again. */
+  #isBeginning({ terms }: HeldRow, entry: Entry | undefined, { others, awaitsEntered }: Succession): boolean {
+    if (!awaitsEntered || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
     // It does not answer while it opens its log.
-    const isMember = this.#parts.dataNodes().some(({ name }) => name === entry.home);
-    if (others.answered.includes(entry.home) ? !isReplica : !isMember) return false;
-    const nowMs = this.#parts.clock.now();
-    if (this.#awaited?.node !== entry.home) this.#awaited = { node: entry.home, untilMs: nowMs + beginMsMax };
-    return nowMs < this.#awaited.untilMs;
+    if (!others.answered.includes(entry.home)) return this.#parts.dataNodes().some(({ name }) => name === entry.home);
+    return others.ids.some((id) => id !== undefined && entry.nodes?.[id] === entry.home);
   }
 
   /** Throws if this node may lack confirmed records, unless only nodes that are declared lost can have them. Returns those. */
